@@ -20,13 +20,13 @@ import { parseAddress } from "./model/NodeAddress.js"
 import type { DurationLike } from "./model/Ttl.js"
 import * as Fibers from "./runtime/Fibers.js"
 import * as CacheNode from "./server/CacheNode.js"
-import * as FaultInjection from "./server/FaultInjection.js"
 import * as RaftGroup from "./server/RaftGroup.js"
+import * as FaultInjection from "./server/simulation/FaultInjection.js"
 import { lateForDeadline } from "./transport/Faults.js"
 import * as InFlight from "./transport/InFlight.js"
 import { type Connections, Transport, type TransportSettings } from "./transport/Transport.js"
 
-export type { InjectOptions, NodeFault } from "./server/FaultInjection.js"
+export type { InjectOptions, NodeFault } from "./server/simulation/FaultInjection.js"
 
 /**
  * The nodes and the client of a {@link TestCluster}. Its `raft` nodes are the members of one simulated raft cluster.

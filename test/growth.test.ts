@@ -10,10 +10,10 @@ import * as values from "../src/cli/line/values.js"
 import * as output from "../src/cli/terminal/output.js"
 import { resolve } from "../src/model/GhostDBConfig.js"
 import * as Dialects from "../src/protocol/Dialects.js"
-import { bearer } from "../src/server/Access.js"
-import { goErrorDocument } from "../src/server/GoErrors.js"
-import { goJson, goString } from "../src/server/GoJson.js"
-import * as RequestHead from "../src/server/RequestHead.js"
+import { goErrorDocument } from "../src/server/node/GoErrors.js"
+import { goJson, goString } from "../src/server/node/GoJson.js"
+import { bearer } from "../src/server/production/Access.js"
+import * as RequestHead from "../src/server/production/RequestHead.js"
 
 const factor = 64
 

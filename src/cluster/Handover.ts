@@ -42,7 +42,7 @@ export const make = (ref: StateRef, { ping }: Handshake.Handshake, connections: 
     returns.set(`${node} ${owner}`, count)
   }
 
-  /** As `server/Absences.ts` reads it. */
+  /** As `server/node/Absences.ts` reads it. */
   const nameAbsent = (node: string, owners: ReadonlyArray<string>) =>
     owners.map((owner) => `${owner} ${returns.get(`${node} ${owner}`) ?? 0}`).join(",")
 

@@ -1,6 +1,6 @@
 /**
  * How nodes of this package learn what was written while they were away. A request for a key whose owners cannot be reached names
- * them; `server/Absences.ts` says what a node does with that.
+ * them; `server/node/Absences.ts` says what a node does with that.
  */
 import { isRecord, type JsonText, parse, type Reply, wrapped } from "../model/Exchange.js"
 import type { Fault } from "../model/GhostDBError.js"

@@ -11,7 +11,7 @@ import * as SynchronizedRef from "effect/SynchronizedRef"
 import type { JsonText } from "../model/Exchange.js"
 import { format } from "../model/NodeAddress.js"
 import * as CacheNode from "./CacheNode.js"
-import type { Listener } from "./Listener.js"
+import type { Listener } from "./production/Listener.js"
 import * as RaftGroup from "./RaftGroup.js"
 
 /**
@@ -134,7 +134,7 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
     const answer = (command: string, body: JsonText) =>
       node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
     // `node:http` takes long to load: only who starts a server waits for it.
-    const { listen } = yield* Effect.promise(() => import("./Listener.js"))
+    const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
     const listenOn = (port: number) =>
       Effect.mapError(listen({ host, port, tls, answer }), (cause) => new ServeError({ host, port, cause }))
 

@@ -12,10 +12,10 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { DurationLike, type ShortText } from "../model/Ttl.js"
-import type { CacheEntries, Write } from "./CacheEntries.js"
-import { Fences } from "./Fences.js"
-import * as GroupState from "./GroupState.js"
-import * as Replica from "./Replica.js"
+import { Fences } from "./node/Fences.js"
+import type { Keyspace, Write } from "./node/Keyspace.js"
+import * as GroupState from "./simulation/GroupState.js"
+import * as Replica from "./simulation/Replica.js"
 
 /**
  * The timing of a {@link RaftGroup}.
@@ -71,7 +71,7 @@ export interface RaftGroup {
    */
   readonly heal: (member?: string) => Effect.Effect<void>
   /** @internal Adds the node with these entries as a member, up and with all entries of the others. */
-  readonly join: (entries: CacheEntries, host: string, now: number) => Membership
+  readonly join: (entries: Keyspace, host: string, now: number) => Membership
 }
 
 /**
@@ -90,7 +90,7 @@ export interface Membership {
   readonly isLeader: () => boolean
   /** The raft address of the leader that this member knows of; empty without one. */
   readonly leader: (now: number) => string
-  /** Commits a write through this member, which must be the leader. Returns the result of `CacheEntries.apply`. */
+  /** Commits a write through this member, which must be the leader. Returns the result of `Keyspace.apply`. */
   readonly commit: (write: Write, now: number) => boolean
   /** The member is down until it starts again. */
   readonly stop: (now: number) => void
@@ -193,7 +193,7 @@ class Group {
     this.settle(now)
   }
 
-  join(entries: CacheEntries, host: string, now: number): Membership {
+  join(entries: Keyspace, host: string, now: number): Membership {
     const address = GroupState.freeAddress(this.state, host)
     const replica = Replica.make(entries)
     this.replicas.set(address, replica)

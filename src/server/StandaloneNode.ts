@@ -11,16 +11,16 @@ import type * as Scope from "effect/Scope"
 import type { Dialect } from "../model/Dialect.js"
 import type { JsonText } from "../model/Exchange.js"
 import { format } from "../model/NodeAddress.js"
-import * as Access from "./Access.js"
 import * as CacheNode from "./CacheNode.js"
-import * as CertificateTimes from "./CertificateTimes.js"
-import { type Certificates, type Listener, listen } from "./Listener.js"
-import { memoryUsage } from "./NodeMetrics.js"
 import { ServeError } from "./NodeServer.js"
-import * as NodeSnapshot from "./NodeSnapshot.js"
-import { type Figures, pages } from "./OperatorPages.js"
-import { PackedEntries } from "./PackedEntries.js"
-import type { Answer } from "./ServerDialect.js"
+import { memoryUsage } from "./node/NodeMetrics.js"
+import type { Answer } from "./node/ServerDialect.js"
+import * as Access from "./production/Access.js"
+import * as CertificateTimes from "./production/CertificateTimes.js"
+import { type Certificates, type Listener, listen } from "./production/Listener.js"
+import * as NodeSnapshot from "./production/NodeSnapshot.js"
+import { OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
+import { type Figures, pages } from "./production/OperatorPages.js"
 
 /** How a node knows its clients, and they know it. Both can change while it runs. */
 export interface Credentials {
@@ -90,7 +90,7 @@ const refusalReport = (listener: Listener): Effect.Effect<void> => {
  * What a node does without requests: it ends connections that take too long, reports refusals, and drops what has expired, a little
  * ten times a second if there is any. One fiber does it all: each timer would wake up a node that is idle.
  */
-const lookAfter = (listener: Listener, entries: PackedEntries): Effect.Effect<never> => {
+const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<never> => {
   const report = refusalReport(listener)
   const buckets = Math.ceil(entries.bucketCount / (10 * sweepSeconds))
   const second = Effect.gen(function* () {
@@ -126,7 +126,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     // Looked up once: the fiber runtime costs more than the whole command.
     const clock = yield* Effect.clock
     const startedAt = clock.unsafeCurrentTimeMillis()
-    const entries = new PackedEntries({ keyspaceSize: options.entries, maxMemory: entryBytes })
+    const entries = new OffHeapKeyspace({ keyspaceSize: options.entries, maxMemory: entryBytes })
     const snapshot =
       options.snapshot === undefined
         ? undefined

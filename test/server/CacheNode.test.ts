@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Duration, Effect, Exit, FastCheck as fc, Option, TestClock } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
-import { goJson, goString } from "../../src/server/GoJson.js"
-import * as NodeMetrics from "../../src/server/NodeMetrics.js"
+import { goJson, goString } from "../../src/server/node/GoJson.js"
+import * as NodeMetrics from "../../src/server/node/NodeMetrics.js"
 import * as RaftGroup from "../../src/server/RaftGroup.js"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, FastCheck, TestClock } from "effect"
 import { CacheNode, type Dialect, RaftGroup } from "effect-ghostdb"
-import { Fences } from "../../src/server/Fences.js"
-import { PackedEntries } from "../../src/server/PackedEntries.js"
+import { Fences } from "../../src/server/node/Fences.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 
 describe("fences", () => {
   it("hold until their key is written", () => {
@@ -138,7 +138,7 @@ it.effect("a raft member refuses what was loaded before a write through another 
 describe("a node that evicts a stamp", () => {
   const stores = {
     "a Map": undefined,
-    "packed entries": () => new PackedEntries({ keyspaceSize: 10, maxMemory: 2 ** 16 })
+    "packed entries": () => new OffHeapKeyspace({ keyspaceSize: 10, maxMemory: 2 ** 16 })
   }
   for (const [name, makeEntries] of Object.entries(stores)) {
     it.effect(`no longer vouches for what was loaded until then: ${name}`, () =>

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
-import * as GroupState from "../../src/server/GroupState.js"
+import * as GroupState from "../../src/server/simulation/GroupState.js"
 
 type State = GroupState.GroupState
 type Step = readonly [now: number, transition: (state: State) => State]

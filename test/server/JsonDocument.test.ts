@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
-import { goJson, goString } from "../../src/server/GoJson.js"
-import { JsonDocument, nameOf } from "../../src/server/JsonDocument.js"
+import { goJson, goString } from "../../src/server/node/GoJson.js"
+import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.js"
 
 const byCharacters = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 

@@ -13,9 +13,9 @@ import { hostname, tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Exit, Fiber, Scope, TestClock } from "effect"
-import * as NodeSnapshot from "../../src/server/NodeSnapshot.js"
-import { PackedEntries } from "../../src/server/PackedEntries.js"
-import { ownerOf } from "../../src/server/SnapshotOwner.js"
+import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import { ownerOf } from "../../src/server/production/SnapshotOwner.js"
 import { recorder } from "../support/recorder.js"
 
 const newFile = () => join(mkdtempSync(join(tmpdir(), "ghostdb-")), "7991.snapshot")
@@ -24,7 +24,7 @@ const newFile = () => join(mkdtempSync(join(tmpdir(), "ghostdb-")), "7991.snapsh
 const start = (file: string, host: string) =>
   Effect.gen(function* () {
     const log = recorder()
-    const entries = new PackedEntries({ keyspaceSize: 100, maxMemory: 2 ** 20 })
+    const entries = new OffHeapKeyspace({ keyspaceSize: 100, maxMemory: 2 ** 20 })
     const scope = yield* Scope.make()
     const made = NodeSnapshot.make({ file, entries, dialect: "v2", host, interval: Duration.minutes(5) })
     const snapshot = yield* Effect.provide(Scope.extend(made, scope), log.layer)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as CacheEntries from "../../src/server/CacheEntries.js"
-import * as Replica from "../../src/server/Replica.js"
+import * as Keyspace from "../../src/server/node/Keyspace.js"
+import * as Replica from "../../src/server/simulation/Replica.js"
 
 const limits = { keyspaceSize: 100, maxMemory: 1_000_000 }
-const replica = () => Replica.make(CacheEntries.make(limits))
-const put = (key: string, value: string): CacheEntries.Write => ({
+const replica = () => Replica.make(Keyspace.make(limits))
+const put = (key: string, value: string): Keyspace.Write => ({
   _tag: "Put",
   key,
   entry: { value, expiresAt: Number.POSITIVE_INFINITY }

@@ -7,14 +7,14 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber } from "effect"
-import { PackedEntries } from "../../src/server/PackedEntries.js"
-import * as Snapshot from "../../src/server/Snapshot.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import * as Snapshot from "../../src/server/production/Snapshot.js"
 
 const never = Number.POSITIVE_INFINITY
 
-const empty = () => new PackedEntries({ keyspaceSize: never, maxMemory: 2 ** 24 })
+const empty = () => new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 2 ** 24 })
 
-const contents = (entries: PackedEntries, now = 0) =>
+const contents = (entries: OffHeapKeyspace, now = 0) =>
   entries.list(now).map(([key, { expiresAt, value }]) => [key, Buffer.from(value).toString(), expiresAt])
 
 const newFile = () => join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
@@ -63,7 +63,7 @@ describe("a snapshot", () => {
       const later = yield* read(file, 5000)
       expect(later.restored).toMatchObject({ entries: 201, problem: undefined })
       expect(contents(later.entries, 5000)).toEqual(contents(source, 5000))
-      const small = new PackedEntries({ keyspaceSize: 10, maxMemory: 2 ** 24 })
+      const small = new OffHeapKeyspace({ keyspaceSize: 10, maxMemory: 2 ** 24 })
       expect(yield* Snapshot.read(file, { entries: small, dialect: "v2", now: 0 })).toMatchObject({ entries: 10 })
       expect(statSync(file).mode & 0o777).toBe(0o600)
     })

@@ -4,8 +4,8 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Exit, Scope, TestClock } from "effect"
 import * as CacheNode from "../../src/server/CacheNode.js"
-import * as NodeSnapshot from "../../src/server/NodeSnapshot.js"
-import { PackedEntries } from "../../src/server/PackedEntries.js"
+import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 
 const newFolder = () => mkdtempSync(join(tmpdir(), "ghostdb-"))
 
@@ -13,7 +13,7 @@ const newFolder = () => mkdtempSync(join(tmpdir(), "ghostdb-"))
 const start = (folder: string) =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
-    const entries = new PackedEntries({ keyspaceSize: 100_000, maxMemory: 2 ** 22 })
+    const entries = new OffHeapKeyspace({ keyspaceSize: 100_000, maxMemory: 2 ** 22 })
     const snapshot = yield* Scope.extend(
       NodeSnapshot.make({
         file: join(folder, "1.snapshot"),

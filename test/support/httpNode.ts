@@ -2,8 +2,8 @@
 import { createServer, type Server } from "node:http"
 import { Effect } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
-import { commandOf } from "../../src/server/Listener.js"
-import { requestListener } from "../../src/server/RequestListener.js"
+import { commandOf } from "../../src/server/production/Listener.js"
+import { requestListener } from "../../src/server/production/RequestListener.js"
 
 /** Starts it, and returns its port. */
 export const httpNode = (dialect: Dialect) =>

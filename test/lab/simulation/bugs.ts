@@ -132,7 +132,7 @@ export const bugs: ReadonlyArray<Bug> = [
     isFresh: true,
     changes: [
       {
-        file: "src/server/Fences.ts",
+        file: "src/server/node/Fences.ts",
         find: "if (run !== this.#run || !(at >= this.#flushedAt)) return false",
         put: "if (run !== '') return true"
       }

@@ -5,7 +5,7 @@ import { isIP } from "node:net"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
-import { listen } from "../../../server/HttpServer.js"
+import { listen } from "../../../server/production/HttpServer.js"
 import { UsageError } from "../../exit.js"
 
 /** The answer to a request of the page; a failure is shown to the user. */

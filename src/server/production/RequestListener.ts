@@ -6,11 +6,11 @@
 import { Buffer, isUtf8 } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import type { JsonText } from "../model/Exchange.js"
+import type { JsonText } from "../../model/Exchange.js"
+import { type Answer, FoundReply, type NodeReply, ok } from "../node/ServerDialect.js"
 import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"
 import { maxHeadLength } from "./RequestHead.js"
-import { type Answer, FoundReply, type NodeReply, ok } from "./ServerDialect.js"
 import { Unread } from "./Unread.js"
 
 /** A request with a larger body resets the connection without being read, as on real servers. */

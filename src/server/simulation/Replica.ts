@@ -1,6 +1,6 @@
 /** The data of one raft group member: its entries, and the writes that it has received but not yet applied. */
 
-import type { CacheEntries, NodeEntry, Write } from "./CacheEntries.js"
+import type { Keyspace, NodeEntry, Write } from "../node/Keyspace.js"
 
 /** A write that is applied at `dueAt`, as of the time `at`; both in milliseconds since the epoch. */
 interface Pending {
@@ -11,7 +11,7 @@ interface Pending {
 
 /** The copy of the group's data on one member; mutable. */
 export interface Replica {
-  readonly entries: CacheEntries
+  readonly entries: Keyspace
   /** Receives a write of the leader, to be applied at `dueAt`. */
   readonly receive: (write: Write, at: number, dueAt: number) => void
   /** Copies the data of another replica as of `now`, and replaces its own entries with it at `dueAt`. */
@@ -30,7 +30,7 @@ interface Contents {
 }
 
 /** A replica that holds these entries. */
-export const make = (entries: CacheEntries): Replica => {
+export const make = (entries: Keyspace): Replica => {
   let pending: Array<Pending> = []
   let first = 0
   let incoming: { readonly entries: Contents["entries"]; readonly dueAt: number } | undefined

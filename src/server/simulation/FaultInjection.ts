@@ -1,7 +1,7 @@
 /** Faults that a test injects between a client and an in-memory node; decides which fault a request meets. */
 
-import { DurationLike } from "../model/Ttl.js"
-import type { NodeCommand } from "./ServerDialect.js"
+import { DurationLike } from "../../model/Ttl.js"
+import type { NodeCommand } from "../node/ServerDialect.js"
 
 /**
  * What happens to a request on a node.

@@ -11,8 +11,8 @@ import { basename, dirname, join } from "node:path"
 import { crc32 } from "node:zlib"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Dialect } from "../model/Dialect.js"
-import type { PackedEntries, PackedEntry } from "./PackedEntries.js"
+import type { Dialect } from "../../model/Dialect.js"
+import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.js"
 
 const magic = Buffer.from("GDBSNAP")
 
@@ -107,7 +107,7 @@ class Block {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 interface Writing extends Required<WriteOptions> {
-  readonly entries: PackedEntries
+  readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
   readonly signal: AbortSignal
 }
@@ -176,7 +176,7 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
  */
 export const write = (
   path: string,
-  entries: PackedEntries,
+  entries: OffHeapKeyspace,
   dialect: Dialect,
   { about = {}, limit = Duration.infinity, nodes = [] }: WriteOptions = {}
 ): Effect.Effect<Written, unknown> =>
@@ -195,7 +195,7 @@ export const write = (
 /** Stores the records of a block that have not expired. */
 const restoreBlock = (
   content: Buffer,
-  entries: PackedEntries,
+  entries: OffHeapKeyspace,
   now: number,
   isOutdated: Outdated = () => false
 ): void => {
@@ -213,7 +213,7 @@ const restoreBlock = (
 
 /** Where the entries of a file go. */
 export interface Reading {
-  readonly entries: PackedEntries
+  readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
   readonly now: number
   /** The node that reads. It leaves alone what another node wrote, which knows it as a node of its own. */

@@ -2,10 +2,10 @@
  * The command `handover`, with which clients bring a node up to date that has been away: they fetch from the others what was written
  * for it, and tell it. It has its own documents, alike in all dialects. `protocol/Handover.ts` is the client's side.
  */
-import { isRecord, type JsonText, parse, stringOf } from "../model/Exchange.js"
+import { isRecord, type JsonText, parse, stringOf } from "../../model/Exchange.js"
 import { Absences } from "./Absences.js"
-import type { CacheEntries } from "./CacheEntries.js"
 import type { Fences } from "./Fences.js"
+import type { Keyspace } from "./Keyspace.js"
 import { type NodeReply, ok } from "./ServerDialect.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
@@ -44,7 +44,7 @@ export class Handover {
 
   /** `isSettled`: whether it knows all that was written for it while it was away. */
   constructor(
-    private readonly entries: CacheEntries,
+    private readonly entries: Keyspace,
     private readonly fences: Fences,
     private past: Past,
     public isSettled: boolean

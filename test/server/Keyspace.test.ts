@@ -1,15 +1,15 @@
 import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
-import * as CacheEntries from "../../src/server/CacheEntries.js"
+import * as Keyspace from "../../src/server/node/Keyspace.js"
 
 const never = Number.POSITIVE_INFINITY
-const entry = (value: string | Uint8Array, expiresAt = never): CacheEntries.NodeEntry => ({ value, expiresAt })
-const keys = (entries: CacheEntries.CacheEntries, now = 0) => entries.list(now).map(([key]) => key)
+const entry = (value: string | Uint8Array, expiresAt = never): Keyspace.NodeEntry => ({ value, expiresAt })
+const keys = (entries: Keyspace.Keyspace, now = 0) => entries.list(now).map(([key]) => key)
 
-describe("CacheEntries", () => {
+describe("Keyspace", () => {
   it("evicts the least recently used until the bytes fit", () => {
-    const size = CacheEntries.bytesOf("a", entry("x".repeat(100)))
-    const entries = CacheEntries.make({ keyspaceSize: 100, maxMemory: 3 * size })
+    const size = Keyspace.bytesOf("a", entry("x".repeat(100)))
+    const entries = Keyspace.make({ keyspaceSize: 100, maxMemory: 3 * size })
     for (const key of ["a", "b", "c"]) entries.apply({ _tag: "Put", key, entry: entry("x".repeat(100)) }, 0)
     expect(keys(entries)).toEqual(["a", "b", "c"])
     entries.use("a", 0)
@@ -21,7 +21,7 @@ describe("CacheEntries", () => {
   })
 
   it("an entry larger than the whole memory is not stored, and its old value is removed", () => {
-    const entries = CacheEntries.make({ keyspaceSize: 100, maxMemory: 1000 })
+    const entries = Keyspace.make({ keyspaceSize: 100, maxMemory: 1000 })
     const large = entry(new Uint8Array(1000))
     entries.apply({ _tag: "Put", key: "other", entry: entry("1") }, 0)
     expect(entries.apply({ _tag: "Put", key: "k", entry: entry("1") }, 0)).toBe(true)
@@ -31,7 +31,7 @@ describe("CacheEntries", () => {
   })
 
   it("frees the bytes of entries that are deleted, flushed, expired, overwritten or replaced", () => {
-    const entries = CacheEntries.make({ keyspaceSize: 100, maxMemory: 2000 })
+    const entries = Keyspace.make({ keyspaceSize: 100, maxMemory: 2000 })
     const half = (expiresAt?: number) => entry("x".repeat(400), expiresAt)
     const put = (key: string, expiresAt?: number) => entries.apply({ _tag: "Put", key, entry: half(expiresAt) }, 0)
     put("kept")
@@ -58,13 +58,13 @@ describe("CacheEntries", () => {
     [fc.array(fc.tuple(fc.constantFrom("a", "b", "c", "d", "e"), fc.integer({ min: 0, max: 400 })), { maxLength: 80 })],
     ([puts]) => {
       const maxMemory = 1500
-      const entries = CacheEntries.make({ keyspaceSize: 4, maxMemory })
+      const entries = Keyspace.make({ keyspaceSize: 4, maxMemory })
       let expected: ReadonlyArray<readonly [string, number]> = []
       for (const [key, length] of puts) {
         entries.apply({ _tag: "Put", key, entry: entry("x".repeat(length)) }, 0)
         expected = [...expected.filter(([other]) => other !== key), [key, length] as const]
         const total = () =>
-          expected.reduce((sum, [key, length]) => sum + CacheEntries.bytesOf(key, entry("x".repeat(length))), 0)
+          expected.reduce((sum, [key, length]) => sum + Keyspace.bytesOf(key, entry("x".repeat(length))), 0)
         while (expected.length > 4 || total() > maxMemory) expected = expected.slice(1)
         expect(keys(entries)).toEqual(expected.map(([key]) => key))
       }

@@ -6,12 +6,12 @@
 import { Buffer, isAscii, isUtf8 } from "node:buffer"
 import { STATUS_CODES } from "node:http"
 import type { Socket } from "node:net"
-import type { JsonText } from "../model/Exchange.js"
+import type { JsonText } from "../../model/Exchange.js"
+import { type Answer, FoundReply, jsonType } from "../node/ServerDialect.js"
 import { Gathered, type Unfinished } from "./Gathered.js"
 import { pageSize, ReplyWriter } from "./ReplyWriter.js"
 import { maxHeadLength, type RequestHead, type RequestHeads } from "./RequestHead.js"
 import { noRoom } from "./RequestListener.js"
-import { type Answer, FoundReply, jsonType } from "./ServerDialect.js"
 import type { Unread } from "./Unread.js"
 
 /** What the connections of a listener share. */

@@ -9,8 +9,8 @@ import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
 import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
-import type { WriteLog } from "./Fences.js"
-import { KeyHash } from "./KeyHash.js"
+import type { WriteLog } from "../node/Fences.js"
+import { KeyHash } from "../node/KeyHash.js"
 
 const bits = 2 ** 23
 

@@ -3,8 +3,8 @@
  * servers. `ServerDialectV1` and `ServerDialectGobj` implement it.
  */
 
-import type { Dialect } from "../model/Dialect.js"
-import { type JsonText, stringOf } from "../model/Exchange.js"
+import type { Dialect } from "../../model/Dialect.js"
+import { type JsonText, stringOf } from "../../model/Exchange.js"
 import { JsonDocument, nameOf } from "./JsonDocument.js"
 
 /**

@@ -2,8 +2,8 @@
  * The contents of an in-memory node: entries with an expiry, the least recently used first, limited in number and in bytes.
  */
 
-import type { JsonText } from "../model/Exchange.js"
-import { Lru } from "../runtime/Lru.js"
+import type { JsonText } from "../../model/Exchange.js"
+import { Lru } from "../../runtime/Lru.js"
 
 /** A value as a node stores it. */
 export interface NodeEntry {
@@ -20,7 +20,7 @@ export type Write =
   | { readonly _tag: "Flush" }
 
 /** The entries of one node; mutable. Every operation takes the current time, in milliseconds since the epoch. */
-export interface CacheEntries {
+export interface Keyspace {
   /** Is told of each entry that has to go for others if its key begins with U+0001, as those of this package's own. */
   onEvict?: ((key: string, value: JsonText) => void) | undefined
   /** The entry of a key, which becomes the most recently used. */
@@ -54,10 +54,10 @@ export const bytesOf = (key: string, { value }: NodeEntry): number =>
   overhead + 2 * key.length + (typeof value === "string" ? 2 * value.length : value.length)
 
 /** A node without entries. */
-export const make = (limits: Limits): CacheEntries => new LruEntries(limits)
+export const make = (limits: Limits): Keyspace => new HeapKeyspace(limits)
 
-class LruEntries implements CacheEntries {
-  onEvict: CacheEntries["onEvict"]
+class HeapKeyspace implements Keyspace {
+  onEvict: Keyspace["onEvict"]
   readonly #entries: Lru<string, NodeEntry>
 
   constructor({ keyspaceSize, maxMemory }: Limits) {

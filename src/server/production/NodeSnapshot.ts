@@ -8,17 +8,17 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Dialect } from "../model/Dialect.js"
-import type { WriteLog } from "./Fences.js"
-import type { Past } from "./Handover.js"
-import type { PackedEntries } from "./PackedEntries.js"
+import type { Dialect } from "../../model/Dialect.js"
+import type { WriteLog } from "../node/Fences.js"
+import type { Past } from "../node/Handover.js"
+import type { OffHeapKeyspace } from "./OffHeapKeyspace.js"
 import * as Snapshot from "./Snapshot.js"
 import * as SnapshotOwner from "./SnapshotOwner.js"
 import * as WrittenSince from "./WrittenSince.js"
 
 export interface NodeSnapshotOptions {
   readonly file: string
-  readonly entries: PackedEntries
+  readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
   /** The interface on which the node listens: with the machine's name, it tells nodes of one file apart. */
   readonly host: string

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
-import { BlockMemory } from "../../src/server/BlockMemory.js"
-import type { Write } from "../../src/server/CacheEntries.js"
-import { PackedEntries } from "../../src/server/PackedEntries.js"
+import type { Write } from "../../src/server/node/Keyspace.js"
+import { BlockMemory } from "../../src/server/production/BlockMemory.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 
 const never = Number.POSITIVE_INFINITY
 
@@ -11,7 +11,7 @@ const unlimited = { keyspaceSize: never, maxMemory: 2 ** 22 }
 const text = (value: string | Uint8Array | undefined) =>
   value === undefined ? undefined : typeof value === "string" ? value : Buffer.from(value).toString()
 
-const listed = (entries: PackedEntries, now: number) =>
+const listed = (entries: OffHeapKeyspace, now: number) =>
   entries.list(now).map(([key, { expiresAt, value }]) => [key, text(value), expiresAt] as const)
 
 const put = (key: string, value: string | Uint8Array, expiresAt = never): Write => ({
@@ -67,13 +67,13 @@ const step = fc.oneof(
   fc.constant({ _tag: "flush" as const })
 )
 
-describe("PackedEntries", () => {
+describe("OffHeapKeyspace", () => {
   it.prop(
     "does what a Map does",
     [fc.array(step, { maxLength: 200 }), fc.constantFrom(3, 6, never)],
     ([steps, keyspaceSize]) => {
       const model = new Model(keyspaceSize)
-      const entries = new PackedEntries({ keyspaceSize, maxMemory: 2 ** 18 })
+      const entries = new OffHeapKeyspace({ keyspaceSize, maxMemory: 2 ** 18 })
       let now = 1000
       let version = 0
       for (const step of steps) {
@@ -119,7 +119,7 @@ describe("PackedEntries", () => {
     [fc.array(fc.tuple(fc.integer({ min: 0, max: 20 }), fc.integer({ min: 0, max: 30_000 })), { maxLength: 100 })],
     ([puts]) => {
       const maxMemory = 64 * 1024
-      const entries = new PackedEntries({ keyspaceSize: never, maxMemory })
+      const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory })
       let expected: ReadonlyArray<readonly [string, string]> = []
       for (const [id, length] of puts) {
         const value = "x".repeat(length)
@@ -139,7 +139,7 @@ describe("PackedEntries", () => {
   )
 
   it("an entry larger than the whole memory is not stored, and its old value is removed", () => {
-    const entries = new PackedEntries({ keyspaceSize: never, maxMemory: 10_000 })
+    const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 10_000 })
     entries.apply(put("other", "1"), 0)
     entries.apply(put("k", "1"), 0)
     expect(entries.apply(put("k", new Uint8Array(10_000)), 0)).toBe(false)
@@ -147,7 +147,7 @@ describe("PackedEntries", () => {
   })
 
   it("an entry is gone the moment it expires, and a sweep frees its memory", () => {
-    const entries = new PackedEntries(unlimited)
+    const entries = new OffHeapKeyspace(unlimited)
     for (let i = 0; i < 20_000; i++) entries.apply(put(`${i}`, "v", i % 2 === 0 ? 50 : never), 0)
     const before = entries.length
     expect(entries.use("0", 49)).toBeDefined()
@@ -160,10 +160,10 @@ describe("PackedEntries", () => {
   it("restores what it gave, in the order of use", () => {
     // Today, and after the seconds have exceeded 31 bits.
     for (const now of [0, Date.UTC(2026, 11, 20), Date.UTC(2099, 0, 1)]) {
-      const source = new PackedEntries(unlimited)
+      const source = new OffHeapKeyspace(unlimited)
       for (let i = 0; i < 100; i++) source.apply(put(`é${i}`, "v".repeat(i * 7), now + 1e6 + i), now + i * 1000)
       source.use("é3", now + 200_000)
-      const copy = new PackedEntries(unlimited)
+      const copy = new OffHeapKeyspace(unlimited)
       for (let bucket = 0; bucket < source.bucketCount; bucket++) {
         source.forBucket(bucket, (entry) => copy.restore(entry))
       }
@@ -175,7 +175,7 @@ describe("PackedEntries", () => {
   })
 
   it("counts few entries without looking at them, until one expires", () => {
-    const entries = new PackedEntries({ keyspaceSize: never, maxMemory: 2 ** 28 })
+    const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 2 ** 28 })
     for (let i = 0; i < 5000; i++) entries.apply(put(`${i}`, "v", i < 10 ? 1000 : 5000 + i), 0)
     const looks = vi.spyOn(BlockMemory.prototype, "time")
     const sizes = [entries.size(0), entries.size(999)]
@@ -190,7 +190,7 @@ describe("PackedEntries", () => {
   })
 
   it("a sweep of many ends when nothing is left that could expire, and begins again when something can", () => {
-    const entries = new PackedEntries(unlimited)
+    const entries = new OffHeapKeyspace(unlimited)
     for (let i = 0; i < 12_000; i++) entries.apply(put(`${i}`, "v", i < 500 ? 100 : 1000), 0)
     const sweepAll = (now: number) => {
       let times = 1
@@ -210,14 +210,14 @@ describe("PackedEntries", () => {
 
   it("keeps the order of use in what it gives, though the clock was ahead for a while", () => {
     const hour = 3_600_000
-    const source = new PackedEntries(unlimited)
+    const source = new OffHeapKeyspace(unlimited)
     const uses = [0, 1000, hour + 2000, hour + 3000, 4000, 5000, hour, hour + 5000]
     for (const [i, now] of uses.entries()) source.apply(put(`${i}`, "v"), now)
     source.use("1", 6000)
     let last = source
     // Over several restarts, with uses in between.
     for (let start = 1; start <= 3; start++) {
-      const copy = new PackedEntries(unlimited)
+      const copy = new OffHeapKeyspace(unlimited)
       for (let bucket = 0; bucket < last.bucketCount; bucket++) last.forBucket(bucket, (entry) => copy.restore(entry))
       copy.sortByUse()
       expect(listed(copy, 0)).toEqual(listed(last, 0))

@@ -6,7 +6,7 @@
  * any more: whoever has not noticed the return is told. So no key is served in two places, and the owner learns which of its keys were
  * written meanwhile.
  */
-import { Lru } from "../runtime/Lru.js"
+import { Lru } from "../../runtime/Lru.js"
 
 /** The most owners that it remembers. */
 const maxOwners = 10_000

@@ -1,6 +1,6 @@
 /**
  * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a fixed
- * memory. The same rules as `CacheEntries`: exact expiry, and the least recently used goes first.
+ * memory. The same rules as `Keyspace`: exact expiry, and the least recently used goes first.
  *
  * An entry is a chain of blocks: 32 bytes of its links, lengths and times, then the key's UTF-8 and the value's. As on the Go
  * servers, keys that differ only in lone surrogates are one key.
@@ -8,10 +8,10 @@
 
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
-import type { JsonText } from "../model/Exchange.js"
+import type { JsonText } from "../../model/Exchange.js"
+import { KeyHash } from "../node/KeyHash.js"
+import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 import { BlockMemory, blockCost } from "./BlockMemory.js"
-import type { CacheEntries, Limits, NodeEntry, Write } from "./CacheEntries.js"
-import { KeyHash } from "./KeyHash.js"
 
 /** The words of an entry's first block. Blocks are named by their numbers, and 0 is none. */
 const nextInBucket = 0
@@ -25,7 +25,7 @@ const expiresAt = 3
 
 const headerBytes = 32
 
-/** Up to this many entries, {@link PackedEntries.size} is exact. */
+/** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
 const fewEntries = 10_000
 
 /** In seconds, 24 days. */
@@ -43,14 +43,14 @@ export interface PackedEntry {
 }
 
 /** Values that it returns are valid until the next change. */
-export class PackedEntries implements CacheEntries {
+export class OffHeapKeyspace implements Keyspace {
   private readonly memory: BlockMemory
   private buckets: Int32Array
   private readonly mask: number
   private readonly hash = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
   /** How many entries had to go for others. */
   evictions = 0
-  onEvict: CacheEntries["onEvict"]
+  onEvict: Keyspace["onEvict"]
   private newest = 0
   private oldest = 0
   private count = 0

@@ -3,11 +3,11 @@ import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
+import type { NodeReply } from "../node/ServerDialect.js"
 import * as Access from "./Access.js"
 import * as Listener from "./Listener.js"
 import { possibleConnections } from "./OpenFiles.js"
 import { health } from "./OperatorPages.js"
-import type { NodeReply } from "./ServerDialect.js"
 
 export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host" | "port" | "tls"> {
   /** The bearer tokens of which a request needs one; none lets anyone in. */

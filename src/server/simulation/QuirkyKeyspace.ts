@@ -3,8 +3,8 @@
  * the old entry in the list of all entries for ever. A crawler looks for entries whose time is over, and removes what their keys
  * hold now; a full node evicts in the same way. The count of entries goes wrong with it.
  */
-import type { Dialect } from "../model/Dialect.js"
-import type { CacheEntries, Limits, NodeEntry, Write } from "./CacheEntries.js"
+import type { Dialect } from "../../model/Dialect.js"
+import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 
 /** How the entries are kept. */
 export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
@@ -26,7 +26,7 @@ interface Item {
 }
 
 /** Entries with the mistakes of published servers; `maxMemory` does not apply. */
-export class PublishedEntries implements CacheEntries {
+export class QuirkyKeyspace implements Keyspace {
   /** The last one is the most recently used. */
   readonly #list = new Set<Item>()
   readonly #table = new Map<string, Item>()

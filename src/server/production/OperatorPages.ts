@@ -1,11 +1,11 @@
 /** The pages of a node for those who operate it: `GET /health`, and `GET /metrics` in Prometheus' text format. */
 
-import type { Dialect } from "../model/Dialect.js"
+import type { Dialect } from "../../model/Dialect.js"
+import type { CommandCounts, OutcomeCounts } from "../node/NodeMetrics.js"
+import type { NodeReply } from "../node/ServerDialect.js"
 import type { ListenerCounts } from "./Listener.js"
-import type { CommandCounts, OutcomeCounts } from "./NodeMetrics.js"
 import type { SnapshotFigures } from "./NodeSnapshot.js"
 import type { Pages } from "./RequestListener.js"
-import type { NodeReply } from "./ServerDialect.js"
 
 /** What {@link metricsText} shows. */
 export interface Figures extends ListenerCounts {
