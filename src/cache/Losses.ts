@@ -3,8 +3,8 @@
  * nevertheless, and a warning names the place.
  */
 import * as Cause from "effect/Cause"
-import { isTooDeep } from "../model/Exchange.js"
 import { shown } from "../model/shown.js"
+import { isTooDeep } from "../model/Wire.js"
 import { showPath } from "./ExactJson.js"
 
 /** A part of a value that is read back as something else. */

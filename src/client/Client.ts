@@ -29,7 +29,7 @@ import * as Telemetry from "../telemetry/Telemetry.js"
 import * as PostOnly from "../transport/PostOnly.js"
 import { type Connections, Transport } from "../transport/Transport.js"
 import type { Environment } from "./Command.js"
-import { fences, manyKeys, service } from "./Commands.js"
+import { fences, manyKeys, service } from "./Service.js"
 
 /**
  * {@link GhostDBConfig.GhostDBOptions} and the nodes.

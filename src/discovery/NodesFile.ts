@@ -18,8 +18,8 @@ import type { WatchUrlOptions } from "./WatchUrl.js"
 
 export { type Endpoint, parseAddress } from "../model/NodeAddress.js"
 export { type Parsed, parse, validate, type Warning } from "./Parse.js"
-export { redact } from "./redact.js"
-export { isUrl, type RemovalOptions, type Watched } from "./Watched.js"
+export { isUrl, redact } from "./Source.js"
+export type { RemovalOptions, Watched } from "./Watched.js"
 export type { WatchFileOptions } from "./WatchFile.js"
 export type { WatchUrlOptions } from "./WatchUrl.js"
 

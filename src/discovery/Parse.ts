@@ -1,9 +1,15 @@
 import * as Either from "effect/Either"
-import type { NodesFileError } from "../model/GhostDBError.js"
+import { NodesFileError } from "../model/GhostDBError.js"
 import * as Lines from "./Lines.js"
-import { nodesFileError } from "./nodesFileError.js"
 
 export type { Parsed, Warning } from "./Lines.js"
+
+/** An error that prints as one line: a stack of calls does not help to correct a file. */
+export const nodesFileError = (file: string, problem: Lines.Problem): NodesFileError => {
+  const error = new NodesFileError({ file, ...problem })
+  error.stack = `${error.name}: ${error.message}`
+  return error
+}
 
 const orError = (file: string, result: Lines.Result): Either.Either<Lines.Parsed, NodesFileError> =>
   result.ok ? Either.right(result.parsed) : Either.left(nodesFileError(file, result.problem))

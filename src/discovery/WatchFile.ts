@@ -12,10 +12,9 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
 import { DurationLike, type ShortText } from "../model/Ttl.js"
 import { type Directory, directoriesOf } from "./directories.js"
-import { mistaken } from "./mistaken.js"
-import { nodesFileError } from "./nodesFileError.js"
 import type { Parsed } from "./Parse.js"
-import { redact } from "./redact.js"
+import { nodesFileError } from "./Parse.js"
+import { mistaken, redact } from "./Source.js"
 import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.js"
 
 const firstSteps =

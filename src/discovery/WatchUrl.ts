@@ -17,10 +17,9 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
 import { shorten } from "../model/shown.js"
 import { DurationLike, type ShortText } from "../model/Ttl.js"
-import { decodeText } from "./decodeText.js"
-import { nodesFileError } from "./nodesFileError.js"
-import { hiddenUrl, withoutSecrets } from "./redact.js"
-import { bareUrl, defaultPoll, isUrl, type RemovalOptions, type Watched, watched } from "./Watched.js"
+import { nodesFileError } from "./Parse.js"
+import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./Source.js"
+import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.js"
 
 /**
  * Options of {@link watchUrl}.

@@ -11,21 +11,8 @@ import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import { DurationLike, type ShortText } from "../model/Ttl.js"
 import { summary } from "./Lines.js"
-import { nodesFileError } from "./nodesFileError.js"
-import { type Parsed, parse } from "./Parse.js"
+import { nodesFileError, type Parsed, parse } from "./Parse.js"
 import * as Removals from "./Removals.js"
-
-/** A URL without blanks and quotes around it: an environment file or a secret's file may keep them. */
-export const bareUrl = (source: string): string => source.trim().replace(/^(["'])(.*)\1$/s, (_, __, url) => url.trim())
-
-/**
- * Whether the source of a nodes file is a URL for `watchUrl` instead of a path for `watchFile`. Blanks and quotes around a
- * URL do not count.
- *
- * @category functions
- * @since 0.1.0
- */
-export const isUrl = (source: string): boolean => /^https?:\/\//i.test(bareUrl(source))
 
 /**
  * The current nodes of a source, and their changes.

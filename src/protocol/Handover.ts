@@ -2,8 +2,9 @@
  * How nodes of this package learn what was written while they were away. A request for a key whose owners cannot be reached names
  * them; `server/node/Absences.ts` says what a node does with that.
  */
-import { isRecord, type JsonText, parse, type Reply, wrapped } from "../model/Exchange.js"
+
 import type { Fault } from "../model/GhostDBError.js"
+import { isRecord, type JsonText, parse, type Reply, wrapped } from "../model/Wire.js"
 import { bad, notOk, ok } from "./Decode.js"
 import type { Decoded, Protocol, ReplyReader, Request } from "./Protocol.js"
 

@@ -5,12 +5,12 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Body, JsonText, Reply } from "../model/Exchange.js"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
+import type { Body, JsonText, Reply } from "../model/Wire.js"
 import type { Caller } from "../runtime/Fibers.js"
 
-export { type Body, type JsonText, type Reply, textOf, withheld } from "../model/Exchange.js"
+export { type Body, type JsonText, type Reply, textOf, withheld } from "../model/Wire.js"
 export type { Caller } from "../runtime/Fibers.js"
 
 /**

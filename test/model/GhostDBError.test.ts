@@ -21,7 +21,7 @@ import {
   NoMoreServers,
   Transport
 } from "effect-ghostdb"
-import { stringOf, textOf } from "../../src/model/Exchange.js"
+import { stringOf, textOf } from "../../src/model/Wire.js"
 import { annotationsOf } from "../support/annotations.js"
 import { printed } from "../support/printed.js"
 

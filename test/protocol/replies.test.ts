@@ -2,8 +2,8 @@ import { describe, it } from "@effect/vitest"
 import { assertMatch, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import { FastCheck, Option, Predicate } from "effect"
 import type { Dialect } from "../../src/model/Dialect.js"
-import type { Reply } from "../../src/model/Exchange.js"
 import { SnitchMetrics, WatchdogMetrics } from "../../src/model/Metrics.js"
+import type { Reply } from "../../src/model/Wire.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
 import {
   type AnyRequest,

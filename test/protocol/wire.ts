@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs"
 import { FastCheck, Schema } from "effect"
 import { Dialect } from "../../src/model/Dialect.js"
-import type { Reply } from "../../src/model/Exchange.js"
+import type { Reply } from "../../src/model/Wire.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
 import type * as Protocol from "../../src/protocol/Protocol.js"
 

@@ -2,7 +2,7 @@
  * The command `handover`, with which clients bring a node up to date that has been away: they fetch from the others what was written
  * for it, and tell it. It has its own documents, alike in all dialects. `protocol/Handover.ts` is the client's side.
  */
-import { isRecord, type JsonText, parse, stringOf } from "../../model/Exchange.js"
+import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
 import { Absences } from "./Absences.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace } from "./Keyspace.js"

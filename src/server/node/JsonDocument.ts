@@ -3,7 +3,7 @@
  * members of objects sorted by their names. It makes no objects of the values, which could take fifty times the memory of the text.
  */
 
-import type { JsonText } from "../../model/Exchange.js"
+import type { JsonText } from "../../model/Wire.js"
 
 const codeOf = (character: string): number => character.charCodeAt(0)
 

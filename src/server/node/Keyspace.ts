@@ -2,7 +2,7 @@
  * The contents of an in-memory node: entries with an expiry, the least recently used first, limited in number and in bytes.
  */
 
-import type { JsonText } from "../../model/Exchange.js"
+import type { JsonText } from "../../model/Wire.js"
 import { Lru } from "../../runtime/Lru.js"
 
 /** A value as a node stores it. */

@@ -4,7 +4,7 @@
  */
 
 import type { Dialect } from "../../model/Dialect.js"
-import { type JsonText, stringOf } from "../../model/Exchange.js"
+import { type JsonText, stringOf } from "../../model/Wire.js"
 import { JsonDocument, nameOf } from "./JsonDocument.js"
 
 /**

@@ -8,7 +8,7 @@
 
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
-import type { JsonText } from "../../model/Exchange.js"
+import type { JsonText } from "../../model/Wire.js"
 import { KeyHash } from "../node/KeyHash.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 import { BlockMemory, blockCost } from "./BlockMemory.js"

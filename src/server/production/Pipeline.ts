@@ -6,7 +6,7 @@
 import { Buffer, isAscii, isUtf8 } from "node:buffer"
 import { STATUS_CODES } from "node:http"
 import type { Socket } from "node:net"
-import type { JsonText } from "../../model/Exchange.js"
+import type { JsonText } from "../../model/Wire.js"
 import { type Answer, FoundReply, jsonType } from "../node/ServerDialect.js"
 import { Gathered, type Unfinished } from "./Gathered.js"
 import { pageSize, ReplyWriter } from "./ReplyWriter.js"

@@ -6,7 +6,7 @@
 import { Buffer, isUtf8 } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import type { JsonText } from "../../model/Exchange.js"
+import type { JsonText } from "../../model/Wire.js"
 import { type Answer, FoundReply, type NodeReply, ok } from "../node/ServerDialect.js"
 import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"

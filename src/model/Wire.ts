@@ -1,3 +1,4 @@
+/** What passes between a client and a node: JSON text, the body of a request, a reply. */
 import type { Json } from "./Json.js"
 
 /**
