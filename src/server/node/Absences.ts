@@ -11,9 +11,17 @@ import { Lru } from "../../runtime/Lru.js"
 /** The most owners that it remembers. */
 const maxOwners = 10_000
 
+/** How many owners of one request it reads, and how much of an address. */
+const maxNamed = 1024
+const maxAddressLength = 300
+
 /** The keys written for an owner; beyond these limits, all of them count as written. */
 const maxKeys = 100_000
 const maxCharacters = 4 * 1024 * 1024
+
+/** The limit for all owners together, which is checked whenever so many characters were added. */
+const maxOfAll = 1.5 * maxCharacters
+const checkedAfter = maxCharacters / 8
 
 /** How long a client has to tell an owner what was written, before another one does. */
 const lease = 2000
@@ -32,9 +40,12 @@ interface Owner {
   /** Whether more keys were written than these. */
   isIncomplete: boolean
   /** What a client is telling the owner. */
-  lent:
-    | { readonly id: number; readonly until: number; readonly written: Written; readonly isIncomplete: boolean }
-    | undefined
+  lent: Lent | undefined
+}
+
+interface Lent extends Pick<Owner, "written" | "characters" | "isIncomplete"> {
+  readonly id: number
+  readonly until: number
 }
 
 /** A request for a key of absent owners. */
@@ -59,20 +70,21 @@ export class Absences {
   #id = crypto.randomUUID().slice(0, 8)
   readonly #owners = new Lru<string, Owner>(maxOwners)
   #lent = 0
+  #unchecked = 0
 
   /** The key whose place on this node this is; undefined if it served an absence that is over. */
   keyOf(place: string): string | undefined {
     if (!place.startsWith(keyPrefix)) return place
     const [own = "", absent = ""] = place.slice(keyPrefix.length).split("|", 2)
     const isCurrent =
-      own === this.#id && absent.split(",").every((one) => this.#owner(read(one)[0]).returns <= read(one)[1])
+      own === this.#id && absent.split(",", maxNamed).every((one) => this.#owner(read(one)[0]).returns <= read(one)[1])
     return isCurrent ? place.slice(`${keyPrefix}${own}|${absent}|`.length) : undefined
   }
 
   /** The place of a key; or an owner that is back, with the number of its returns. */
   serve(absent: string, key: string, now: number): StandIn | string {
     let since = Number.NEGATIVE_INFINITY
-    for (const one of absent.split(",")) {
+    for (const one of absent.split(",", maxNamed)) {
       const [address, returns] = read(one)
       const owner = this.#owner(address)
       if (owner.returns > returns) return `${address} ${owner.returns}`
@@ -89,11 +101,25 @@ export class Absences {
     if (!owner.written.has(key)) owner.characters += key.length + place.length
     owner.written.set(key, place)
     if (owner.written.size > maxKeys || owner.characters > maxCharacters) forget(owner)
+    this.#unchecked += key.length + place.length
+    if (this.#unchecked > checkedAfter) this.#makeRoom()
+  }
+
+  /** Forgets the keys of the owners that were named longest ago, if all together are too many. */
+  #makeRoom(): void {
+    this.#unchecked = 0
+    let characters = 0
+    for (const [, owner] of [...this.#owners].reverse()) {
+      for (const keys of owner.lent === undefined ? [owner] : [owner, owner.lent]) {
+        if (characters + keys.characters > maxOfAll) forget(keys)
+        characters += keys.characters
+      }
+    }
   }
 
   /** All keys of these owners were written. */
   wroteAll(absent: string): void {
-    for (const one of absent.split(",")) forget(this.#owner(read(one)[0]))
+    for (const one of absent.split(",", maxNamed)) forget(this.#owner(read(one)[0]))
   }
 
   /** An owner is back. Returns what it has to know; undefined while another client is telling it. */
@@ -106,11 +132,13 @@ export class Absences {
     if (lent !== undefined) {
       if (now < lent.until) return undefined
       for (const [key, place] of lent.written) if (!owner.written.has(key)) owner.written.set(key, place)
+      owner.characters += lent.characters
       owner.isIncomplete ||= lent.isIncomplete
     }
-    const { isIncomplete, written } = owner
+    const { characters, isIncomplete, written } = owner
     const id = ++this.#lent
-    owner.lent = written.size === 0 && !isIncomplete ? undefined : { id, until: now + lease, written, isIncomplete }
+    owner.lent =
+      written.size === 0 && !isIncomplete ? undefined : { id, until: now + lease, written, characters, isIncomplete }
     owner.written = new Map()
     owner.characters = 0
     owner.isIncomplete = false
@@ -137,7 +165,8 @@ export class Absences {
     return true
   }
 
-  #owner(address: string): Owner {
+  #owner(named: string): Owner {
+    const address = named.slice(0, maxAddressLength)
     let owner = this.#owners.use(address)
     if (owner === undefined) {
       owner = {
@@ -148,13 +177,14 @@ export class Absences {
         isIncomplete: false,
         lent: undefined
       }
-      this.#owners.set(address, owner)
+      // A copy: a slice would keep all of its request in memory.
+      this.#owners.set(structuredClone(address), owner)
     }
     return owner
   }
 }
 
-const forget = (owner: Owner): void => {
+const forget = (owner: Owner | Lent): void => {
   owner.isIncomplete = true
   owner.written.clear()
   owner.characters = 0

@@ -6,7 +6,7 @@ import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
 import { Absences } from "./Absences.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace } from "./Keyspace.js"
-import { type NodeReply, ok } from "./ServerDialect.js"
+import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
 export interface Past {
@@ -23,6 +23,13 @@ export const returned = (owner = ""): NodeReply => ok(`${JSON.stringify({ Return
 
 const done = ok("{}\n")
 
+/** Objects take up to fifty times the memory of their JSON: none are made of longer stamps, or of more values. */
+const maxStampLength = 1024
+const maxParts = 120_000
+
+/** The characters of all stamps that are handed to an owner; beyond that, all its keys count as written. */
+const maxMoved = 2 * 1024 * 1024
+
 /** The keys of stamps, which end the entries that were loaded until they were made. `cache/ReservedKeys.ts` makes them. */
 const isStamp = /^\u0001(?:tag|prefix|\w+-generation):/
 
@@ -32,7 +39,7 @@ export const stampedAt = (key: string, json: JsonText | undefined): number | und
 
 /** {@link stampedAt} for an entry that is known to be a stamp. */
 export const atOf = (json: JsonText | undefined): number | undefined => {
-  if (json === undefined) return undefined
+  if (json === undefined || json.length > maxStampLength) return undefined
   let stamp: unknown = parse(stringOf(json))
   // In v1, a value is a document inside a string.
   if (typeof stamp === "string") stamp = parse(stamp)
@@ -68,7 +75,8 @@ export class Handover {
   }
 
   handle(body: JsonText, now: number): NodeReply {
-    const request = parse(stringOf(body))
+    if (problemOf(body) !== undefined) return done
+    const request: unknown = document.parts > maxParts ? { Written: null } : parse(stringOf(body))
     if (!isRecord(request)) return done
     if (typeof request.Returned === "string") return this.collect(request.Returned, now)
     if (typeof request.Told === "string") this.absences.told(request.Told, Number(request.Id))
@@ -80,13 +88,24 @@ export class Handover {
     const takeover = this.absences.returned(owner, now)
     if (takeover === undefined) return ok('{"Busy":true}\n')
     const { id, isIncomplete, returns, written } = takeover
-    const moved = Array.from(written).flatMap(([key, place]) => {
-      const value = key.charCodeAt(0) === 1 ? this.entries.use(place, now)?.value : undefined
-      return value === undefined || stampedAt(key, value) === undefined ? [] : [[key, stringOf(value)]]
-    })
-    const { standsInSince } = this.past
-    const Written = isIncomplete ? null : [...written.keys()]
-    return ok(`${JSON.stringify({ Returns: returns, Id: id, Since: standsInSince, Written, Moved: moved })}\n`)
+    const moved = this.stampsOf(written, now)
+    const { standsInSince: Since } = this.past
+    const Written = isIncomplete || moved === undefined ? null : [...written.keys()]
+    return ok(`${JSON.stringify({ Returns: returns, Id: id, Since, Written, Moved: moved ?? [] })}\n`)
+  }
+
+  /** The stamps among these keys; undefined if they are too many. */
+  private stampsOf(written: ReadonlyMap<string, string>, now: number) {
+    const stamps: Array<readonly [key: string, json: string]> = []
+    let characters = 0
+    for (const [key, place] of written) {
+      const value = isStamp.test(key) ? this.entries.use(place, now)?.value : undefined
+      if (value === undefined || atOf(value) === undefined) continue
+      characters += value.length
+      if (characters > maxMoved) return undefined
+      stamps.push([key, stringOf(value)])
+    }
+    return stamps
   }
 
   /** Takes what was written elsewhere, in one or more requests. The last one says since when the others know. */
@@ -99,8 +118,8 @@ export class Handover {
     }
     for (const moved of Array.isArray(Moved) ? Moved : []) {
       const [key = "", value = ""] = strings(moved)
-      const [own, other] = [stampedAt(key, entries.use(key, now)?.value), stampedAt(key, value)]
-      if (other === undefined || (own !== undefined && own >= other)) continue
+      const other = stampedAt(key, value)
+      if (other === undefined || (atOf(entries.use(key, now)?.value) ?? Number.NEGATIVE_INFINITY) >= other) continue
       entries.apply({ _tag: "Put", key, entry: { value, expiresAt: Number.POSITIVE_INFINITY } }, now)
     }
     if (typeof Since !== "number") return

@@ -146,6 +146,8 @@ export type Place = number
 
 /** One document at a time. The bytes that its methods return are valid until the next one is read. */
 export class JsonDocument {
+  /** How many values it has, on all levels. */
+  parts = 0
   private readonly scratch = new Uint8Array(4096)
   private text: Uint8Array = this.scratch
   private at = 0
@@ -271,7 +273,7 @@ export class JsonDocument {
   /** Reads a value with all that is in it. Not recursive: the stack would end earlier. */
   private readValue(): void {
     const { members, open } = this
-    for (;;) {
+    for (this.parts = 1; ; this.parts++) {
       const byte = this.peek()
       if (byte === openBrace || byte === openBracket) {
         if (open.count === maxDepth) throw tooDeep
