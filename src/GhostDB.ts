@@ -11,6 +11,7 @@ import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { CacheEvent } from "./cache/CacheEvents.js"
+import * as CacheEvents from "./cache/CacheEvents.js"
 import * as FailOpen from "./cache/FailOpen.js"
 import * as ManyKeys from "./cache/ManyKeys.js"
 import * as PerClient from "./cache/PerClient.js"
@@ -211,7 +212,7 @@ export const expireTags: typeof GhostDB.expireTags = (tags) => Effect.flatMap(ta
  * @since 0.1.0
  */
 export const cacheEvents: typeof GhostDB.cacheEvents = /* @__PURE__ */ Stream.unwrap(
-  /* @__PURE__ */ Effect.map(tag, (db) => PerClient.of(db).events.stream)
+  /* @__PURE__ */ Effect.map(tag, (db) => CacheEvents.stream(PerClient.of(db).shared.listeners))
 )
 
 /**

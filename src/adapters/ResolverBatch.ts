@@ -43,7 +43,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
   ttl
 }: ResolverBatch<A, F, E, R, X, G>): Effect.Effect<void, never, GhostDB | R> =>
   Effect.gen(function* () {
-    const calls = Calls.of(PerClient.of(db).shared)
+    const calls = Calls.of(PerClient.of(db))
     const lookups = yield* Effect.catchAllDefect(store.getMany(keys), (defect) =>
       Effect.as(Outage.recordNotRead(db, defect), noLookups)
     )

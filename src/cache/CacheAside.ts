@@ -25,6 +25,7 @@ import * as ClientMetrics from "../telemetry/ClientMetrics.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import * as BulkLoader from "./BulkLoader.js"
 import type { CacheEvent } from "./CacheEvents.js"
+import * as CacheEvents from "./CacheEvents.js"
 import * as Calls from "./Calls.js"
 import * as Entries from "./Entries.js"
 import type * as EntryFormat from "./EntryFormat.js"
@@ -137,7 +138,7 @@ abstract class Lookup<A, E, R, F> {
   }
 
   protected get calls(): Calls.Calls {
-    return Calls.of(this.state.shared)
+    return Calls.of(this.state)
   }
 
   /** The answers by key. Keys that the loader has no value for are absent. */
@@ -154,7 +155,7 @@ abstract class Lookup<A, E, R, F> {
   /** Reports an outcome as an event, and on the caller's span. */
   private report(type: CacheEvent["type"], key: string): void {
     this.outcome = type
-    this.state.events.emit(type, key)
+    CacheEvents.emit(this.state.shared.listeners, type, key)
   }
 
   protected count(metric: typeof ClientMetrics.cacheAsideHits, type: CacheEvent["type"], key: string): void {
@@ -492,7 +493,7 @@ abstract class Lookup<A, E, R, F> {
       const outages = led.flatMap(({ key, outage }) => (outage === undefined ? [] : [{ key, outage }]))
       const [first] = outages
       if (first !== undefined && freshness.onOutage === "run") {
-        for (const { key } of outages) this.state.events.emit("Outage", key)
+        for (const { key } of outages) CacheEvents.emit(this.state.shared.listeners, "Outage", key)
         yield* Outage.record(db, first.outage, outages.length)
       }
       const served = led.filter(({ outage }) => outage === undefined)
@@ -564,9 +565,9 @@ abstract class Lookup<A, E, R, F> {
               Effect.catchAll((error) => Effect.succeed(failed<A, E>(Cause.fail(error))))
             )
       return Effect.tap(guarded, (outcome) => {
-        if (outcome?._tag === "Ran") state.events.emit("Refreshed", key)
+        if (outcome?._tag === "Ran") CacheEvents.emit(state.shared.listeners, "Refreshed", key)
         if (outcome?._tag !== "Failed") return Effect.void
-        state.events.emit("RefreshFailed", key)
+        CacheEvents.emit(state.shared.listeners, "RefreshFailed", key)
         return Outage.recordFailedRefresh(db, outcome.cause)
       })
     })
@@ -581,13 +582,8 @@ abstract class Lookup<A, E, R, F> {
     options: Calls.BackgroundOptions,
     work: (call: Calls.Call) => Effect.Effect<Outcome<A, E> | undefined, never, R>
   ): Effect.Effect<Calls.Joined, never, R> {
-    return this.calls.background(
-      this.clock,
-      key,
-      this.entries.variantFor(this.state),
-      options,
-      (effect, onEnd) => this.state.fork(effect, onEnd),
-      (call) => Effect.scopedWith((scope) => Effect.provideService(work(call), Scope.Scope, scope))
+    return this.calls.background(this.clock, key, this.entries.variantFor(this.state), options, (call) =>
+      Effect.scopedWith((scope) => Effect.provideService(work(call), Scope.Scope, scope))
     )
   }
 }

@@ -36,29 +36,23 @@ export interface CacheEvent {
   readonly key: string
 }
 
-/** The events of one client. */
-export class CacheEvents {
-  readonly #listeners = new Set<(event: CacheEvent) => void>()
+/** Costs nothing without listeners. */
+export const emit = (listeners: Set<(event: CacheEvent) => void>, type: CacheEvent["type"], key: string): void => {
+  for (const listener of listeners) listener({ type, key })
+}
 
-  /** Costs nothing without listeners. */
-  emit(type: CacheEvent["type"], key: string): void {
-    if (this.#listeners.size === 0) return
-    const event = { type, key }
-    for (const listener of this.#listeners) listener(event)
-  }
-
-  /** All events from now on. A slow consumer loses the oldest ones. */
-  readonly stream: Stream.Stream<CacheEvent> = Stream.unwrapScoped(
-    Effect.gen(this, function* () {
+/** All events from now on. A slow consumer loses the oldest ones. */
+export const stream = (listeners: Set<(event: CacheEvent) => void>): Stream.Stream<CacheEvent> =>
+  Stream.unwrapScoped(
+    Effect.gen(function* () {
       const queue = yield* Queue.sliding<CacheEvent>(4096)
       const listener = (event: CacheEvent) => {
         queue.unsafeOffer(event)
       }
       yield* Effect.acquireRelease(
-        Effect.sync(() => this.#listeners.add(listener)),
-        () => Effect.sync(() => this.#listeners.delete(listener))
+        Effect.sync(() => listeners.add(listener)),
+        () => Effect.sync(() => listeners.delete(listener))
       )
       return Fibers.stayStream(Stream.fromQueue(queue))
     })
   )
-}

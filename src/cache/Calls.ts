@@ -14,12 +14,39 @@ import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
 import type { Fence } from "../model/Fence.js"
 import * as Fibers from "../runtime/Fibers.js"
-import * as Moment from "../runtime/Moment.js"
 import * as CallState from "./CallState.js"
+import { type Door, type Guest, type Shared, version, type Write, type WriteOptions } from "./Door.js"
 import * as Intent from "./Intent.js"
+import * as PerClient from "./PerClient.js"
 
 /** What a call is: it reads the entry, loads a value that is missing, or one that is to replace an old one. */
 export type Kind = "lookup" | "load" | "refresh"
+
+/** Callers share a call only if its result means the same to them. */
+export interface Variant {
+  /** The services of one client may answer differently. */
+  readonly door: Door
+  /** The same for stores whose entries are interchangeable. */
+  readonly shape: string
+}
+
+let moments = 0
+let isMomentOver = true
+
+const endMoment = () => {
+  moments++
+  isMomentOver = true
+}
+
+/**
+ * The number of this moment: of what a process does between two messages from outside. What begins in one moment cannot
+ * know of anything that another process has done since the moment began.
+ */
+const moment = (): number => {
+  if (isMomentOver) queueMicrotask(endMoment)
+  isMomentOver = false
+  return moments
+}
 
 /** Work in flight. */
 export interface Call {
@@ -44,8 +71,7 @@ class OwnedCall implements Call {
   constructor(
     readonly key: string,
     readonly kind: Kind,
-    /** Calls of one key whose results differ must not be shared. */
-    readonly variant: string,
+    readonly variant: Variant | undefined,
     public state: CallState.CallState
   ) {}
 }
@@ -53,6 +79,8 @@ class OwnedCall implements Call {
 /** Those that wait for a call. */
 interface Audience {
   readonly ended: Deferred.Deferred<void>
+  /** Of other copies of the package. */
+  readonly followers: Array<() => void>
   readonly waiters: Set<Waiter>
   /** The fiber of a background call: it is interrupted when the last caller leaves, unless the call is kept. */
   fiber: Fiber.Fiber<unknown> | undefined
@@ -62,20 +90,24 @@ interface Audience {
 /** A caller that waits. */
 interface Waiter {
   /** The calls whose work waits with it. */
-  readonly own: ReadonlySet<Call>
+  readonly own: ReadonlySet<object>
 }
 
-/** The calls whose work the fiber is part of. It runs its own where it would wait for one of them, and so for itself. */
-const ofFiber = /* @__PURE__ */ Fibers.inherited<ReadonlySet<Call>>("effect-ghostdb/Calls/within", new Set())
+/**
+ * The calls whose work the fiber is part of. It runs its own where it would wait for one of them, and so for itself.
+ * Those of other copies of the package are among them, and are not looked into.
+ */
+const ofFiber = /* @__PURE__ */ Fibers.inherited<ReadonlySet<object>>(`effect-ghostdb/${version}/within`, new Set())
+
+const isOpen = (call: object): call is OwnedCall => call instanceof OwnedCall && call.state._tag !== "ended"
 
 /** These calls, and all whose work waits for one of them, perhaps by way of others. */
-const withWaiting = (calls: ReadonlySet<Call>): ReadonlySet<Call> => {
+const withWaiting = (calls: ReadonlySet<object>): ReadonlySet<object> => {
   if (calls.size === 0) return calls
   const all = new Set(calls)
   // The loop also visits what it adds.
   for (const call of all) {
-    if (call.state._tag === "ended") continue
-    for (const { own } of owned(call).audience?.waiters ?? []) for (const other of own) all.add(other)
+    if (isOpen(call)) for (const { own } of call.audience?.waiters ?? []) for (const other of own) all.add(other)
   }
   return all
 }
@@ -86,9 +118,7 @@ export const within = <A, E, R>(calls: ReadonlyArray<Call>, work: Effect.Effect<
 
 /** Whether work for a key is that of the fiber, or waits for it. A fiber may outlive the work that forked it. */
 export const isWithin = (key: string): Effect.Effect<boolean> =>
-  Effect.map(ofFiber.get, (own) =>
-    [...withWaiting(own)].some((call) => call.key === key && call.state._tag !== "ended")
-  )
+  Effect.map(ofFiber.get, (own) => [...withWaiting(own)].some((call) => isOpen(call) && call.key === key))
 
 /** Starts work in the background. Calls `onEnd` when it has ended, even if it was interrupted before it started. */
 export type Fork<R> = <A, E>(
@@ -122,12 +152,12 @@ export interface Joined {
 }
 
 /** What {@link Calls.lead} has done, and what is left to wait for. */
-export interface Shared<A> {
+export interface Leading<A> {
   readonly led: ReadonlyArray<Led<A>>
   readonly joined: ReadonlyArray<Joined>
 }
 
-const nothing: Shared<never> = { led: [], joined: [] }
+const nothing: Leading<never> = { led: [], joined: [] }
 
 /** A call whose value is stored. */
 export interface Stored {
@@ -136,40 +166,21 @@ export interface Stored {
   readonly fence?: Fence | undefined
 }
 
-/** The owner of a client's calls. */
-export interface Holder {
-  /** Created with the first call. */
-  calls: Calls | undefined
-  /** How long a command takes at most, in milliseconds. */
-  readonly deadline: number
-  /**
-   * Whether work can vanish without a result when the request of the caller that started it ends: see
-   * `Transport.Connections`.
-   */
-  readonly isolatesCallers: boolean
-}
-
 /** The calls of a client. */
-export const of = (holder: Holder): Calls =>
-  (holder.calls ??= new Calls(holder.isolatesCallers ? holder.deadline : undefined))
+export const of: (door: Door) => Calls = /* @__PURE__ */ PerClient.slot((shared) => {
+  const calls = new Calls(shared)
+  shared.guests.push(calls)
+  return calls
+})
 
 /** The work in flight of one client. */
-export class Calls {
+export class Calls implements Guest {
   /** The calls of a key are linked, the latest first. */
   #calls = new Map<string, OwnedCall>()
   /** The number of calls that were added to that map. */
   #added = 0
-  readonly #trust: number | undefined
 
-  /** `trust`: milliseconds after which another caller's call counts as lost. Default: never, since calls end by themselves. */
-  constructor(trust?: number) {
-    this.#trust = trust
-  }
-
-  /** Whether there is no work in flight. */
-  get isIdle(): boolean {
-    return this.#calls.size === 0
-  }
+  constructor(readonly shared: Shared) {}
 
   /** Whether no other caller looks for the key. */
   isFree(key: string): boolean {
@@ -177,13 +188,13 @@ export class Calls {
   }
 
   /** A lookup that this caller leads. {@link end} must follow. */
-  look(key: string, variant: string): Call {
-    return this.#add(new OwnedCall(key, "lookup", variant, CallState.looking(Moment.current())))
+  look(key: string, variant: Variant): Call {
+    return this.#add(new OwnedCall(key, "lookup", variant, CallState.looking(moment())))
   }
 
   /** A call that no caller joins; it shows whether its key is written meanwhile. {@link end} must follow. */
   watch(key: string): Call {
-    return this.#add(new OwnedCall(key, "load", "", CallState.alone))
+    return this.#add(new OwnedCall(key, "load", undefined, CallState.alone))
   }
 
   /**
@@ -194,9 +205,9 @@ export class Calls {
     clock: Clock.Clock,
     kind: "lookup" | "load",
     keys: ReadonlyArray<string>,
-    variant: string,
+    variant: Variant,
     work: (led: ReadonlyArray<Call>) => Effect.Effect<ReadonlyArray<A>, E, R>
-  ): Effect.Effect<Shared<A>, E, R> {
+  ): Effect.Effect<Leading<A>, E, R> {
     if (keys.length === 0) return Effect.succeed(nothing)
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(ofFiber.get, (own) => {
@@ -232,9 +243,8 @@ export class Calls {
   background<A, R>(
     clock: Clock.Clock,
     key: string,
-    variant: string,
+    variant: Variant,
     { joinableFor, kind, limit, onLimit }: BackgroundOptions,
-    fork: Fork<R>,
     work: (call: Call) => Effect.Effect<A, never, R>
   ): Effect.Effect<Joined, never, R> {
     return Effect.flatMap(ofFiber.get, (own) => {
@@ -256,7 +266,9 @@ export class Calls {
           return onLimit
         }),
         (limited) =>
-          fork(limited, (exit) => this.end(call, Exit.isSuccess(exit) ? Option.getOrUndefined(exit.value) : undefined)),
+          PerClient.fork(this, limited, (exit) =>
+            this.end(call, Exit.isSuccess(exit) ? Option.getOrUndefined(exit.value) : undefined)
+          ),
         Effect.map((fiber) => {
           audience.fiber = fiber
           return { call, isOwn: true, isLate: false }
@@ -305,7 +317,10 @@ export class Calls {
     const call = owned(ending)
     if (call.state._tag === "ended") return
     call.state = CallState.end(call.state, result)
-    if (call.audience !== undefined) Deferred.unsafeDone(call.audience.ended, Exit.void)
+    if (call.audience !== undefined) {
+      Deferred.unsafeDone(call.audience.ended, Exit.void)
+      for (const onEnd of call.audience.followers) onEnd()
+    }
     let before = this.#calls.get(call.key)
     if (before === call) {
       if (call.next === undefined) this.#calls.delete(call.key)
@@ -335,10 +350,12 @@ export class Calls {
     return Effect.suspend(() => {
       const wanted = results.filter(({ call }) => CallState.isWanted(call.state))
       this.loaded(wanted)
-      const storing = new Intent.Storing(this, new Map(wanted.map(({ call, fence }) => [call.key, fence])))
+      const fences = new Map(wanted.map(({ call, fence }) => [call.key, fence]))
+      const storing = { client: this.shared, fences, isOver: false }
       return Effect.ensuring(
         Intent.run({ storing }, store(wanted)),
         Effect.sync(() => {
+          // A wrapper of the client may leave fibers behind that write later.
           storing.isOver = true
           for (const { call, fence } of wanted) if (fence?.isOutdated === true) this.refuse(call)
         })
@@ -347,23 +364,54 @@ export class Calls {
   }
 
   /**
-   * Detaches the work in flight for a key that the user is about to write. If an older value is being stored at this moment,
-   * the returned effect waits for that.
+   * Runs a write after detaching the work in flight for its keys. If a value is being stored for one of them, the write
+   * waits for that first, within its deadline. What stores loaded values detaches nothing.
    */
-  write(key: string): Effect.Effect<void> | undefined {
-    let before: Effect.Effect<void> | undefined
-    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      call.state = CallState.detach(call.state)
-      if (!CallState.isStoring(call.state)) continue
-      const stored = Effect.asVoid(this.#await(audienceOf(call).ended))
-      before = before === undefined ? stored : Effect.zipLeft(before, stored)
-    }
-    return before
+  writing<A, E, R>(keys: ReadonlyArray<string>, write: Write<A, E, R>, how?: WriteOptions): Effect.Effect<A, E, R> {
+    if (this.#calls.size === 0) return write(how)
+    return Effect.flatMap(Intent.current, ({ storing }) => {
+      const fences = storing?.client === this.shared && !storing.isOver ? storing.fences : undefined
+      const written = keys.filter((key) => fences?.has(key) !== true)
+      const detach = () => written.flatMap((key) => this.#detach(key))
+      const before = detach()
+      if (before.length === 0) return write(fences === undefined ? how : { ...how, fences })
+      // Other values may be stored while it waits.
+      const settle = (before: ReadonlyArray<Call>): Effect.Effect<void> =>
+        before.length === 0
+          ? Effect.void
+          : Effect.flatMap(
+              Effect.forEach(before, (call) => (isOpen(call) ? this.#await(audienceOf(call).ended) : Effect.void)),
+              () => settle(detach())
+            )
+      return Effect.flatMap(Effect.clock, (clock) => {
+        const startedAt = how?.startedAt ?? Fibers.now(clock)
+        const stored = Effect.timeoutOption(Effect.interruptible(settle(before)), this.shared.deadline)
+        return Effect.flatMap(stored, () => write({ startedAt, fences }))
+      })
+    })
   }
 
-  /** {@link write} for every key. */
-  writeAll(): void {
-    for (const key of this.#calls.keys()) this.write(key)
+  flushing(): void {
+    for (const key of this.#calls.keys()) this.#detach(key)
+  }
+
+  follow(key: string, onEnd: () => void): boolean {
+    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
+      if (call.state._tag !== "loading" || call.state.joinableUntil !== Number.POSITIVE_INFINITY) continue
+      audienceOf(call).followers.push(onEnd)
+      return true
+    }
+    return false
+  }
+
+  /** Detaches the calls of a key. Returns those whose older value is being stored at this moment. */
+  #detach(key: string): ReadonlyArray<Call> {
+    const storing: Array<Call> = []
+    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
+      call.state = CallState.detach(call.state)
+      if (CallState.isStoring(call.state)) storing.push(call)
+    }
+    return storing
   }
 
   /** Stops callers from joining the work in flight. If another caller then runs its own, the older value is not stored. */
@@ -384,16 +432,16 @@ export class Calls {
   #joinable(
     clock: Clock.Clock,
     key: string,
-    variant: string,
+    variant: Variant,
     kind: "lookup" | "load",
-    waiting: ReadonlySet<Call>
+    waiting: ReadonlySet<object>
   ): Joined | undefined {
     let lookup: OwnedCall | undefined
     for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
       const { state } = call
-      if (call.variant !== variant || waiting.has(call)) continue
+      if (call.variant?.door !== variant.door || call.variant.shape !== variant.shape || waiting.has(call)) continue
       if (state._tag === "looking") {
-        if (kind === "lookup" && state.moment === Moment.current()) lookup = call
+        if (kind === "lookup" && state.moment === moment()) lookup = call
       } else if (state._tag === "loading") {
         if (state.joinableUntil === Number.POSITIVE_INFINITY || Fibers.now(clock) < state.joinableUntil) {
           // Until a refresh ends, there is an old value to look at.
@@ -401,7 +449,12 @@ export class Calls {
         } else if (kind === "load") call.state = CallState.detach(state)
       } else if (state._tag === "storing" && kind === "load") return joining(call, true)
     }
-    return lookup && joining(lookup)
+    if (kind === "lookup") return lookup && joining(lookup)
+    // Another copy's load may itself wait for this fiber's, or be lost, and nothing here would show it.
+    if (this.shared.guests.length === 1 || waiting.size > 0 || this.shared.isolatesCallers) return undefined
+    const call = new OwnedCall(key, kind, variant, CallState.loading())
+    const isFollowed = this.shared.guests.some((guest) => guest !== this && guest.follow(key, () => this.end(call)))
+    return isFollowed ? joining(call, true) : undefined
   }
 
   /** Waits for the end of a call, but not for longer than others may join it. */
@@ -419,9 +472,9 @@ export class Calls {
   /** Waits for the end of work; none if the work is lost. The caller resumes in its own request, whichever request completes it. */
   #await(ended: Deferred.Deferred<void>): Effect.Effect<Option.Option<void>> {
     const wait = Fibers.stay(Deferred.await(ended))
-    if (this.#trust === undefined) return Effect.asSome(wait)
+    if (!this.shared.isolatesCallers) return Effect.asSome(wait)
     const here = Effect.flatten(Effect.promise((signal) => Effect.runPromiseExit(wait, { signal })))
-    return Effect.timeoutOption(Effect.interruptible(here), this.#trust)
+    return Effect.timeoutOption(Effect.interruptible(here), this.shared.deadline)
   }
 
   /** A caller leaves a call in flight. One that did so by choice still wants the result; otherwise the last one ends a background call. */
@@ -459,6 +512,7 @@ const audienceOf = (call: Call): Audience => {
   const own = owned(call)
   own.audience ??= {
     ended: Deferred.unsafeMake(FiberId.none),
+    followers: [],
     waiters: new Set(),
     fiber: undefined,
     isKept: false

@@ -14,6 +14,8 @@ import type { Json } from "../model/Json.js"
 import { shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
+import type { Variant } from "./Calls.js"
+import type { Door } from "./Door.js"
 import * as EntryFormat from "./EntryFormat.js"
 import * as ExactJson from "./ExactJson.js"
 import * as Freshness from "./Freshness.js"
@@ -38,7 +40,7 @@ export interface Entries<A, R> {
   /** The store's own options. */
   readonly freshness: Freshness.Freshness<A>
   /** How callers share their work: the same for stores whose entries are interchangeable. */
-  readonly variantFor: (state: PerClient.PerClient) => string
+  readonly variantFor: (door: Door) => Variant
   /** The keys of the stamps that can invalidate an entry with these tags. */
   readonly stampKeys: (tags: ReadonlyArray<string>) => ReadonlyArray<string>
   /** The JSON of a value. Fails if JSON cannot represent it exactly; the error names the key and the path. */
@@ -59,15 +61,13 @@ export const make = <A, I, R>(
 ): Entries<A, R> => {
   const encode = Schema.encode(schema)
   const { longest } = freshness
-  let variant: { readonly client: string; readonly name: string } | undefined
+  let shape: string | undefined
   return {
     format,
     freshness,
-    variantFor: ({ name }) => {
-      if (variant?.client !== name) {
-        variant = { client: name, name: `${name}:${format.name}:${SchemaKey.of(schema.ast)}` }
-      }
-      return variant.name
+    variantFor: (door) => {
+      shape ??= `${format.name}:${SchemaKey.of(schema.ast)}`
+      return { door, shape }
     },
     stampKeys: (tags) => {
       const keys = tags.map(ReservedKeys.tag)
@@ -427,7 +427,6 @@ const reporting = <A, E, R>(
   keys: ReadonlyArray<string>,
   write: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
-  const state = PerClient.of(db)
-  if (state.shared.reportsWrites) return write
-  return state.writing(keys, () => write)
+  const { shared } = PerClient.of(db)
+  return shared.scope === undefined ? Effect.suspend(() => PerClient.writing(shared, keys, () => write)) : write
 }

@@ -12,7 +12,7 @@ export interface Missed {
 
 /**
  * The fences of keys that are about to be loaded, in their order. Where the lookups gave none, it asks for them, in one operation.
- * `isExact`: see {@link PerClient.Shared.fences}.
+ * `isExact`: see `Door.Shared.fences`.
  */
 export const of = (
   db: GhostDBService,

@@ -1,20 +1,14 @@
 import type * as Effect from "effect/Effect"
 import type { Fence } from "../model/Fence.js"
 import * as Fibers from "../runtime/Fibers.js"
+import { type Shared, version } from "./Door.js"
 
-/**
- * The loaded values that are being stored, by key. They detach no calls, as writes of the user's do, and each has a fence if its server
- * gave one.
- */
-export class Storing {
-  /** A wrapper of the client may leave fibers behind that write later. */
-  isOver = false
-
-  constructor(
-    /** The client's calls. */
-    readonly calls: object,
-    readonly fences: ReadonlyMap<string, Fence | undefined>
-  ) {}
+/** Loaded values that are being stored. They detach no calls of their client, as writes of the user's do. */
+interface Storing {
+  readonly client: Shared
+  /** By key; each has a fence if its server gave one. */
+  readonly fences: ReadonlyMap<string, Fence | undefined>
+  readonly isOver: boolean
 }
 
 /** What a policy requires of the commands that it runs, whichever decorators the client has. */
@@ -34,7 +28,7 @@ export interface Intent {
 }
 
 // A service that a user has written around the client may run commands concurrently, or with a timeout.
-const intent = /* @__PURE__ */ Fibers.inherited<Intent>("effect-ghostdb/Intent/2", {})
+const intent = /* @__PURE__ */ Fibers.inherited<Intent>(`effect-ghostdb/${version}/Intent`, {})
 
 /** The intent of the fiber's commands, and of those that it forks. */
 export const current: Effect.Effect<Intent> = intent.get

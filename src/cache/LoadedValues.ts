@@ -10,14 +10,16 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import { Ttl } from "../model/Ttl.js"
+import * as CacheEvents from "./CacheEvents.js"
 import * as CallState from "./CallState.js"
 import * as Calls from "./Calls.js"
+import type { Door } from "./Door.js"
 import * as Entries from "./Entries.js"
 import * as EntryFormat from "./EntryFormat.js"
 import type * as Freshness from "./Freshness.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as Outage from "./Outage.js"
-import type * as PerClient from "./PerClient.js"
+import * as PerClient from "./PerClient.js"
 import * as Stamps from "./Stamps.js"
 
 /** How failures of the effect are cached. */
@@ -35,7 +37,7 @@ export interface StoreTarget<A, R, F> {
   readonly entries: Entries.Entries<A, R>
   readonly freshness: Freshness.Freshness<A>
   readonly failures: Failures<F, R> | undefined
-  readonly state: PerClient.PerClient
+  readonly state: Door
 }
 
 /** A value that was loaded. */
@@ -66,7 +68,7 @@ export const end = (
 ): Effect.Effect<unknown> =>
   ended.length === 0
     ? Effect.void
-    : Calls.of(state.shared).store(ended, (wanted) => ManyKeys.of(db).delete(wanted.map(({ call }) => call.key)))
+    : Calls.of(state).store(ended, (wanted) => ManyKeys.of(db).delete(wanted.map(({ call }) => call.key)))
 
 /**
  * Stores values in one operation, each with the TTL of the options. The results are by key. The caller gets its value even if
@@ -81,7 +83,7 @@ export const store = <A, R, F>(
 ): Effect.Effect<ReadonlyMap<string, Exit.Exit<Ran<A>>>, never, R> =>
   Effect.gen(function* () {
     const notStored = (call: Calls.Call) => {
-      state.events.emit("NotStored", call.key)
+      CacheEvents.emit(state.shared.listeners, "NotStored", call.key)
       return isRefresh ? end({ db, state }, [{ call }]) : Effect.void
     }
     const results = new Map<string, Exit.Exit<Ran<A>>>()
@@ -103,7 +105,7 @@ export const store = <A, R, F>(
       }
     }
     if (writes.length === 0) return results
-    const answers = yield* Calls.of(state.shared).store(writes, (wanted) =>
+    const answers = yield* Calls.of(state).store(writes, (wanted) =>
       Effect.map(ManyKeys.of(db).put(wanted.map(({ entry }) => entry)), (results) =>
         ManyKeys.zip(
           wanted.map(({ call }) => call.key),
@@ -119,11 +121,11 @@ export const store = <A, R, F>(
       if (outage !== undefined) {
         outages.push(outage)
         // No server has said whether the key was written meanwhile: whoever joined the load looks again.
-        Calls.of(state.shared).refuse(call)
+        Calls.of(state).refuse(call)
       }
       const isStored = answer?._tag === "Right" && answer.right === "STORED"
       if (outage === undefined && !isStored) yield* notStored(call)
-      else state.events.emit(isStored ? "Stored" : "Outage", call.key)
+      else CacheEvents.emit(state.shared.listeners, isStored ? "Stored" : "Outage", call.key)
       results.set(call.key, Exit.succeed(ran(value, Option.some(json), Option.fromNullable(outage))))
     }
     const [outage] = outages
@@ -146,7 +148,7 @@ const checkStamps = (
     for (const { call, loadedAt, stamps } of joined) {
       const own = Either.all(stamps.flatMap((key) => found.get(key) ?? []))
       if (Either.isRight(own) && own.right.some((stamp) => Stamps.hasEnded(stamp, loadedAt))) {
-        Calls.of(state.shared).refuse(call)
+        Calls.of(state).refuse(call)
       }
     }
   })
@@ -159,12 +161,12 @@ export const storeLater = <A, R, F>(
   time: Entries.LoadTime
 ): Effect.Effect<ReadonlyMap<string, Exit.Exit<Ran<A>>>, never, R> =>
   Effect.suspend(() => {
-    const calls = Calls.of(target.state.shared)
+    const calls = Calls.of(target.state)
     const own = loaded
       .filter(({ call }) => CallState.isWanted(call.state))
       .map(({ call, fence, value }) => ({ call: calls.watch(call.key), fence, value }))
     return Effect.as(
-      target.state.fork(store(target, own, time), () => {
+      PerClient.fork(target.state, store(target, own, time), () => {
         for (const { call } of own) calls.end(call)
       }),
       new Map(loaded.map(({ call, value }) => [call.key, Exit.succeed(ran(value))]))
@@ -193,7 +195,7 @@ export const remember = <A, R, F>(
     const entry = { ...EntryFormat.value(json.value, expiresAt), _tag: "Failure", loadedAt, tags } as const
     const value = EntryFormat.exact.write(entry)
     const ttl = Ttl.forServer(failures.lifetime)
-    const results = yield* Calls.of(state.shared).store(failed, (wanted) =>
+    const results = yield* Calls.of(state).store(failed, (wanted) =>
       ManyKeys.of(db).put(wanted.map(({ call }) => ({ key: call.key, value, ttl })))
     )
     yield* checkStamps(
@@ -205,7 +207,7 @@ export const remember = <A, R, F>(
     const [outage] = outages
     if (outage !== undefined) {
       // As for values.
-      for (const { call } of failed) Calls.of(state.shared).refuse(call)
+      for (const { call } of failed) Calls.of(state).refuse(call)
       yield* Outage.record(db, outage, outages.length)
     }
     const refused = errors.find((error) => !Outage.isOutage(error))

@@ -99,7 +99,7 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
       const after = yield* db.get(lockKey)
       return Option.isNone(after) || isOwn(after)
     }),
-    release: Effect.suspend(() => (added ? Effect.asVoid(PerClient.of(db).fork(release)) : Effect.void))
+    release: Effect.suspend(() => (added ? Effect.asVoid(PerClient.fork(PerClient.of(db), release)) : Effect.void))
   }
 }
 

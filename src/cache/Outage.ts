@@ -22,13 +22,13 @@ interface LoggedWarning {
   readonly suppressed: number
 }
 
-const warnings = () => new Map<string, LoggedWarning>()
+const warnings = /* @__PURE__ */ PerClient.slot(() => new Map<string, LoggedWarning>())
 
 /** Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the last. */
 const warn = (db: GhostDBService, message: string, reason: string): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
     const now = Fibers.now(clock)
-    const known = PerClient.slot(PerClient.of(db), "Outage", warnings)
+    const known = warnings(PerClient.of(db))
     const last = known.get(message)
     if (last !== undefined && now - last.loggedAt < interval) {
       known.set(message, { ...last, suppressed: last.suppressed + 1 })

@@ -23,6 +23,7 @@ import type { Json } from "../model/Json.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { Lru } from "../runtime/Lru.js"
+import * as Calls from "./Calls.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as PerClient from "./PerClient.js"
@@ -90,9 +91,9 @@ class Memory {
   }
 }
 
-const makeMemory = () => new Memory()
+const memories = /* @__PURE__ */ PerClient.slot(() => new Memory())
 
-const memoryOf = (db: GhostDBService) => PerClient.slot(PerClient.of(db), "Stamps", makeMemory)
+const memoryOf = (db: GhostDBService) => memories(PerClient.of(db))
 
 const isLater = (one: Stamp, other: Stamp) => one.at > other.at || (one.at === other.at && one.id > other.id)
 
@@ -134,7 +135,7 @@ const heal = (db: GhostDBService): Effect.Effect<void> =>
             })
           : Effect.void
       }),
-      (healing) => state.fork(healing),
+      (healing) => PerClient.fork(state, healing),
       Effect.asVoid
     )
   })
@@ -215,7 +216,7 @@ const declare = (db: GhostDBService, key: string): Effect.Effect<Stamp> =>
     const stamp = memory.next(key, now)
     memory.remember(key, stamp)
     // Later callers must not get a value whose loading started before the stamp.
-    PerClient.of(db).shared.calls?.retire()
+    Calls.of(PerClient.of(db)).retire()
     return Effect.as(heal(db), stamp)
   })
 

@@ -59,20 +59,14 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Either.Either
 
 // Values
 
-/** A value for each fiber. Forked fibers start with the initial value. */
+/** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */
 export interface Local<A> {
   readonly get: Effect.Effect<A>
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
-export const local = <A>(name: string, initial: A): Local<A> => {
-  const ref = globalValue(name, () => FiberRef.unsafeMake(initial, { fork: () => initial }))
-  return { get: FiberRef.get(ref), locallyWith: (effect, change) => Effect.locallyWith(effect, ref, change) }
-}
-
-/** {@link local}, but forked fibers start with the value of their parent. */
 export const inherited = <A>(name: string, initial: A): Local<A> => {
-  const ref = globalValue(name, () => FiberRef.unsafeMake(initial))
+  const ref = globalValue(name, () => FiberRef.unsafeMake(initial, { join: (own) => own }))
   return { get: FiberRef.get(ref), locallyWith: (effect, change) => Effect.locallyWith(effect, ref, change) }
 }
 

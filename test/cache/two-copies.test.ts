@@ -76,6 +76,37 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
     )
   )
 
+  it.effect("a load may look up its own key by the other copy", () =>
+    scene((mine, other) =>
+      Effect.gen(function* () {
+        expect(yield* storeOf(mine).getOrElse("a", storeOf(other).getOrElse("a", Effect.succeed(1)))).toBe(1)
+      })
+    )
+  )
+
+  it.effect("the door has what its version promises", () =>
+    scene((mine, other) =>
+      Effect.gen(function* () {
+        for (const copy of [mine, other]) yield* storeOf(copy).getOrElse("a", Effect.succeed(1))
+        const db = yield* mine.GhostDB
+        const { shared, ...own } = Reflect.get(db, Symbol.for("effect-ghostdb/Door/1"))
+        expect(own).toEqual({ failsOpen: false, isNear: false })
+        expect(shared.guests).toHaveLength(2)
+        expect(Object.keys(shared)).toEqual(
+          expect.arrayContaining([
+            "scope",
+            "deadline",
+            "isolatesCallers",
+            "isTraced",
+            "registry",
+            "listeners",
+            "fences"
+          ])
+        )
+      })
+    )
+  )
+
   it.effect("background work ends with the client", () =>
     Effect.gen(function* () {
       const [mine, other] = copies()

@@ -97,8 +97,8 @@ export const bugs: ReadonlyArray<Bug> = [
     changes: [
       {
         file: "src/cache/Calls.ts",
-        find: "    let before: Effect.Effect<void> | undefined\n",
-        put: "    let before: Effect.Effect<void> | undefined\n    if (key !== '') return undefined\n"
+        find: "    const storing: Array<Call> = []\n",
+        put: "    const storing: Array<Call> = []\n    if (key !== '') return storing\n"
       }
     ]
   },

@@ -59,30 +59,12 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Result.Result
 
 // Values
 
-/** A value for each fiber, stored with its fiber. Forked fibers start with the initial value. */
+/** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */
 export interface Local<A> {
   readonly get: Effect.Effect<A>
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
-export const local = <A>(name: string, initial: A): Local<A> => {
-  const ref = Context.Reference<{ readonly fiber?: number; readonly value: A }>(name, {
-    defaultValue: () => ({ value: initial })
-  })
-  const valueOf = (fiber: Fiber.Fiber<unknown, unknown>): A => {
-    const held = fiber.getRef(ref)
-    return held.fiber === fiber.id ? held.value : initial
-  }
-  return {
-    get: Effect.withFiber((fiber) => Effect.succeed(valueOf(fiber))),
-    locallyWith: (effect, change) =>
-      Effect.withFiber((fiber) =>
-        Effect.provideService(effect, ref, { fiber: fiber.id, value: change(valueOf(fiber)) })
-      )
-  }
-}
-
-/** {@link local}, but forked fibers start with the value of their parent. */
 export const inherited = <A>(name: string, initial: A): Local<A> => {
   const ref = Context.Reference<A>(name, { defaultValue: () => initial })
   return {

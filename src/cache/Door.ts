@@ -1,0 +1,67 @@
+/**
+ * The door between a client and the cache layer: all that either knows of the other besides the commands.
+ *
+ * The two may be of different copies of the package, as in a workspace with two releases or after a hot reload. So
+ * what stands here keeps its name and meaning, and so do `Intent`, `ManyKeys` and `Fence`, which pass through; what is
+ * added is optional. Any other change takes the next {@link version}. A copy that finds no door of its version treats
+ * the client as one written by hand, and is to the other copies as another process.
+ */
+import type * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
+import type { Fence } from "../model/Fence.js"
+import type { Registry } from "../runtime/Registry.js"
+import type { CacheEvent } from "./CacheEvents.js"
+
+export const version = "Door/1"
+
+/** The door of one service of a client. */
+export interface Door {
+  readonly shared: Shared
+  /** Whether this service answers in an outage instead of failing. */
+  readonly failsOpen: boolean
+  /** Whether this service has a near cache. */
+  readonly isNear: boolean
+}
+
+/** What all services of a client have in common, decorated or not. */
+export interface Shared {
+  /** Where background work runs. A service written by hand has none, and tells no guest of its writes. */
+  readonly scope: Scope.Scope | undefined
+  /** How long a command takes at most, in milliseconds. */
+  readonly deadline: number
+  /** Whether work can vanish when the request that started it ends: see `Transport.Connections`. */
+  readonly isolatesCallers: boolean
+  readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+  readonly registry: Registry
+  /** The cache layers that use the client: one for each copy of the package. */
+  readonly guests: Array<Guest>
+  /** Those who listen to `GhostDB.cacheEvents`. */
+  readonly listeners: Set<(event: CacheEvent) => void>
+  /**
+   * Asks for the fences of keys that are about to be loaded: in one operation, in the order of the keys. Undefined for
+   * a key whose server has none or does not answer. `isExact`: the entries say themselves when they end, so that a
+   * server may keep an old one until the load is over.
+   */
+  fences?: (keys: ReadonlyArray<string>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
+}
+
+/** A cache layer, as the client and other copies see it. */
+export interface Guest {
+  /** Hears of a write, and runs it when it cannot be overtaken by an older value. */
+  writing<A, E, R>(keys: ReadonlyArray<string>, write: Write<A, E, R>, how?: WriteOptions): Effect.Effect<A, E, R>
+  /** Hears of a `flush`. */
+  flushing(): void
+  /** Joins a run: if it loads the key, it says so and calls `onEnd` afterwards. The value is then in the cache. */
+  follow(key: string, onEnd: () => void): boolean
+}
+
+export type Write<A, E, R> = (how?: WriteOptions) => Effect.Effect<A, E, R>
+
+/** How a client runs a write. */
+export interface WriteOptions {
+  /** When its deadline begins, in milliseconds of the monotonic clock. */
+  readonly startedAt?: number | undefined
+  /** The fences of loaded values, by key. */
+  readonly fences?: ReadonlyMap<string, Fence | undefined> | undefined
+}
