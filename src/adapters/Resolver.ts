@@ -5,6 +5,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberId from "effect/FiberId"
+import { dual } from "effect/Function"
 import type { ParseError } from "effect/ParseResult"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -54,7 +55,7 @@ export interface CachedOptions<
  *   Effect.forEach(requests, (request) => Request.succeed(request, `user ${request.id}`), { discard: true })
  * )
  * const names = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 300 })
- * const resolver = Resolver.cached(fromDatabase, { store: names, key: (request) => String(request.id) })
+ * const resolver = fromDatabase.pipe(Resolver.cached({ store: names, key: (request) => String(request.id) }))
  *
  * const nameOf = (id: number) => Effect.request(new NameOf({ id }), resolver)
  *
@@ -63,32 +64,39 @@ export interface CachedOptions<
  * @category constructors
  * @since 0.1.0
  */
-export const cached = <
-  Req extends Request.Request<unknown, unknown>,
-  E extends ParseError,
-  R,
-  X extends Expiry,
-  G = never
->(
-  self: RequestResolver.RequestResolver<Req>,
-  options: CachedOptions<Req, E, R, X, G>
-): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R> => {
-  if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-  const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R>>()
+export const cached: {
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never>(
+    options: CachedOptions<Req, E, R, X, G>
+  ): (
+    self: RequestResolver.RequestResolver<Req>
+  ) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G>
+  ): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+} = /* @__PURE__ */ dual(
+  2,
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G>
+  ) => {
+    if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
+    const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R>>()
 
-  const resolver = RequestResolver.makeBatched((requests: NonEmptyArray<Req>) =>
-    Effect.flatMap(GhostDB, (db) => {
-      const join = batches.get(db) ?? batched(db, self, options)
-      batches.set(db, join)
-      return join((ask) => complete(requests, (request) => ask(options.key(request), request)))
-    })
-  )
-  return Effect.contextWith((context: Context.Context<GhostDB | R>) =>
-    RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
-      // Equal for all requests of one traversal, so that they form a batch.
-      .identified("effect-ghostdb/cached", resolver, Context.get(context, GhostDB))
-  )
-}
+    const resolver = RequestResolver.makeBatched((requests: NonEmptyArray<Req>) =>
+      Effect.flatMap(GhostDB, (db) => {
+        const join = batches.get(db) ?? batched(db, self, options)
+        batches.set(db, join)
+        return join((ask) => complete(requests, (request) => ask(options.key(request), request)))
+      })
+    )
+    return Effect.contextWith((context: Context.Context<GhostDB | R>) =>
+      RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
+        // Equal for all requests of one traversal, so that they form a batch.
+        .identified("effect-ghostdb/cached", resolver, Context.get(context, GhostDB))
+    )
+  }
+)
 
 type JoinRequests<Req extends Request.Request<unknown, unknown>, R> = SharedBatch.Join<
   Req,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, Layer, Option, Request, RequestResolver, Schema, Scope } from "effect"
+import { Context, Deferred, Effect, Exit, Fiber, Layer, Option, Request, RequestResolver, Schema, Scope } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { inMemory, Nodes } from "../support/clusters.js"
@@ -40,6 +40,21 @@ describe("Resolver.cached", () => {
       expect(yield* Effect.forEach(ids, (of) => Effect.request(new Double({ of }), cached), all)).toHaveLength(50)
       expect(batches).toHaveLength(1)
     }).pipe(Effect.provide(inMemory()))
+  )
+
+  it.effect("works in a pipe, and keeps its client for callers with another one or with none", () =>
+    Effect.gen(function* () {
+      const own = Context.get(yield* Layer.build(Layer.fresh(inMemory())), GhostDB)
+      const other = Context.get(yield* Layer.build(Layer.fresh(inMemory())), GhostDB)
+      const cached = yield* database().resolver.pipe(
+        Resolver.cached({ store: numbers, key: ({ of }) => String(of), ttl: "5m" }),
+        Effect.provideService(GhostDB, own)
+      )
+      expect(yield* Effect.request(new Double({ of: 1 }), cached)).toBe(2)
+      expect(yield* Effect.provideService(Effect.request(new Double({ of: 2 }), cached), GhostDB, other)).toBe(4)
+      yield* settle
+      expect([yield* own.get("double:2"), yield* other.get("double:2")]).toEqual([Option.some(4), Option.none()])
+    }).pipe(Effect.scoped)
   )
 
   it.effect("a request that the resolver never completes ends as it does without a cache, and affects no other", () =>

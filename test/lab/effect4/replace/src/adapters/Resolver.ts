@@ -1,20 +1,20 @@
 /**
- * Replaced because resolvers of Effect 4 complete entries, take services from their context, and form the batches that the
- * adapter for Effect 3 must form itself.
+ * The cache in front of a `RequestResolver`.
+ * Replaced because resolvers of Effect 4 complete entries, each of which has the services of its caller.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
+import { dual } from "effect/Function"
 import type * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
-import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type { Expiry } from "../cache/StoreOptions.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
-import { Ttl } from "../model/Ttl.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
+import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as ResolverBatch from "./ResolverBatch.js"
 
 /** Where and how the successes of requests are stored. */
@@ -23,7 +23,7 @@ export interface CachedOptions<Req extends Request.Any, E extends Schema.SchemaE
   /** The key of a request in the store. Requests with the same key count as equal. */
   readonly key: (request: Req) => string
   /** 0: do not store successes. Default: the store's. */
-  readonly ttl?: Ttl | undefined
+  readonly ttl?: Ttl | ShortText | undefined
 }
 
 /**
@@ -32,52 +32,96 @@ export interface CachedOptions<Req extends Request.Any, E extends Schema.SchemaE
  *
  * Requests that fibers make at the same moment also form one batch, without duplicate keys. If the given resolver leaves a
  * request open, only that request dies, as without a cache. If `key` throws, that request dies.
+ *
+ * The resolver keeps the client and the services that it was made with, so its callers need none.
  */
-export const cached = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never>(
-  self: RequestResolver.RequestResolver<Req>,
-  options: CachedOptions<Req, E, R, X, G>
-): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R> => {
-  if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-  // One resolver for all uses. Each of its batches belongs to one client.
-  const resolver = RequestResolver.makeGrouped<Req, unknown>({
-    key: ({ context }) => Option.map(Context.getOption(context, GhostDB), Equal.byReferenceUnsafe),
-    // The fiber that makes a request has the services that this effect needs.
-    resolver: (entries) => Effect.provideContext(answer(self, options, entries), contextOf<GhostDB | R>(entries[0]))
-  })
-  return Effect.as(Effect.context<GhostDB | R>(), resolver)
-}
+export const cached: {
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never>(
+    options: CachedOptions<Req, E, R, X, G>
+  ): (
+    self: RequestResolver.RequestResolver<Req>
+  ) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G>
+  ): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+} = /* @__PURE__ */ dual(
+  2,
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G>
+  ) => {
+    if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
+    const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R>>()
+    // One resolver for all requests of a traversal, so that they form a batch.
+    const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
 
-const contextOf = <R>(entry: { readonly context: unknown }) => entry.context as Context.Context<R>
-
-/** Completes entries from the store or the resolver behind it. */
-const answer = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G>(
-  self: RequestResolver.RequestResolver<Req>,
-  { key: keyOf, store, ttl }: CachedOptions<Req, E, R, X, G>,
-  entries: ReadonlyArray<Request.Entry<Req>>
-): Effect.Effect<void, never, GhostDB | R> =>
-  Effect.flatMap(GhostDB, (db) => {
-    const byKey = new Map<string, Array<Request.Entry<Req>>>()
-    for (const entry of entries) {
-      const key = Result.try({ try: () => keyOf(entry.request), catch: (error) => error })
-      if (Result.isFailure(key)) entry.completeUnsafe(Exit.die(key.failure))
-      else byKey.set(key.success, [...(byKey.get(key.success) ?? []), entry])
-    }
-    const ask = (key: string, request: Req) =>
-      Effect.map(
-        Effect.exit(Effect.request(request, self) as Effect.Effect<Request.Success<Req>, Request.Error<Req>>),
-        (result) => [key, result] as const
+    const make = (context: Context.Context<GhostDB | R>) => {
+      const db = Context.get(context, GhostDB)
+      const join = batches.get(db) ?? batched(db, self, options)
+      batches.set(db, join)
+      const resolver = RequestResolver.make<Req>((entries) =>
+        join((ask) => complete(entries, (entry) => ask(options.key(entry.request), entry))).pipe(
+          Effect.provideContext(context)
+        )
       )
-    return ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G>({
-      db,
-      store,
-      ttl,
-      keys: [...byKey.keys()],
-      ask: (missing) =>
-        Effect.all(
-          missing.flatMap((key) => (byKey.get(key) ?? []).slice(0, 1).map(({ request }) => ask(key, request))),
-          { concurrency: "unbounded" }
-        ),
-      // The types are equal, but the compiler cannot see that for a generic request.
-      finish: (key, result) => byKey.get(key)?.forEach((entry) => entry.completeUnsafe(result as never))
-    })
-  })
+      resolvers.set(context, resolver)
+      return resolver
+    }
+    return Effect.map(Effect.context<GhostDB | R>(), (context) => resolvers.get(context) ?? make(context))
+  }
+)
+
+type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>
+
+type JoinEntries<Req extends Request.Any, R> = SharedBatch.Join<
+  Request.Entry<Req>,
+  Request.Success<Req>,
+  Request.Error<Req>,
+  R
+>
+
+/** Completes entries with their results. If `ask` throws, that request dies. */
+const complete = <Req extends Request.Any>(
+  entries: ReadonlyArray<Request.Entry<Req>>,
+  ask: (entry: Request.Entry<Req>) => Answer<Req>
+): Effect.Effect<void> =>
+  Effect.forEach(
+    entries.map((entry) => {
+      try {
+        return [entry, ask(entry)] as const
+      } catch (defect) {
+        return [entry, Effect.die(defect)] as const
+      }
+    }),
+    // The types are equal, but the compiler cannot see that for a generic request.
+    ([entry, result]) => Effect.map(Effect.exit(result), (exit) => entry.completeUnsafe(exit as never)),
+    // A hit does not wait for the misses before it.
+    { concurrency: "unbounded", discard: true }
+  )
+
+/** Answers the requests of one moment together, from the store or the resolver behind it. */
+const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G>(
+  db: GhostDBService,
+  self: RequestResolver.RequestResolver<Req>,
+  { store, ttl }: CachedOptions<Req, E, R, X, G>
+): JoinEntries<Req, GhostDB | R> =>
+  SharedBatch.make<Request.Entry<Req>, Request.Success<Req>, Request.Error<Req>, GhostDB | R>(
+    (entries, answer) =>
+      ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G>({
+        db,
+        store,
+        ttl: Ttl.known(ttl),
+        keys: [...entries.keys()],
+        ask: (missing) =>
+          Effect.forEach(
+            missing.flatMap((key) => entries.get(key)?.item ?? []),
+            // An entry has the services of its request, but the compiler cannot see that for a generic one.
+            ({ context, request }) =>
+              Effect.exit(Effect.provideContext(Effect.request(request, self), context) as Answer<Req>),
+            { concurrency: "unbounded" }
+          ).pipe(Effect.map((results) => results.map((result, index) => [missing[index] ?? "", result] as const))),
+        finish: answer
+      }),
+    Exit.interrupt()
+  )
