@@ -41,6 +41,6 @@ const program = Effect.gen(function* () {
   yield* users.get(new GetUser({ id: 1 }))
 })
 
-const persistence = GhostDBPersistence.layerResult().pipe(Layer.provide(GhostDBTest))
+const persistence = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBTest))
 
 program.pipe(Effect.scoped, Effect.provide(persistence), NodeRuntime.runMain)

@@ -58,16 +58,21 @@ export const make = ({
     })
   )
 
-/**
- * {@link make} as a layer: only the `BackingPersistence`. Effect's own `Persistence.layer` is what provides a `Persistence` over one;
- * {@link layerResult} has both.
- */
-export const layer = (options?: PersistenceOptions): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
+/** {@link make} as a layer: only the `BackingPersistence`, like Effect's `layerBackingRedis`. */
+export const layerBackingGhostDB = (
+  options?: PersistenceOptions
+): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
   Layer.effect(Persistence.BackingPersistence, make(options))
 
-/** What `PersistedCache` and `RequestResolver.persisted` require, built on {@link layer}. */
-export const layerResult = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
-  Layer.provide(Persistence.layer, layer(options))
+/** The `Persistence` that `PersistedCache` and `RequestResolver.persisted` require, like Effect's `layerRedis`. */
+export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
+  Layer.provide(Persistence.layer, layerBackingGhostDB(options))
+
+/** {@link layerBackingGhostDB}, by its name in the edition for Effect 3. */
+export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
+
+/** {@link layerGhostDB}, by its name in the edition for Effect 3. */
+export const layerResult: typeof layerGhostDB = layerGhostDB
 
 const millis = (ttl: Duration.Duration | undefined) =>
   ttl === undefined ? Number.POSITIVE_INFINITY : Duration.toMillis(ttl)

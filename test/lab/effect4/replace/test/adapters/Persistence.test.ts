@@ -17,7 +17,7 @@ class GetUser extends Persistable.Class<{ payload: { readonly id: number } }>()(
   error: Schema.String
 }) {}
 
-const persistence = GhostDBPersistence.layerResult().pipe(Layer.provide(GhostDBTest))
+const persistence = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBTest))
 
 describe("Persistence", () => {
   it.effect("returns exits as they were set, and undefined without one", () =>
