@@ -5,17 +5,20 @@
  *
  * Bundlers and most runtimes get the modules as they are, and load or keep what a program uses. Node.js needs a millisecond for each of
  * 200 modules, which a function that starts cold would wait for. It gets those of the main entry point as one file.
+ *
+ * The edition for Effect 4 gives its folder, and a module that Effect 4 alone has, as arguments.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, relative, resolve } from "node:path"
+import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { build } from "esbuild"
 
-const root = new URL("../", import.meta.url)
-const { exports } = JSON.parse(readFileSync(new URL("package.json", root), "utf8"))
-const pathOf = (name) => fileURLToPath(new URL(name, root))
+const [root = fileURLToPath(new URL("../", import.meta.url)), telltale = "effect/Either"] = process.argv.slice(2)
+const pathOf = (name) => resolve(root, name)
+const { exports } = JSON.parse(readFileSync(pathOf("package.json"), "utf8"))
 
-const ofEffect3 = 'import "effect/Either"\n'
+const firstImport = `import "${telltale}"\n`
 const entries = Object.entries(exports).flatMap(([name, target]) =>
   typeof target === "string" ? [] : [{ name, target, module: pathOf(target.types.replace(/\.d\.ts$/, ".js")) }]
 )
@@ -24,7 +27,7 @@ for (const { module, target } of entries) {
   const file = pathOf(target.default)
   const from = relative(dirname(file), module).replaceAll("\\", "/")
   mkdirSync(dirname(file), { recursive: true })
-  writeFileSync(file, `${ofEffect3}export * from "${from}"\n`)
+  writeFileSync(file, `${firstImport}export * from "${from}"\n`)
 }
 
 const main = pathOf(exports["."].types.replace(/\.d\.ts$/, ".js"))
@@ -39,7 +42,7 @@ await build({
   format: "esm",
   platform: "node",
   target: "node20",
-  banner: { js: ofEffect3.trim() },
+  banner: { js: firstImport.trim() },
   sourcemap: true,
   sourcesContent: false,
   logLevel: "warning",

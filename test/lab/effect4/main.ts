@@ -65,10 +65,8 @@ const build = () => {
   // The native compiler also checks the examples, in a quarter of the time.
   run(join(root, "node_modules", ".bin", "tsgo"), "--project", "tsconfig.json")
   run(join(root, "node_modules", ".bin", "tsc"), "--project", "tsconfig.build.json", "--noCheck")
-  const bundle = spawnSync(process.execPath, [join(root, "src/cli/build.mjs"), join(target, "dist/cli")], {
-    stdio: "inherit"
-  })
-  if (bundle.status !== 0) throw new Error("the command was not bundled")
+  run(process.execPath, join(root, "src/entries.mjs"), target, "effect/Result")
+  run(process.execPath, join(root, "src/cli/build.mjs"), join(target, "dist/cli"))
 }
 
 for (const folder of ["src", "test", "examples", "dist"]) rmSync(join(target, folder), { recursive: true, force: true })

@@ -31,28 +31,12 @@ export const mainVersion: string = main.version
 /** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
 const [major = 0, ...rest] = mainVersion.split(".")
 
-/** The modules themselves, because the main line's entries tell users to install Effect 3. */
-const exports = Object.fromEntries(
-  Object.entries<string | { readonly types: string }>(main.exports).map(([name, target]) => [
-    name,
-    typeof target === "string" ? target : { types: target.types, default: target.types.replace(/\.d\.ts$/, ".js") }
-  ])
-)
-
 /** The main line's package.json with the peers of Effect 4. */
 export const manifest = {
-  name: main.name,
+  ...main,
   version: [Number(major) + 1, ...rest].join("."),
-  description: main.description,
-  type: main.type,
-  license: main.license,
-  sideEffects: main.sideEffects,
-  engines: main.engines,
-  keywords: main.keywords,
-  publishConfig: main.publishConfig,
-  bin: main.bin,
-  exports,
-  files: main.files,
+  exports: JSON.parse(JSON.stringify(main.exports).replaceAll("install-effect@3", "install-effect@4")),
+  typedocOptions: undefined,
   scripts: { test: "vitest run" },
   peerDependencies: {
     effect: `^${effect}`,
