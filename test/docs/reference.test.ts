@@ -32,7 +32,7 @@ const categories = [
   "symbols"
 ]
 
-const pageOf = (room: string) => readFileSync(join(root, "src", room, "README.md"), "utf8")
+const pageOf = (room: string, name = "README.md") => readFileSync(join(root, "src", room, name), "utf8")
 
 /** The commands on a key. The compiler asks for those that are new, here and below. */
 const onKeys: Readonly<Record<keyof DataCommands, unknown>> = {
@@ -76,10 +76,33 @@ it.effect("each command of `ghostdb` is in its help, its completions and its pag
 )
 
 it("the page of options has a row for each option of the client", () => {
-  const page = pageOf("model")
+  const page = pageOf("model", "options.md")
   const missing = Object.keys(GhostDBConfig.defaults).filter((name) => !page.includes(`\n| \`${name}\` `))
   assert.deepStrictEqual(missing, [])
 })
+
+it("the page of options has a row for each option of a store", () => {
+  const types = readFileSync(join(root, "src/cache/StoreOptions.ts"), "utf8")
+  const names = [...types.matchAll(/^export interface (?:StoreKey|Freshness|ExactFreshness)Options<.*?^}/gms)].flatMap(
+    ([members]) => [...members.matchAll(/^ {2}readonly (\w+)\?/gm)].map(([, name]) => name)
+  )
+  assert.includeMembers(names, ["prefix", "ttl", "staleFor"])
+  assert.deepStrictEqual(
+    names.filter((name) => !pageOf("model", "options.md").includes(`\n| \`${name}\` `)),
+    []
+  )
+})
+
+it.effect("the page of the node names each option of `ghostdb serve`", () =>
+  Effect.map(runHere(["serve", "--help"]), ({ stdout }) => {
+    const flags = [...stdout.matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, flag]) => flag)
+    const ofEachCommand = ["--log-level", "--wizard"]
+    assert.deepStrictEqual(
+      flags.filter((flag) => !pageOf("server").includes(`\`${flag}\``)),
+      ofEachCommand
+    )
+  })
+)
 
 describe("the reference", () => {
   const declarations = publicDeclarations()

@@ -23,14 +23,29 @@ export const published = (): ReadonlyArray<string> => [
   ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md"))
 ]
 
+/** A TypeScript block of a document; its group is the code. */
+export const block = /^```ts\n(.*?)^```$/gms
+
+/** The programs of a document, as their blocks. One that imports nothing from the package continues the one before. */
+export const programsOf = (
+  text: string
+): ReadonlyArray<{ readonly line: number; readonly blocks: ReadonlyArray<string> }> => {
+  const programs: Array<{ readonly line: number; readonly blocks: Array<string> }> = []
+  for (const { 1: code = "", index } of text.matchAll(block)) {
+    const last = programs.at(-1)
+    if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
+    else programs.push({ line: lineOf(text, index) + 1, blocks: [code] })
+  }
+  return programs
+}
+
 const readme = (): ReadonlyArray<Snippet> =>
-  published().flatMap((document) => {
-    const text = readFileSync(join(root, document), "utf8")
-    return [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map((match) => ({
-      source: `${document}:${lineOf(text, match.index) + 1}`,
-      code: match[1] ?? ""
+  published().flatMap((document) =>
+    programsOf(readFileSync(join(root, document), "utf8")).map(({ blocks, line }) => ({
+      source: `${document}:${line}`,
+      code: blocks.join("\n")
     }))
-  })
+  )
 
 const sources = () => below("src").filter((file) => file.endsWith(".ts"))
 
@@ -43,7 +58,7 @@ const comments = (): ReadonlyArray<Snippet> =>
     }))
   })
 
-/** Every block of the documents, and every example of a doc comment. */
+/** Every program of the documents, and every example of a doc comment. */
 export const snippets = { readme, comments }
 
 /** Writes snippets as modules into a folder within the project, so that their imports resolve as in the project. */

@@ -1,6 +1,6 @@
 /**
  * The entries of a node in a file, from which it starts again. It is written in slices between the requests, beside the old one,
- * which it then replaces. README.md describes the format.
+ * which it then replaces. protocol/README.md describes the format.
  */
 
 import { Buffer } from "node:buffer"

@@ -9,9 +9,9 @@ import process from "node:process"
 import { document, type Problem, rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
-import { mainVersion, manifest } from "./manifest.js"
+import { manifest } from "./manifest.js"
 import { replacing, root, target } from "./paths.js"
-import { rephrase } from "./readme/phrases.js"
+import { onBothEditions, rephrase } from "./phrases.js"
 
 const run = (command: string, ...args: ReadonlyArray<string>) => {
   const { status } = spawnSync(command, args, { cwd: target, stdio: "inherit" })
@@ -45,7 +45,7 @@ const files = ["src", "test", "examples"].flatMap((folder) =>
 const translate = (file: string, surface: Surface.Surface): ReadonlyArray<Problem> => {
   if (existsSync(join(replacing, file))) return []
   const content = readFileSync(join(root, file))
-  if (!/\.(ts|md)$/.test(file)) {
+  if (!/\.(ts|md)$/.test(file) || file === onBothEditions) {
     write(file, content)
     return []
   }
@@ -73,19 +73,8 @@ for (const folder of ["src", "test", "examples", "dist"]) rmSync(join(target, fo
 write("package.json", `${JSON.stringify(manifest, undefined, 2)}\n`)
 install()
 const surface = Surface.make(target)
-const problems = files.flatMap((file) => translate(file, surface))
+const problems = [...files, "README.md", "CHANGELOG.md"].flatMap((file) => translate(file, surface))
 cpSync(replacing, target, { recursive: true })
-const packages = readFileSync(new URL("./readme/packages.md", import.meta.url), "utf8")
-for (const file of ["README.md", "CHANGELOG.md"]) {
-  const translated = document(file, readFileSync(join(root, file), "utf8"), surface)
-  write(
-    file,
-    rephrase(file, translated.text, (message) => problems.push({ file, line: 1, message }))
-      .replace(/^## Packages\n.*?(?=^## )/ms, () => `${packages}\n`)
-      .replaceAll(`## ${mainVersion} `, `## ${manifest.version} `)
-  )
-  problems.push(...translated.problems)
-}
 for (const file of ["LICENSE", "tsconfig.build.json", "src/cli/README.md"]) cpSync(join(root, file), join(target, file))
 // The tests use their own versions of the functions of @effect/vitest.
 const vitest = {

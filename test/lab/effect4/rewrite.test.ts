@@ -232,7 +232,25 @@ export const a = 1
     ).toContain(` * const a = Effect.callback(f)`)
   })
 
-  it("so are programs in documents, and problems name the document's line", () => {
+  it("a block that continues a program is rewritten with it, and the first gets the imports of all", () => {
+    const page = (...blocks: ReadonlyArray<string>) =>
+      blocks.map((code) => `\`\`\`ts\n${code}\n\`\`\`\n`).join("Text\n")
+    const three = page(
+      'import { Effect } from "effect"',
+      'class A extends Effect.Service<A>()("A", { effect }) {}',
+      "A.Default"
+    )
+    expect(document("README.md", three, surface)).toEqual({
+      text: page(
+        'import { Context, Layer } from "effect"',
+        'class A extends Context.Service<A>()("A", {\n  make: effect\n}) {}',
+        "Layer.effect(A, A.make)"
+      ),
+      problems: []
+    })
+  })
+
+  it("programs in documents are rewritten, and problems name the document's line", () => {
     const { problems, text } = document(
       "README.md",
       `# A

@@ -9,10 +9,12 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { build } from "esbuild"
+import { programsOf } from "../../docs/snippets.js"
 import * as support from "../package/support.js"
 import { rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import { root, target } from "./paths.js"
+import { onBothEditions } from "./phrases.js"
 
 const folder = support.temporary("effect4")
 const succeed = (command: string, args: ReadonlyArray<string>) => support.succeed(command, args, folder)
@@ -49,7 +51,7 @@ await succeed(bin("tsc"), [...options, "quote.ts"])
 
 /** Words of Effect 3 that someone who knows only Effect 4 would look for in vain. */
 const foreign =
-  /@effect\/(platform(?!-node)|experimental|schema)|install-effect|ParseError|Effect\.(fork|async|catchAll|zipRight)\b/
+  /@effect\/(platform(?!-node)|experimental|schema)|install-effect@3|Effect 3\.\d|Effect\.(fork|async|catchAll|zipRight)\b/
 
 /** The programs in the package, by the name under which they are written into the folder. */
 const programs = new Map<string, string>()
@@ -58,11 +60,11 @@ const compiled = new Map<string, string>()
 for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
   if (!/^(README|src\/.*|examples\/.*)\.(md|ts)$/.test(path)) continue
   const text = readFileSync(join(target, path), "utf8")
+  if (path !== onBothEditions) ok(!text.includes("ParseError"), `${path} names an error of Effect 3`)
   const name = path.replace(/\W/g, "-")
   if (path.endsWith(".md")) {
-    // README names the other edition, too.
-    deepStrictEqual(text.replace(/^## Packages\n.*?(?=^## )/ms, "").match(foreign), null, path)
-    for (const [, code = ""] of text.matchAll(/^```ts\n(.*?)^```$/gms)) programs.set(`${name}-${programs.size}`, code)
+    if (path !== onBothEditions) deepStrictEqual(text.match(foreign), null, path)
+    for (const { blocks } of programsOf(text)) programs.set(`${name}-${programs.size}`, blocks.join("\n"))
   } else if (path.startsWith("src/")) {
     for (const [, code = ""] of text.matchAll(/^ *\* @example\n(.*?)(?=^ *\*\/$|^ *\* @)/gms)) {
       compiled.set(`${name}-${compiled.size}`, `${code.replace(/^ *\* ?/gm, "")}\nexport {}\n`)

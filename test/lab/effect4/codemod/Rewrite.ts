@@ -4,6 +4,7 @@
  */
 import { posix } from "node:path"
 import ts from "typescript"
+import { block, programsOf } from "../../../docs/snippets.js"
 import { calls } from "./calls.js"
 import * as rules from "./rules.js"
 import type { Surface } from "./Surface.js"
@@ -262,6 +263,10 @@ class Rewriter implements Context {
     const target = this.targetOf(node)
     if (target !== undefined) return this.member(node, target)
     if (ts.isQualifiedName(node)) return undefined
+    // A class of `Effect.Service` has no layer in Effect 4.
+    if (node.name.text === "Default" && ts.isIdentifier(node.expression)) {
+      return `${this.name("effect/Layer#effect", false)}(${node.expression.text}, ${node.expression.text}.make)`
+    }
     const path = of(rules.paths, this.raw(node))
     if (path !== undefined) return path
     const name =
@@ -382,11 +387,14 @@ export const document = (
   surface: Surface
 ): { readonly text: string; readonly problems: ReadonlyArray<Problem> } => {
   const problems: Array<Problem> = []
-  const programs = text.replace(/^```ts\n(.*?)^```$/gms, (_, code: string, at: number) => {
-    const before = text.slice(0, at).split("\n").length
-    const rewritten = rewrite(file, code, surface)
-    problems.push(...rewritten.problems.map((problem) => ({ ...problem, line: problem.line + before })))
-    return `\`\`\`ts\n${rewritten.text}\`\`\``
+  const border = "// next block\n"
+  const blocks = programsOf(text).flatMap(({ blocks, line }) => {
+    const rewritten = rewrite(file, blocks.join(border), surface)
+    problems.push(...rewritten.problems.map((problem) => ({ ...problem, line: problem.line + line - 1 })))
+    const parts = rewritten.text.split(border)
+    if (parts.length !== blocks.length) problems.push({ file, line, message: "only the first block may import Effect" })
+    return parts
   })
+  const programs = text.replace(block, () => `\`\`\`ts\n${blocks.shift()}\`\`\``)
   return { text: rules.words(programs), problems }
 }

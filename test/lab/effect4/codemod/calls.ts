@@ -144,6 +144,21 @@ export const calls: Readonly<Record<string, Rule>> = {
     const id = node.expression.arguments.map(cx.text).join(", ")
     return `${member("effect/Context#Service", cx)}${generics(node, cx)}()(${id})`
   },
+  "effect/Effect#Service()": (node, cx) => {
+    const [id, options] = argumentsOf(node)
+    const make = optionOf(node, "effect") ?? optionOf(node, "scoped")
+    const isAlone = options !== undefined && ts.isObjectLiteralExpression(options) && options.properties.length === 1
+    if (
+      !ts.isCallExpression(node) ||
+      !ts.isCallExpression(node.expression) ||
+      id === undefined ||
+      make === undefined ||
+      !isAlone
+    ) {
+      return cx.fail(node, "no rule for a service with other options than `effect` or `scoped`")
+    }
+    return `${member("effect/Context#Service", cx)}${generics(node.expression, cx)}()(${cx.text(id)}, {\n  make: ${cx.text(make)}\n})`
+  },
   "effect/Context#Tag.Service": (node, cx) => {
     const [tag] = typesOf(node)
     if (tag === undefined) return cx.fail(node, "no tag")
