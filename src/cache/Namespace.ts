@@ -118,19 +118,19 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
       // Whoever clears the namespace later makes another one. In an outage nobody does, since that would end all values.
       const current = Option.isSome(stamp)
         ? stamp
-        : yield* Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation))
-      if (Option.isNone(current)) return
+        : Option.flatten(yield* Effect.option(Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation))))
+      const generation = Option.getOrUndefined(current)?.id
       const missed = Array.from(missing, ([key, found]) => ({
         key,
         // What is loaded in an outage never holds.
-        fence: Either.isRight(found) ? Fence.of(found.right) : new Fence.Fence("")
+        fence: Either.isRight(found) && generation !== undefined ? Fence.of(found.right) : Fence.broken()
       }))
       const fences = yield* Fences.of(db, missed, true)
       const foundAt = yield* Clock.currentTimeMillis
       for (const [at, { key }] of missed.entries()) {
-        refills.begin(fiber, key, { fence: fences[at], generation: current.value.id, foundAt })
+        refills.begin(fiber, key, { fence: fences[at], generation: generation ?? "", foundAt })
       }
-    }).pipe(Effect.ignore)
+    })
 
   const getMany: Namespace["getMany"] = (keys) => {
     const entryKeys = keys.map(space.entry)

@@ -9,7 +9,7 @@ import { notJson } from "../cache/Losses.js"
 import type * as ManyKeys from "../cache/ManyKeys.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
-import { Fence } from "../model/Fence.js"
+import * as Fence from "../model/Fence.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { CompleteService, StoreResult } from "../model/GhostDBService.js"
 import type { Metrics } from "../model/Metrics.js"
@@ -17,6 +17,7 @@ import { checkTtl, logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
 import { type JsonText, jsonText } from "../model/Wire.js"
 import * as Dialects from "../protocol/Dialects.js"
+import { fencesOf, type OwnRequest } from "../protocol/Handover.js"
 import { entriesOf } from "../protocol/Protocol.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import type * as Telemetry from "../telemetry/Telemetry.js"
@@ -71,11 +72,16 @@ const broadcast = <A>(
       )
     let nodes = yield* live
     if (nodes.length === 0) nodes = yield* Effect.zipRight(env.cluster.probeDead(deadline), live)
-    const answers = yield* Effect.forEach(
-      nodes,
-      ({ node }) => Effect.map(Effect.either(runOnNode(node)), (answer) => ({ node, answer })),
-      { concurrency: "unbounded" }
-    )
+    const runOnAll = (nodes: ReadonlyArray<ClusterState.NodeState>) =>
+      Effect.forEach(nodes, ({ node }) => Effect.map(Effect.either(runOnNode(node)), (answer) => ({ node, answer })), {
+        concurrency: "unbounded"
+      })
+    const answers = yield* runOnAll(nodes)
+    if (operation === "flush") {
+      // A node that has returned meanwhile would learn of it from nobody.
+      const asked = new Set(nodes.map(({ node }) => node))
+      answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
+    }
     const answered = answers.flatMap(({ answer, node }) =>
       Either.isRight(answer) ? [{ node, answer: answer.right }] : []
     )
@@ -154,40 +160,53 @@ export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
   }
 }
 
-/** Fences for keys that are about to be loaded: one request to each of their nodes, since any fence of a node is good for all keys. */
+/** Fences for keys that are about to be loaded, by one request to each of their nodes. */
 export const fences = (env: Environment): NonNullable<Shared["fences"]> => {
   const { cluster, post, settings } = env
-  const { command, decode, encode } = Dialects.greet
-  const ask = (node: string, deadline: number) =>
-    Effect.matchEffect(post(node, command, encode, deadline), {
-      onFailure: () => Effect.succeed(undefined),
-      onSuccess: (reply) => {
-        const greeting = decode(reply)
-        if (!greeting.ok) return Effect.succeed(undefined)
-        // With a configured dialect, the node may never have been greeted.
-        return Effect.as(
-          cluster.state.update((self) => ClusterState.greeted(self, node, greeting.answer)),
-          greeting.answer.fence
-        )
-      }
+  const ask = <A>(node: string, { command, decode, encode }: OwnRequest<A>) =>
+    Effect.flatMap(post(node, command, encode, now(env) + settings.attemptTimeout), (reply) => {
+      const decoded = decode(reply)
+      return decoded.ok ? Effect.succeed(decoded.answer) : Effect.fail(decoded.fault)
     })
-  return (keys) =>
+  const textsOn = Effect.fnUntraced(function* (
+    to: ClusterState.NodeState,
+    keys: ReadonlyArray<string>,
+    isExact: boolean
+  ) {
+    if (to.fences === false) return []
+    if (to.fencesByKey !== true) {
+      const greeting = yield* ask(to.node, Dialects.greet)
+      // With a configured dialect, the node may never have been greeted.
+      yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
+      if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
+    }
+    return yield* ask(to.node, fencesOf(keys, isExact))
+  })
+  return (keys, isExact) =>
     Effect.suspend(() => {
       const [state, time] = [cluster.state.current, now(env)]
-      const nodes = keys.map((key) => {
-        const to = routeKey(env, state, key, "write", time)
-        return typeof to === "string" || to.fences === false ? "" : to.node
-      })
-      const asked = [...new Set(nodes)].filter((node) => node !== "")
-      const answers = Effect.forEach(asked, (node) => ask(node, time + settings.attemptTimeout), {
-        concurrency: "unbounded"
-      })
-      return Effect.map(answers, (texts) =>
-        nodes.map((node) => {
-          const text = texts[asked.indexOf(node)]
-          return text === undefined ? undefined : new Fence(text)
-        })
+      const groups = new Map<ClusterState.NodeState, Array<string>>()
+      for (const key of keys) {
+        // The members of a raft cluster share their fences.
+        const leader = routeKey(env, state, key, "write", time)
+        const to = leader === "no leader" ? Routing.route(state, key, false) : leader
+        if (typeof to !== "string" && groups.get(to)?.push(key) === undefined) groups.set(to, [key])
+      }
+      const found = new Map<string, Fence.Fence | undefined>()
+      const asked = Effect.forEach(
+        groups,
+        ([to, keys]) =>
+          Effect.ignore(
+            Effect.map(textsOn(to, keys, isExact), (texts: ReadonlyArray<unknown>) => {
+              for (const [at, key] of keys.entries()) {
+                const text = texts[at]
+                found.set(key, typeof text === "string" ? new Fence.Fence(text) : undefined)
+              }
+            })
+          ),
+        { concurrency: "unbounded", discard: true }
       )
+      return Effect.map(asked, () => keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken())))
     })
 }
 

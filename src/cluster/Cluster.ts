@@ -58,7 +58,7 @@ export const make = Effect.fnUntraced(function* (
   )
   const { connections, delay } = yield* Delays.make(transport)
   const handshake = yield* Handshake.make(ref, connections, settings)
-  const handover = Handover.make(ref, handshake, connections)
+  const handover = Handover.make(ref, handshake, connections, settings, yield* Effect.clock)
   const revival = yield* Revival.make(ref, handshake, handover, connections, settings)
   const suspicion = yield* Suspicion.make(ref, handshake, connections, settings)
   const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)

@@ -6,6 +6,7 @@
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
 import type { Dialect } from "../model/Dialect.js"
+import * as Fence from "../model/Fence.js"
 import type { FailureReason, Fault, NodeFailure } from "../model/GhostDBError.js"
 import type { DeadNode, LiveNode, Placement, Topology } from "../model/Topology.js"
 import * as Ring from "../ring/Ring.js"
@@ -20,8 +21,8 @@ export interface NodeState {
   readonly replaces?: boolean
   /** Whether it has fences; absent until it has said so. */
   readonly fences?: boolean
-  /** Names the run of its process, if it has fences; empty if nobody had told it yet what was written while it was away. */
-  readonly run?: string
+  /** Whether each key has a fence of its own, as behind a gateway. */
+  readonly fencesByKey?: boolean
   /** Suspect failures in a row, of different commands, without a success in between. */
   readonly consecutiveFailures: number
   /** Why the node is dead; absent while it is live. */
@@ -216,10 +217,11 @@ export const greeted = (
 ): ClusterState => {
   const state = self.nodes.get(node)
   const fences = fence !== undefined
-  const run = fence?.split("-")[1] ?? ""
-  return state === undefined || (state.replaces === replaces && state.fences === fences && state.run === run)
+  const fencesByKey = fence === Fence.byKey
+  return state === undefined ||
+    (state.replaces === replaces && state.fences === fences && state.fencesByKey === fencesByKey)
     ? self
-    : update(self, state, { ...state, replaces, fences, run })
+    : update(self, state, { ...state, replaces, fences, fencesByKey })
 }
 
 /** A command succeeded on the node. Only this clears its consecutive failures. */

@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../model/Dialect.js"
 import type { Settings } from "../model/GhostDBConfig.js"
+import type { Fault } from "../model/GhostDBError.js"
 import * as Dialects from "../protocol/Dialects.js"
 import * as Backoff from "../runtime/Backoff.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -39,7 +40,7 @@ const minProbeInterval = 1000
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
-  { handOver, heard }: Handover,
+  { deliver, heard, looking }: Handover,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
@@ -50,24 +51,9 @@ export const make = Effect.fnUntraced(function* (
   const flush = (node: string, dialect: Dialect) =>
     request(connections, node, Dialects.protocols[dialect].flush, deadline())
 
-  /** Sees to it that a node serves no old values, unless another client did: it then runs anew, and says so. */
-  const bringUpToDate = (node: string, runBefore: string | undefined) =>
-    Effect.suspend(() => {
-      const { fences, run = "" } = ref.current.nodes.get(node) ?? {}
-      const wasDone = run !== "" && (runBefore ?? "") !== "" && run !== runBefore
-      return fences !== true || wasDone ? Effect.void : handOver(node, deadline())
-    })
-
-  const greet = (node: string) =>
-    Effect.suspend(() => {
-      const runBefore = ref.current.nodes.get(node)?.run
-      return Effect.tap(ping(node, deadline()), (dialect) =>
-        dialect === "raft" ? Effect.void : bringUpToDate(node, runBefore)
-      )
-    })
-
-  const revive = (node: string) =>
-    greet(node).pipe(
+  const revive = (node: string, handOver: Effect.Effect<void, Fault>) =>
+    ping(node, deadline()).pipe(
+      Effect.tap((dialect) => (dialect === "raft" ? Effect.void : handOver)),
       // A raft member gets its entries from the leader, and cannot flush by itself.
       Effect.tap((dialect) =>
         settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
@@ -84,33 +70,42 @@ export const make = Effect.fnUntraced(function* (
       Effect.ignore
     )
 
+  /** Work that its callers wait for, whatever comes of it. It may take as long as so many requests. */
+  const shared = (requests: number, work: (key: string) => Effect.Effect<void>) =>
+    SharedWork.make<void, never>({
+      work,
+      timeout: settings.attemptTimeout * patience * requests,
+      isolated: connections.isolatesCallers === true,
+      timedOut: () => Exit.void,
+      late: Exit.void,
+      closed: Exit.void
+    })
+
+  const returns = yield* shared(8, (node) =>
+    looking(node, (handOver) =>
+      ClusterState.isLive(ref.current, node) ? Effect.ignore(handOver) : revive(node, handOver)
+    )
+  )
+
+  const deliveries = yield* shared(8, (both) => {
+    const [node = "", owner = ""] = both.split(" ")
+    return deliver(node, owner)
+  })
+
   const probe = Effect.flatMap(ref.get, (state) =>
-    Effect.forEach(ClusterState.deaths(state), ({ node }) => revive(node), { concurrency: "unbounded", discard: true })
+    Effect.forEach(ClusterState.deaths(state), ({ node }) => returns.run(node, Number.POSITIVE_INFINITY), {
+      concurrency: "unbounded",
+      discard: true
+    })
   )
 
   let probeAgainAt = Number.NEGATIVE_INFINITY
-  const probes = yield* SharedWork.make<void, never>({
-    work: () =>
-      Effect.map(probe, () => {
-        probeAgainAt = Fibers.now(clock) + minProbeInterval
-      }),
-    // A ping and a flush.
-    timeout: settings.attemptTimeout * patience * 2,
-    isolated: connections.isolatesCallers === true,
-    timedOut: () => Exit.void,
-    late: Exit.void,
-    closed: Exit.void
-  })
-
-  const returns = yield* SharedWork.make<void, never>({
-    work: (node) =>
-      Effect.suspend(() => (ClusterState.isLive(ref.current, node) ? Effect.ignore(greet(node)) : revive(node))),
-    timeout: settings.attemptTimeout * patience * 4,
-    isolated: connections.isolatesCallers === true,
-    timedOut: () => Exit.void,
-    late: Exit.void,
-    closed: Exit.void
-  })
+  // A ping and a flush.
+  const probes = yield* shared(2, () =>
+    Effect.map(probe, () => {
+      probeAgainAt = Fibers.now(clock) + minProbeInterval
+    })
+  )
 
   /** The number of deaths at the last probe. */
   let known = 0
@@ -138,10 +133,14 @@ export const make = Effect.fnUntraced(function* (
   return {
     returned: (node, returned, deadline) =>
       Effect.suspend(() => {
-        const at = returned.lastIndexOf(" ")
-        if (at < 0) return returns.run(node, deadline)
-        heard(node, returned.slice(0, at), Number(returned.slice(at + 1)))
-        return returns.run(returned.slice(0, at), deadline)
+        const [owner = "", term, age] = returned.split(" ")
+        if (owner === "") return returns.run(node, deadline)
+        if (term !== undefined)
+          return heard(node, owner, Number(term), Number(age)) ? returns.run(owner, deadline) : Effect.void
+        // The command has nothing to do with that owner, and does not wait.
+        return ClusterState.isLive(ref.current, owner)
+          ? deliveries.run(`${node} ${owner}`, Number.NEGATIVE_INFINITY)
+          : Effect.void
       }),
     probeInPassing: makeInPassing(ref, settings, clock, probe),
     probeDead: (deadline) =>

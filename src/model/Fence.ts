@@ -17,7 +17,23 @@ export class Fence {
   get since(): number {
     return Number.parseInt(this.text, 10)
   }
+
+  /** What such a node calls its lack of a stamp: another name whenever it may have lost one. */
+  get lack(): string {
+    return this.text.split("-")[3] ?? ""
+  }
 }
+
+/** For a value whose server could not be asked before it was loaded: no server takes it. */
+export const broken = (): Fence => new Fence("broken")
+
+/** For a write that is refused as a loaded value would be. If it is carried out, it breaks the fences of others. */
+export const forWrite = ({ text }: Fence): Fence => new Fence(`w${text}`)
+
+export const isForWrite = (text: string): boolean => text.startsWith("w")
+
+/** What a gateway answers a ping with, in place of a fence for all keys. */
+export const byKey = "by key"
 
 const prototype: object = Object.getPrototypeOf(Option.none())
 

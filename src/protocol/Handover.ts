@@ -9,8 +9,11 @@ import { bad, notOk, ok } from "./Decode.js"
 import type { Decoded, Protocol, ReplyReader, Request } from "./Protocol.js"
 
 /**
- * The refusal of a node that must not serve the key. `returned` names the owner that is back, and the number of its returns; it is
- * empty if the node itself does not know yet what was written while it was away.
+ * The refusal of a node, after which the request is sent again. `returned` is
+ *
+ * - empty if the node itself does not know yet what was written while it was away;
+ * - `<owner>` if it has written something that this owner has not been told;
+ * - `<owner> <term> <its age in milliseconds>` if the request names another term: the owner has returned since.
  */
 export interface Returned extends Fault {
   readonly returned: string
@@ -57,7 +60,9 @@ export const standingIn = (protocol: Protocol, absent: string): Protocol => ({
   flush: inPlaceOf(absent, protocol.flush)
 })
 
-type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
+export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
+
+const noAnswer = () => bad("the body is not an answer to a handover")
 
 const own = <A>(body: object, read: (document: Readonly<Record<string, unknown>>) => Decoded<A>): OwnRequest<A> => ({
   command: "handover",
@@ -65,47 +70,46 @@ const own = <A>(body: object, read: (document: Readonly<Record<string, unknown>>
   decode: (reply: Reply) => {
     if (reply.status !== 200) return notOk(reply)
     const document = parse(reply.body)
-    return isRecord(document) ? read(document) : bad("the body is not an answer to a handover")
+    return isRecord(document) ? read(document) : noAnswer()
   }
 })
 
 /** What a node has written for an owner. */
 export interface Takeover {
-  readonly returns: number
+  /** The next one, if the owner is back. */
+  readonly term: number | undefined
   readonly id: number
-  /** Since when the node knows what it has written for others, in milliseconds since the epoch. */
-  readonly since: number
-  /** `null`: nobody knows all of them. */
+  /** For how many milliseconds the node has known what it writes for others. */
+  readonly known: number
+  /** `null`: all keys. */
   readonly written: ReadonlyArray<unknown> | null
-  readonly moved: ReadonlyArray<unknown>
 }
 
-/** Tells a node that an owner is back, and asks what it has written for it. Undefined while another client does so. */
-export const collect = (owner: string): OwnRequest<Takeover | undefined> =>
-  own({ Returned: owner }, ({ Busy, Id, Moved, Returns, Since, Written }) => {
+/** Whether no client has brought a node up to date since it started, or within the last `away` milliseconds. */
+export const isBehind = (away: number | undefined): OwnRequest<boolean> =>
+  own({ Away: away }, ({ IsBehind }) => (typeof IsBehind === "boolean" ? ok(IsBehind) : noAnswer()))
+
+/** Asks what a node has written for an owner; with `isBack`, it stops that. Undefined while another client does so. */
+export const collect = (owner: string, isBack: boolean): OwnRequest<Takeover | undefined> =>
+  own({ Owner: owner, IsBack: isBack }, ({ Busy, Id, Known, Term, Written }) => {
     if (Busy === true) return ok(undefined)
-    if (typeof Returns !== "number" || typeof Id !== "number" || typeof Since !== "number" || !Array.isArray(Moved)) {
-      return bad("the body is not an answer to a handover")
-    }
-    return ok({
-      returns: Returns,
-      id: Id,
-      since: Since,
-      written: Array.isArray(Written) ? Written : null,
-      moved: Moved
-    })
+    if (typeof Id !== "number" || typeof Known !== "number") return noAnswer()
+    const term = typeof Term === "number" ? Term : undefined
+    return ok({ term, id: Id, known: Known, written: Array.isArray(Written) ? Written : null })
   })
 
-/** The owner knows what {@link collect} gave. */
-export const told = (owner: string, id: number): OwnRequest<void> => own({ Told: owner, Id: id }, () => ok(undefined))
+const order = (body: object): OwnRequest<void> =>
+  own(body, (reply) => ("IsBehind" in reply ? ok(undefined) : noAnswer()))
 
 /** Tells a node what was written for it. */
-export const tell = ({ moved, written }: Pick<Takeover, "moved" | "written">): OwnRequest<void> =>
-  own({ Written: written, Moved: moved }, () => ok(undefined))
+export const tell = (written: Takeover["written"]): OwnRequest<void> => order({ Written: written })
 
-/**
- * The node now knows all. `since`: since when the others know what they wrote for it; `away`: since when the client could not reach it.
- * In milliseconds since the epoch.
- */
-export const settle = (since: number, away: number | undefined): OwnRequest<void> =>
-  own({ Since: since, Away: away }, () => ok(undefined))
+/** The owner knows what {@link collect} gave. */
+export const told = (owner: string, id: number): OwnRequest<void> => order({ Told: owner, Id: id })
+
+/** The node was told all of the last `known` milliseconds, by a client that could not reach it for `away`. */
+export const settle = (known: number, away: number | undefined): OwnRequest<void> => order({ Known: known, Away: away })
+
+/** Asks a gateway for the fences of keys, in their order. */
+export const fencesOf = (keys: ReadonlyArray<string>, isExact: boolean): OwnRequest<ReadonlyArray<unknown>> =>
+  own({ Keys: keys, IsExact: isExact }, ({ Fences }) => (Array.isArray(Fences) ? ok(Fences) : noAnswer()))

@@ -7,7 +7,7 @@
 import { createHash, randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
 import type { Shared } from "../cache/Door.js"
-import { Fence } from "../model/Fence.js"
+import { broken, Fence } from "../model/Fence.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import { logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
@@ -79,23 +79,27 @@ const isForbidden = (fault: Fault): boolean =>
 
 /** The claims of one client. */
 export class Claims {
+  private readonly client = randomUUID()
   /** Fences are good for the servers that gave them: one that takes over may have a claim that was removed elsewhere. */
-  private run = randomUUID()
+  private run = 0
   private count = 0
   isForbidden = false
   private isTold = false
 
   /** Another server has taken over. */
   doubt(): void {
-    this.run = randomUUID()
+    this.run++
   }
 
   /** Claims a key before its value is loaded; see {@link Shared.fences} for `isExact`. The reply is a fence, if there can be one. */
   claim(connection: ServerConnection, key: string, isExact: boolean, time: number, onReply: OnReply): void {
-    const { run } = this
-    const args = [`${mark}${run}:${this.count++}`, `${lifetime}`, ...(isExact ? ["exact"] : [])]
+    const { client, run } = this
+    const args = [`${mark}${client}:${this.count++}`, `${lifetime}`, ...(isExact ? ["exact"] : [])]
     claim.run(connection, key, args, (fault, reply) =>
-      onReply(fault, typeof reply === "string" ? new Fence(`redis ${run} ${time + lifetime} ${reply}`) : undefined)
+      onReply(
+        fault,
+        typeof reply === "string" ? new Fence(`redis ${client} ${run} ${time + lifetime} ${reply}`) : undefined
+      )
     )
   }
 
@@ -109,9 +113,11 @@ export class Claims {
     time: number,
     onReply: OnReply
   ): void {
-    const [, run, until, found = ""] = fence.text.split(" ")
-    if (run !== this.run) setImmediate(onReply, undefined, null)
-    else if (time >= Number(until)) {
+    const [, client, run, until, found] = fence.text.split(" ")
+    // Behind a load balancer, one gateway gets the fences of another.
+    const isOwn = client === this.client
+    if (found === undefined || (isOwn && Number(run) !== this.run)) setImmediate(onReply, undefined, null)
+    else if (isOwn && time >= Number(until)) {
       connection.send("set", seconds === Ttl.forever ? [key, text] : [key, text, "EX", `${seconds}`], onReply)
     } else {
       fill.run(connection, key, [found, ...entryArgs(text, seconds)], (fault, reply) =>
@@ -131,7 +137,7 @@ export class Claims {
 
   /** The fence of a key that could not be claimed. In an outage it never holds: the value may be old when the server is back. */
   afterFailure({ failures }: NoMoreServers): Fence | undefined {
-    if (!failures.some(isForbidden)) return new Fence("redis")
+    if (!failures.some(isForbidden)) return broken()
     this.isForbidden = true
     return undefined
   }

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schedule } from "effect"
-import { type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
+import { Effect, Option, Schedule, TestClock } from "effect"
+import { CacheNode, Client, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
+import * as FakeTransport from "../support/FakeTransport.js"
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
 const replicas = 10
@@ -17,7 +18,8 @@ const world = Effect.gen(function* () {
   const cluster = yield* TestCluster
   const owner = Ring.owner(Ring.make(cluster.nodes, { replicas }), keys[0]!)!
   const others = cluster.nodes.filter((node) => node !== owner)
-  return { cluster, owner, others, client: cluster.client(options) }
+  const isOwn = (key: string) => Ring.owner(Ring.make(cluster.nodes, { replicas }), key) === owner
+  return { cluster, isOwn, owner, others, client: cluster.client(options) }
 })
 
 const run = <A, E>(dialect: "v1" | "v2", test: Effect.Effect<A, E, TestCluster | import("effect").Scope.Scope>) =>
@@ -88,21 +90,94 @@ for (const dialect of ["v1", "v2"] as const) {
       )
     )
 
-    it.effect("has the later one of two stamps", () =>
+    it.effect("has no stamp that was replaced meanwhile, whatever the clocks said", () =>
       run(
         dialect,
         Effect.gen(function* () {
-          const { client, cluster, owner } = yield* world
-          const stamps = keys.map((key) => `\u0001tag:${key}`)
+          const { client, cluster, isOwn, owner } = yield* world
+          const stamps = keys.map((key) => `\u0001tag:${key}`).filter(isOwn)
           const db = yield* client
-          for (const key of stamps) yield* db.put(key, { at: 1, id: "a" })
+          for (const key of stamps) yield* db.put(key, { at: 9, id: "a" })
           yield* cluster.stop(owner)
           for (const key of stamps) yield* db.put(key, { at: 2, id: "b" })
           yield* cluster.start(owner, { keep: true })
           const found = yield* Effect.forEach(stamps, (yield* client).get)
-          expect(found).toEqual(stamps.map(() => Option.some({ at: 2, id: "b" })))
+          expect([...values(found)]).toEqual(stamps.map(() => ({ at: 10, id: expect.stringMatching(/.{8}/) })))
+        })
+      )
+    )
+
+    it.effect("keeps them for a client that finds it late, while another node is away", () =>
+      run(
+        dialect,
+        Effect.gen(function* () {
+          const { client, cluster, isOwn, others, owner } = yield* world
+          const late = yield* client
+          yield* putAll(late, "kept")
+          yield* cluster.stop(owner)
+          yield* getAll(late)
+          yield* TestClock.adjust("1 second")
+          yield* cluster.start(owner, { keep: true })
+          yield* getAll(yield* client)
+          yield* cluster.stop(others[0]!)
+          yield* getAll(late)
+          expect((yield* Effect.forEach(keys.filter(isOwn), late.get)).every(Option.isSome)).toBe(true)
+        })
+      )
+    )
+
+    it.effect("is emptied by the flush of a client that has not noticed its return", () =>
+      run(
+        dialect,
+        Effect.gen(function* () {
+          const { client, cluster, owner } = yield* world
+          const [unaware, other] = [yield* client, yield* client]
+          yield* cluster.stop(owner)
+          yield* getAll(unaware)
+          yield* cluster.start(owner, { keep: true })
+          yield* putAll(other, "old")
+          expect(yield* unaware.flush).toBe("FLUSHED")
+          expect(values(yield* getAll(other))).toEqual(new Set())
+        })
+      )
+    )
+
+    it.effect("drops them if a node that stood in has lost what it knew", () =>
+      run(
+        dialect,
+        Effect.gen(function* () {
+          const { client, cluster, others, owner } = yield* world
+          const db = yield* client
+          yield* putAll(db, "old")
+          yield* cluster.stop(owner)
+          yield* putAll(db, "new")
+          yield* TestClock.adjust("1 second")
+          for (const other of others) yield* Effect.zipRight(cluster.stop(other), cluster.start(other))
+          yield* cluster.start(owner, { keep: true })
+          expect(values(yield* getAll(yield* client))).toEqual(new Set())
         })
       )
     )
   })
 }
+
+it.scoped("a node learns from other clients what one wrote that could not reach it, and has ended", () =>
+  Effect.gen(function* () {
+    const nodes: Record<string, CacheNode.CacheNode> = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
+    const clientWithout = (hidden: string) =>
+      Effect.provide(
+        Client.make({ ...options, retry: Schedule.stop, nodes: Object.keys(nodes) }),
+        FakeTransport.layer((node, command, body) =>
+          node === hidden ? Effect.fail({ reason: "Unreachable", detail: "cut" }) : nodes[node]!.handle(command, body)
+        )
+      )
+    const reader = yield* clientWithout("")
+    yield* putAll(reader, "old")
+    yield* Effect.scoped(Effect.flatMap(clientWithout("a"), (db) => putAll(db, "new")))
+    expect(values(yield* getAll(reader))).toEqual(new Set(["old", "new"]))
+    yield* TestClock.adjust("500 millis")
+    yield* getAll(reader)
+    yield* TestClock.adjust("1 milli")
+    expect(values(yield* getAll(reader))).toEqual(new Set(["new"]))
+  })
+)

@@ -1,10 +1,10 @@
 /**
  * What a node does for others while clients cannot reach them.
  *
- * A client names the absent owners of a key, each with the number of its returns that it knows of: `10.0.0.1:7991 0`. Their entries are
- * kept apart, under keys that no later absence uses. Once a client has found an owner again, the node serves nobody for that absence
- * any more: whoever has not noticed the return is told. So no key is served in two places, and the owner learns which of its keys were
- * written meanwhile.
+ * The time between two returns of an owner is a term. A client names the absent owners of a key, each with the term
+ * that it knows of: `10.0.0.1:7991 0`. Their entries are kept apart, under keys that no later term uses. Once a client
+ * has found an owner again, the node serves nobody for that term: whoever has not noticed the return is told. So no
+ * key is served in two places, and the owner learns which of its keys were written meanwhile.
  */
 import { Lru } from "../../runtime/Lru.js"
 
@@ -26,26 +26,26 @@ const checkedAfter = maxCharacters / 8
 /** How long a client has to tell an owner what was written, before another one does. */
 const lease = 2000
 
-const keyPrefix = "\u0001absent:"
+/** How often it asks a client to tell an owner what was written: the writer may have ended, or be cut off. */
+const reminderInterval = 500
 
-/** The keys written for an owner, each with its place on this node. */
-type Written = Map<string, string>
+/** Begins the keys of all that a node keeps for others. As a key that was written, it stands for all of them. */
+export const keptForOthers = "\u0001absent:"
 
-interface Owner {
-  returns: number
-  /** When the first request of its current absence came; undefined without one. */
-  since: number | undefined
-  written: Written
+/** The keys written for an owner. */
+interface Keys {
+  /** `null` for all. */
+  written: Set<string> | null
   characters: number
-  /** Whether more keys were written than these. */
-  isIncomplete: boolean
-  /** What a client is telling the owner. */
-  lent: Lent | undefined
 }
 
-interface Lent extends Pick<Owner, "written" | "characters" | "isIncomplete"> {
-  readonly id: number
-  readonly until: number
+interface Owner extends Keys {
+  /** About when the term began, in milliseconds since the epoch. */
+  term: number
+  /** When the first request of this term came; undefined without one. */
+  since: number | undefined
+  /** What a client is telling the owner. */
+  lent: (Keys & { readonly id: number; readonly until: number }) | undefined
 }
 
 /** A request for a key of absent owners. */
@@ -54,54 +54,53 @@ export interface StandIn {
   readonly key: string
   /** Since when the node stands in for all of them, in milliseconds since the epoch. */
   readonly since: number
+  /** Their terms, in one word. */
+  readonly terms: string
 }
 
-/** What an owner that is back has to know. */
+/** What an owner has to know. */
 export interface Takeover {
-  /** Of this return, from the first one. */
-  readonly returns: number
   readonly id: number
-  readonly written: ReadonlyMap<string, string>
-  readonly isIncomplete: boolean
+  readonly written: ReadonlySet<string> | null
 }
 
 export class Absences {
-  /** Distinguishes its runs, and the times between its own absences. */
-  #id = crypto.randomUUID().slice(0, 8)
   readonly #owners = new Lru<string, Owner>(maxOwners)
+  /** The owners that have something to be told, in the order in which clients are reminded of them. */
+  readonly #owed = new Set<string>()
+  #remindAt = 0
+  /** The term of an owner that has not returned since this node did. */
+  #firstTerm = 0
+  #lastTerm = 0
   #lent = 0
   #unchecked = 0
 
-  /** The key whose place on this node this is; undefined if it served an absence that is over. */
+  /** The key whose place on this node this is; undefined if it served a term that is over. */
   keyOf(place: string): string | undefined {
-    if (!place.startsWith(keyPrefix)) return place
-    const [own = "", absent = ""] = place.slice(keyPrefix.length).split("|", 2)
-    const isCurrent =
-      own === this.#id && absent.split(",", maxNamed).every((one) => this.#owner(read(one)[0]).returns <= read(one)[1])
-    return isCurrent ? place.slice(`${keyPrefix}${own}|${absent}|`.length) : undefined
+    if (!place.startsWith(keptForOthers)) return place
+    const [absent = ""] = place.slice(keptForOthers.length).split("|", 1)
+    const isCurrent = read(absent).every(([address, term]) => this.#owner(address).term === term)
+    return isCurrent ? place.slice(`${keptForOthers}${absent}|`.length) : undefined
   }
 
-  /** The place of a key; or an owner that is back, with the number of its returns. */
+  /** The place of a key; or an owner that has returned, with its term and the age of that in milliseconds. */
   serve(absent: string, key: string, now: number): StandIn | string {
     let since = Number.NEGATIVE_INFINITY
-    for (const one of absent.split(",", maxNamed)) {
-      const [address, returns] = read(one)
+    let terms = ""
+    for (const [address, term] of read(absent)) {
       const owner = this.#owner(address)
-      if (owner.returns > returns) return `${address} ${owner.returns}`
+      if (owner.term !== term) return `${address} ${owner.term} ${now - owner.term}`
       owner.since ??= now
       since = Math.max(since, owner.since)
+      terms += `.${term.toString(36)}`
     }
-    return { key: `${keyPrefix}${this.#id}|${absent}|${key}`, since }
+    return { key: `${keptForOthers}${absent}|${key}`, since, terms }
   }
 
-  /** A key was written in its place, of which the first of the owners must know when it is back. */
-  wrote(absent: string, key: string, place: string): void {
-    const owner = this.#owner(read(absent.split(",", 1)[0] ?? "")[0])
-    if (owner.isIncomplete) return
-    if (!owner.written.has(key)) owner.characters += key.length + place.length
-    owner.written.set(key, place)
-    if (owner.written.size > maxKeys || owner.characters > maxCharacters) forget(owner)
-    this.#unchecked += key.length + place.length
+  /** A key of the first owner was written. The others may have stood in for it. */
+  wrote(absent: string, key: string, now: number): void {
+    for (const [at, [address]] of read(absent).entries()) add(this.#owing(address, now), at === 0 ? key : keptForOthers)
+    this.#unchecked += sizeOf(key)
     if (this.#unchecked > checkedAfter) this.#makeRoom()
   }
 
@@ -118,65 +117,84 @@ export class Absences {
   }
 
   /** All keys of these owners were written. */
-  wroteAll(absent: string): void {
-    for (const one of absent.split(",", maxNamed)) forget(this.#owner(read(one)[0]))
+  wroteAll(absent: string, now: number): void {
+    for (const [address] of read(absent)) forget(this.#owing(address, now))
   }
 
-  /** An owner is back. Returns what it has to know; undefined while another client is telling it. */
-  returned(address: string, now: number): Takeover | undefined {
+  /** An owner is back. Returns its next term. */
+  returned(address: string, now: number): number {
     const owner = this.#owner(address)
     // Also without a request yet: the first one may come from a client that has not noticed the return.
-    const returns = ++owner.returns
+    owner.term = this.#nextTerm(now)
     owner.since = undefined
+    return owner.term
+  }
+
+  /** What an owner has to know; undefined while another client is telling it. */
+  lend(address: string, now: number): Takeover | undefined {
+    const owner = this.#owner(address)
     const { lent } = owner
     if (lent !== undefined) {
       if (now < lent.until) return undefined
-      for (const [key, place] of lent.written) if (!owner.written.has(key)) owner.written.set(key, place)
-      owner.characters += lent.characters
-      owner.isIncomplete ||= lent.isIncomplete
+      if (lent.written === null) forget(owner)
+      else for (const key of lent.written) add(owner, key)
     }
-    const { characters, isIncomplete, written } = owner
+    const { characters, written } = owner
     const id = ++this.#lent
-    owner.lent =
-      written.size === 0 && !isIncomplete ? undefined : { id, until: now + lease, written, characters, isIncomplete }
-    owner.written = new Map()
+    owner.lent = written?.size === 0 ? undefined : { id, until: now + lease, written, characters }
+    owner.written = new Set()
     owner.characters = 0
-    owner.isIncomplete = false
-    return { returns, id, written, isIncomplete }
+    return { id, written }
   }
 
   /** The owner knows. */
   told(address: string, id: number): void {
     const owner = this.#owner(address)
-    if (owner.lent?.id === id) owner.lent = undefined
+    if (owner.lent?.id !== id) return
+    owner.lent = undefined
+    if (owner.written?.size === 0) this.#owed.delete(address)
   }
 
-  /** Clients could not reach this node: what it has kept for others may be old. */
-  wasAway(): void {
-    this.#id = crypto.randomUUID().slice(0, 8)
-    for (const [, owner] of this.#owners) owner.since = undefined
+  /** An owner that has something to be told, if it is time to remind a client. */
+  reminder(now: number): string | undefined {
+    if (this.isIdle || now < this.#remindAt) return undefined
+    this.#remindAt = now + reminderInterval / Math.min(this.#owed.size, 10)
+    const [address = ""] = this.#owed
+    this.#owed.delete(address)
+    this.#owed.add(address)
+    return address
+  }
+
+  /** Clients could not reach this node: it may have missed returns, and what it has kept for others may be old. */
+  wasAway(now: number): void {
+    this.#firstTerm = this.#nextTerm(now)
+    for (const [, owner] of this.#owners) {
+      owner.term = this.#firstTerm
+      owner.since = undefined
+    }
   }
 
   /** Whether it knows nothing that an owner has to know. */
   get isIdle(): boolean {
-    for (const [, { isIncomplete, lent, written }] of this.#owners) {
-      if (isIncomplete || lent !== undefined || written.size > 0) return false
-    }
-    return true
+    return this.#owed.size === 0
+  }
+
+  #nextTerm(now: number): number {
+    this.#lastTerm = Math.max(this.#lastTerm + 1, Math.floor(now))
+    return this.#lastTerm
+  }
+
+  #owing(address: string, now: number): Owner {
+    if (this.isIdle) this.#remindAt = now + reminderInterval
+    if (!this.#owed.has(address) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(address))
+    return this.#owner(address)
   }
 
   #owner(named: string): Owner {
     const address = named.slice(0, maxAddressLength)
     let owner = this.#owners.use(address)
     if (owner === undefined) {
-      owner = {
-        returns: 0,
-        since: undefined,
-        written: new Map(),
-        characters: 0,
-        isIncomplete: false,
-        lent: undefined
-      }
+      owner = { term: this.#firstTerm, since: undefined, written: new Set(), characters: 0, lent: undefined }
       // A copy: a slice would keep all of its request in memory.
       this.#owners.set(structuredClone(address), owner)
     }
@@ -184,13 +202,22 @@ export class Absences {
   }
 }
 
-const forget = (owner: Owner | Lent): void => {
-  owner.isIncomplete = true
-  owner.written.clear()
-  owner.characters = 0
+/** With what its place in a set takes. */
+const sizeOf = (key: string): number => key.length + 32
+
+const forget = (keys: Keys): void => {
+  keys.written = null
+  keys.characters = 0
 }
 
-const read = (one: string): readonly [address: string, returns: number] => {
-  const at = one.lastIndexOf(" ")
-  return [one.slice(0, at), Number(one.slice(at + 1))]
+const add = (owner: Owner, key: string): void => {
+  if (owner.written === null || owner.written.has(key)) return
+  owner.characters += sizeOf(key)
+  if (owner.written.add(key).size > maxKeys || owner.characters > maxCharacters) forget(owner)
 }
+
+const read = (absent: string): ReadonlyArray<readonly [address: string, term: number]> =>
+  absent.split(",", maxNamed).map((one) => {
+    const at = one.lastIndexOf(" ")
+    return [one.slice(0, at).slice(0, maxAddressLength), Number(one.slice(at + 1))]
+  })

@@ -13,6 +13,8 @@ const encoder = new TextEncoder()
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
+const randomName = (): string => crypto.randomUUID().slice(0, 8)
+
 /** Is told of each write before it is answered. */
 export interface WriteLog {
   /** The key's first `length` bytes. */
@@ -33,17 +35,33 @@ export class Fences {
   #since = 0
   /** The latest stamp that was dropped. */
   #lostAt = Number.NEGATIVE_INFINITY
+  /** Another one whenever any stamp may have been lost. */
+  #era = ""
+  /** How many stamps of each group were dropped in this era. */
+  #dropped: Uint32Array | undefined
 
   constructor(
     since: number,
-    private readonly log?: WriteLog | undefined
+    private readonly log?: WriteLog | undefined,
+    era?: string | undefined
   ) {
     this.restarted(since)
+    if (era !== undefined) this.#era = era
   }
 
   /** Since when it knows of all writes, in milliseconds since the epoch. */
   get since(): number {
     return this.#since
+  }
+
+  /** The era in which its next run may go on. */
+  get era(): string | undefined {
+    return this.#dropped === undefined ? this.#era : undefined
+  }
+
+  /** Names the lack of a stamp. Whoever finds the same name twice knows that there was no stamp in between. */
+  lackOf(key: string): string {
+    return `${this.#era}${this.#dropped?.[this.#groupOf(key)] || ""}`
   }
 
   /** A fence for a value that is loaded from now on: `<since>-<run>-<number of the last write>`. */
@@ -61,11 +79,21 @@ export class Fences {
 
   flushed(): void {
     this.#flushedAt = ++this.#count
+    this.#newEra()
     this.log?.allWritten()
   }
 
-  /** A stamp was dropped that had ended what was loaded until then. */
-  lostStamp(at: number): void {
+  /** A stamp was evicted that had ended what was loaded until then. */
+  dropped(key: string, at: number): void {
+    const group = this.#groupOf(key)
+    this.#dropped ??= new Uint32Array(groups)
+    this.#dropped[group] = (this.#dropped[group] ?? 0) + 1
+    this.log?.stamped()
+    this.lostStamps(at)
+  }
+
+  /** Stamps from until then may be lost. */
+  lostStamps(at: number): void {
     this.#since = Math.max(this.#since, at + 1)
     this.#lostAt = Math.max(this.#lostAt, at)
   }
@@ -73,7 +101,8 @@ export class Fences {
   /** Writes may have been missed until then, so that no fence from before holds. */
   restarted(since: number): void {
     this.#since = since
-    this.#run = crypto.randomUUID().slice(0, 8)
+    this.#run = randomName()
+    this.#newEra()
   }
 
   /** Whether nobody has written the key since the fence was handed out here. */
@@ -81,7 +110,18 @@ export class Fences {
     const [, run, count] = fence.split("-")
     const at = Number(count)
     if (run !== this.#run || !(at >= this.#flushedAt)) return false
-    return at >= (this.#written[this.#hash.of(this.#scratch, this.#encode(key)) & (groups - 1)] ?? 0)
+    return at >= (this.#written[this.#groupOf(key)] ?? 0)
+  }
+
+  #newEra(): void {
+    this.#era = randomName()
+    this.#dropped = undefined
+  }
+
+  #groupOf(key: string): number {
+    // First, since it may replace the buffer.
+    const length = this.#encode(key)
+    return this.#hash.of(this.#scratch, length) & (groups - 1)
   }
 
   /** Puts the key into {@link #scratch}, and returns how many bytes it takes there. */

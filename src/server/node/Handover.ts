@@ -1,9 +1,12 @@
 /**
  * The command `handover`, with which clients bring a node up to date that has been away: they fetch from the others what was written
  * for it, and tell it. It has its own documents, alike in all dialects. `protocol/Handover.ts` is the client's side.
+ *
+ * They speak of durations in milliseconds, so that no two clocks are compared.
  */
+import type { Dialect } from "../../model/Dialect.js"
 import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
-import { Absences } from "./Absences.js"
+import { Absences, keptForOthers } from "./Absences.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace } from "./Keyspace.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
@@ -12,33 +15,41 @@ import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 export interface Past {
   /** Since when it knows of all writes to its keys, up to {@link until}. */
   readonly since: number
+  /** See `Fences`; absent if it may have lost a stamp. */
+  readonly era?: string | undefined
   /** When it stopped; absent if it starts without entries. */
   readonly until?: number | undefined
   /** Since when it knows what it has written for others. */
   readonly standsInSince: number
 }
 
-/** The answer to a request for an owner that is back, or, without one, to a node that nobody has brought up to date. */
-export const returned = (owner = ""): NodeReply => ok(`${JSON.stringify({ Returned: owner })}\n`)
+const replyWith = (document: object): NodeReply => ok(`${JSON.stringify(document)}\n`)
 
-const done = ok("{}\n")
+/** Makes a client look after an owner before it asks again; without one, after this node. */
+export const returned = (owner = ""): NodeReply => replyWith({ Returned: owner })
 
 /** Objects take up to fifty times the memory of their JSON: none are made of longer stamps, or of more values. */
 const maxStampLength = 1024
 const maxParts = 120_000
 
-/** The characters of all stamps that are handed to an owner; beyond that, all its keys count as written. */
-const maxMoved = 2 * 1024 * 1024
+/** The document of a request. One with too many values counts as a write of everything. */
+export const requestOf = (body: JsonText): Readonly<Record<string, unknown>> => {
+  if (problemOf(body) !== undefined) return {}
+  const request: unknown = document.parts > maxParts ? { Written: null } : parse(stringOf(body))
+  return isRecord(request) ? request : {}
+}
 
 /** The keys of stamps, which end the entries that were loaded until they were made. `cache/ReservedKeys.ts` makes them. */
-const isStamp = /^\u0001(?:tag|prefix|\w+-generation):/
+const stampKey = /^\u0001(?:tag|prefix|\w+-generation):/
+
+export const isStamp = (key: string): boolean => key.charCodeAt(0) === 1 && stampKey.test(key)
 
 /** When a stamp was made; undefined if the entry is none. */
 export const stampedAt = (key: string, json: JsonText | undefined): number | undefined =>
-  key.charCodeAt(0) === 1 && isStamp.test(key) ? atOf(json) : undefined
+  isStamp(key) ? atOf(json) : undefined
 
 /** {@link stampedAt} for an entry that is known to be a stamp. */
-export const atOf = (json: JsonText | undefined): number | undefined => {
+const atOf = (json: JsonText | undefined): number | undefined => {
   if (json === undefined || json.length > maxStampLength) return undefined
   let stamp: unknown = parse(stringOf(json))
   // In v1, a value is a document inside a string.
@@ -46,24 +57,34 @@ export const atOf = (json: JsonText | undefined): number | undefined => {
   return isRecord(stamp) && typeof stamp.at === "number" ? stamp.at : undefined
 }
 
+/**
+ * Whether a stored stamp stays in place of one that a client remembers and writes again. One that keeps stale values,
+ * as a `~` in its id says, gives way to any.
+ */
+export const outlasts = (stored: JsonText | undefined, at: number): boolean =>
+  stored !== undefined && (atOf(stored) ?? at) > at && !stringOf(stored).includes("~")
+
 export class Handover {
   absences = new Absences()
+  /** When a client had last asked all other nodes. */
+  private settledAt = Number.NEGATIVE_INFINITY
 
   /** `isSettled`: whether it knows all that was written for it while it was away. */
   constructor(
     private readonly entries: Keyspace,
     private readonly fences: Fences,
+    private readonly dialect: Dialect,
     private past: Past,
     public isSettled: boolean
   ) {}
 
   pastAt(now: number): Past {
     const standsInSince = this.absences.isIdle ? this.past.standsInSince : now
-    return { since: this.fences.since, until: now, standsInSince }
+    return { since: this.fences.since, era: this.fences.era, until: this.past.until ?? now, standsInSince }
   }
 
   stopped(now: number): void {
-    this.past = { ...this.past, until: now }
+    this.past = { ...this.past, until: this.past.until ?? now }
   }
 
   /** Whether it still was what it was: `keep`. */
@@ -75,67 +96,61 @@ export class Handover {
   }
 
   handle(body: JsonText, now: number): NodeReply {
-    if (problemOf(body) !== undefined) return done
-    const request: unknown = document.parts > maxParts ? { Written: null } : parse(stringOf(body))
-    if (!isRecord(request)) return done
-    if (typeof request.Returned === "string") return this.collect(request.Returned, now)
-    if (typeof request.Told === "string") this.absences.told(request.Told, Number(request.Id))
-    else this.settle(request, now)
-    return done
+    const { Away, Id, IsBack, Known, Owner, Told, Written } = requestOf(body)
+    const leftAt = typeof Away === "number" ? now - Away : undefined
+    if (typeof Owner === "string") return this.lend(Owner, IsBack === true, now)
+    if (typeof Told === "string") this.absences.told(Told, Number(Id))
+    else if (Written === null) this.forgetAll(now)
+    else if (Array.isArray(Written)) for (const key of Written) this.forget(String(key), now)
+    else if (typeof Known === "number") this.settle(now - Known, leftAt, now)
+    return replyWith({ IsBehind: this.isBehind(leftAt) })
   }
 
-  private collect(owner: string, now: number): NodeReply {
-    const takeover = this.absences.returned(owner, now)
-    if (takeover === undefined) return ok('{"Busy":true}\n')
-    const { id, isIncomplete, returns, written } = takeover
-    const moved = this.stampsOf(written, now)
-    const { standsInSince: Since } = this.past
-    const Written = isIncomplete || moved === undefined ? null : [...written.keys()]
-    return ok(`${JSON.stringify({ Returns: returns, Id: id, Since, Written, Moved: moved ?? [] })}\n`)
+  /** Whether nobody has asked the others since it started, or since a client has lost it. */
+  private isBehind(leftAt: number | undefined): boolean {
+    return !this.isSettled || (leftAt !== undefined && this.settledAt <= leftAt)
   }
 
-  /** The stamps among these keys; undefined if they are too many. */
-  private stampsOf(written: ReadonlyMap<string, string>, now: number) {
-    const stamps: Array<readonly [key: string, json: string]> = []
-    let characters = 0
-    for (const [key, place] of written) {
-      const value = isStamp.test(key) ? this.entries.use(place, now)?.value : undefined
-      if (value === undefined || atOf(value) === undefined) continue
-      characters += value.length
-      if (characters > maxMoved) return undefined
-      stamps.push([key, stringOf(value)])
-    }
-    return stamps
+  private lend(owner: string, isBack: boolean, now: number): NodeReply {
+    const takeover = this.absences.lend(owner, now)
+    if (takeover === undefined) return replyWith({ Busy: true })
+    if (isBack) this.fences.written(keptForOthers)
+    return replyWith({
+      Term: isBack ? this.absences.returned(owner, now) : undefined,
+      Id: takeover.id,
+      Known: now - this.past.standsInSince,
+      Written: takeover.written && [...takeover.written]
+    })
   }
 
-  /** Takes what was written elsewhere, in one or more requests. The last one says since when the others know. */
-  private settle({ Away, Moved, Since, Written }: { readonly [name: string]: unknown }, now: number): void {
-    const { entries, fences } = this
-    if (Written === null) this.forgetAll(now)
-    for (const key of strings(Written)) {
-      fences.written(key)
-      if (stampedAt(key, entries.use(key, now)?.value) === undefined) entries.apply({ _tag: "Delete", key }, now)
-    }
-    for (const moved of Array.isArray(Moved) ? Moved : []) {
-      const [key = "", value = ""] = strings(moved)
-      const other = stampedAt(key, value)
-      if (other === undefined || (atOf(entries.use(key, now)?.value) ?? Number.NEGATIVE_INFINITY) >= other) continue
+  /** It was told all that the others have written since a time. */
+  private settle(knownSince: number, leftAt: number | undefined, now: number): void {
+    if (!this.isBehind(leftAt)) return
+    // Whoever served its keys then may have forgotten what was written.
+    if (knownSince > ((this.isSettled ? leftAt : this.past.until) ?? now)) this.forgetAll(now)
+    this.forget(keptForOthers, now)
+    this.past = { ...this.past, until: undefined }
+    this.isSettled = true
+    this.settledAt = now
+  }
+
+  /** A key was written elsewhere. Nobody can tell which of two stamps is the later one, so a third ends what both did. */
+  private forget(key: string, now: number): void {
+    const { entries } = this
+    this.fences.written(key, isStamp(key))
+    if (key === keptForOthers) this.absences.wasAway(now)
+    else if (!isStamp(key)) entries.apply({ _tag: "Delete", key }, now)
+    else {
+      const at = Math.max(now, (atOf(entries.use(key, now)?.value) ?? 0) + 1)
+      const stamp = JSON.stringify({ at, id: crypto.randomUUID() })
+      const value = this.dialect === "v1" ? JSON.stringify(stamp) : stamp
       entries.apply({ _tag: "Put", key, entry: { value, expiresAt: Number.POSITIVE_INFINITY } }, now)
     }
-    if (typeof Since !== "number") return
-    const until = this.past.until ?? (typeof Away === "number" ? Away : Number.POSITIVE_INFINITY)
-    // Whoever served its keys then may have forgotten what was written.
-    if (Since > until) this.forgetAll(now)
-    this.absences.wasAway()
-    this.isSettled = true
   }
 
   private forgetAll(now: number): void {
     this.fences.flushed()
-    this.fences.lostStamp(now)
+    this.fences.lostStamps(now)
     this.entries.apply({ _tag: "Flush" }, now)
   }
 }
-
-const strings = (list: unknown): ReadonlyArray<string> =>
-  Array.isArray(list) ? list.filter((item) => typeof item === "string") : []

@@ -172,16 +172,17 @@ export const make = ({
         const numberOr = (member: unknown, other: number) => (typeof member === "number" ? member : other)
         past = {
           since: found?.lostStamp === true ? startedAt : numberOr(about.since, 0),
-          until: found?.until ?? writtenAt,
+          era: found?.lostStamp !== true && typeof about.era === "string" ? about.era : undefined,
+          until: found?.until ?? numberOr(about.until, writtenAt),
           standsInSince: found === undefined ? numberOr(about.standsInSince, startedAt) : startedAt
         }
         return found?.isWritten
       }
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
       if (restored === undefined) return
-      // There is less memory than before, and a stamp may have been among what did not fit.
-      if (entries.evictions > 0) past = { ...past, since: startedAt }
       const { nodes, problem } = restored
+      // A stamp may have been among what did not fit into less memory, or could not be read.
+      if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, era: undefined }
       for (const name of nodes) addOther(name)
       if (nodes.indexOf(node) > 0) {
         owner = nodes[0]

@@ -51,7 +51,6 @@ const contentOf = (path: string): Buffer | undefined => {
   if (isValid) return bytes
   const all = Buffer.alloc(size)
   all[header.all] = 1
-  all[header.stamp] = 1
   return all
 }
 
@@ -126,7 +125,7 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   const hash = hashOf(bytes)
   return {
     until: fs.statSync(pathOf(snapshot, id)).mtimeMs,
-    lostStamp: bytes[header.stamp] !== 0,
+    lostStamp: bytes[header.stamp] !== 0 || bytes[header.all] !== 0,
     isWritten: (key, length) => {
       const { at, bit } = placeOf(hash, key, length)
       return bytes[header.all] !== 0 || ((bytes[at] ?? 0) & bit) !== 0
