@@ -1,10 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe } from "@effect/vitest"
-import { Effect, Fiber, Schedule } from "effect"
+import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import * as HostileServer from "../support/HostileServer.js"
 import { both, cliFor, closedPort, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
-import { build, onTerminal, plain, type Running, session, start, startHere, until } from "./support.js"
+import { build, onTerminal, plain, type Running, session, start, until } from "./support.js"
 
 let main = ""
 let removeBuild = () => {}
@@ -17,6 +18,17 @@ beforeAll(async () => {
 
 afterAll(() => {
   removeBuild()
+})
+
+/** The options of a load that ends after a number of commands, however long they take. */
+const load = (requests: number) => ["--requests", `${requests}`, "--keys", "10", "--seconds", "1h", "--timeout", "1m"]
+
+/** Commands on a node whose behaviour depends on the number of gets that it has had. */
+const answering = Effect.fnUntraced(function* (behaviour: (gets: number) => HostileServer.Behaviour) {
+  const server = yield* HostileServer.make()
+  const gets = () => server.requests.filter(({ command }) => command === "get").length
+  yield* server.behave((exchange) => behaviour(gets())(exchange), "badly")
+  return cliFor(fileOf(server.address))
 })
 
 describe("commands on keys", () => {
@@ -245,15 +257,10 @@ describe("errors are one line", () => {
 
   live("a cluster that dies under the load: 3, after the result", () =>
     Effect.gen(function* () {
-      const { ghostdb, servers } = yield* cluster({ nodes: 1 })
-      const load = yield* Effect.fork(ghostdb(["bench", "--seconds", "2", "--in-flight", "4", "--rate", "500"]))
-      const [server] = servers
-      yield* Effect.repeat(server!.node.commandCounts, {
-        until: ({ get }) => get > 100,
-        schedule: Schedule.spaced("20 millis")
-      })
-      yield* server!.stop
-      const { code, stderr, stdout } = yield* Fiber.join(load)
+      const { ghostdb } = yield* answering(
+        (gets) => HostileServer.hostilities[gets > 20 ? "resets the connection" : "answers as it should"]
+      )
+      const { code, stderr, stdout } = yield* ghostdb(["bench", ...load(40), "--in-flight", "4", "--mix", "get=1"])
       assert.strictEqual(code, 3)
       assert.match(stdout, /^get .*[1-9]\d*$/m)
       assert.match(stderr, /^ghostdb: [\d,]+ commands failed, the last: no GhostDB node served the command: [^\n]*\n$/)
@@ -344,44 +351,25 @@ describe.concurrent("as a process", () => {
 })
 
 describe.concurrent("bench", () => {
-  live("at a rate, the percentiles show a server that stops for a second", () =>
+  live("at a rate, the percentiles show a server that stops for a while", () =>
     Effect.gen(function* () {
-      const file = join(folder, "frozen.conf")
-      const server = yield* start(process.execPath, [main, "serve", "--nodes", "1", "--port", "0", "--file", file])
-      yield* until("the server is there", () => server.stdout().endsWith("\n"))
-      const args = [
-        "bench",
-        "--rate",
-        "200",
-        "--seconds",
-        "5",
-        "--keys",
-        "10",
-        "--timeout",
-        "4s",
-        "--json",
-        "--nodes",
-        file
-      ]
-      const bench = yield* startHere(args, { columns: 80 })
-      yield* until("the load has begun", () => bench.stderr().includes("ops/s"))
-      server.child.kill("SIGSTOP")
-      yield* Effect.sleep("1 second")
-      server.child.kill("SIGCONT")
-      yield* Fiber.join(bench.fiber)
-      const { latencyMillis } = JSON.parse(bench.stdout())
-      // The server stood still for one second of five: commands due at its beginning waited for all of it.
-      assert.isAbove(latencyMillis.p99, 500)
+      const answer = HostileServer.hostilities["answers as it should"]
+      const { ghostdb } = yield* answering((gets) => (exchange) => Effect.delay(answer(exchange), gets === 1 ? 400 : 0))
+      const options = ["--rate", "200", "--in-flight", "1", "--mix", "get=1", "--json"]
+      const { latencyMillis } = JSON.parse((yield* ghostdb(["bench", ...load(20), ...options])).stdout)
+      // Only the first was slow, but all were due within 100 ms, and waited for it.
+      assert.isAbove(latencyMillis.p50, 300)
     })
   )
 
   live("reports its results so far at Ctrl-C", () =>
     Effect.gen(function* () {
       const { file, servers } = yield* cluster({ nodes: 1 })
-      const args = [main, "bench", "--seconds", "60", "--rate", "500", "--keys", "10", "--json", "--nodes", file]
+      const args = [main, "bench", ...load(1e9), "--rate", "500", "--in-flight", "4", "--json", "--nodes", file]
       const bench = yield* start(process.execPath, args)
       yield* Effect.repeat(servers[0]!.node.commandCounts, {
-        until: ({ get }) => get > 100,
+        // Four may be unanswered.
+        until: ({ get }) => get > 104,
         schedule: Schedule.spaced("20 millis")
       })
       bench.child.kill("SIGINT")
@@ -495,7 +483,7 @@ describe.concurrent("on a terminal", () => {
   live("top follows the terminal's size and the nodes' health, and restores the terminal when q is pressed", () =>
     Effect.gen(function* () {
       const { addresses, file, servers } = yield* cluster({ metricsInterval: "1 second" })
-      const top = yield* onTerminal(process.execPath, [main, "top", "--interval", "100ms", "--timeout", "1s"], {
+      const top = yield* onTerminal(process.execPath, [main, "top", "--interval", "100ms", "--timeout", "1m"], {
         env: { GHOSTDB_NODES: file }
       })
       const text = () => frame(top).join("\n")
@@ -504,7 +492,7 @@ describe.concurrent("on a terminal", () => {
       for (const address of addresses) assert.match(text(), new RegExp(`^${address} +(live|slow) v2 `, "m"))
 
       yield* servers[0]?.stop ?? Effect.void
-      yield* until("the dead node is seen", () => /dead \d+s +connection refused/.test(frame(top).join("\n")))
+      yield* until("the dead node is seen", () => /dead (\d+m )?\d+s +connection refused/.test(frame(top).join("\n")))
 
       const press = (keys: string) => top.child.stdin?.write(keys)
       press("\r")
@@ -548,6 +536,19 @@ describe.concurrent("on a terminal", () => {
     })
   )
 
+  live("the wizard asks for a command's arguments and options, and runs it", () =>
+    Effect.gen(function* () {
+      const env = { GHOSTDB_NODES: `127.0.0.1:${yield* closedPort}` }
+      const wizard = yield* onTerminal(process.execPath, [main, "leader", "--wizard"], { env })
+      yield* until("the first question", () => wizard.stdout().includes("--json"))
+      const enter = Effect.sync(() => wizard.child.stdin?.write("\r"))
+      yield* Effect.forkScoped(Effect.repeat(enter, Schedule.spaced("20 millis")))
+      const text = plain((yield* wizard.ended).stdout)
+      assert.include(text, "ghostdb leader --json true")
+      assert.match(text, /ghostdb: none of 1 nodes answers\n[\s\S]*exit 3\n/)
+    })
+  )
+
   live("flush asks first, and accepts a no", () =>
     Effect.gen(function* () {
       const { file, servers } = yield* cluster({ nodes: 1 })
@@ -555,7 +556,9 @@ describe.concurrent("on a terminal", () => {
       yield* server?.node.handle("put", '{"Gobj":{"Key":"k","Value":1,"TTL":-1}}') ?? Effect.void
       const answer = (key: string) =>
         Effect.gen(function* () {
-          const flush = yield* onTerminal(process.execPath, [main, "flush"], { env: { GHOSTDB_NODES: file } })
+          const flush = yield* onTerminal(process.execPath, [main, "flush", "--timeout", "1m"], {
+            env: { GHOSTDB_NODES: file }
+          })
           yield* until("the question", () => flush.stdout().includes("for all its clients?"))
           flush.child.stdin?.write(key)
           return session(yield* flush.ended)
@@ -575,18 +578,19 @@ describe.concurrent("on a terminal", () => {
   live("bench shows its progress, then rates and latencies; without a terminal, only the latter", () =>
     Effect.gen(function* () {
       const { file, json, servers } = yield* cluster()
-      const options = ["--requests", "2000", "--keys", "50", "--in-flight", "8", "--mix", "get=2,put=1,delete=1"]
+      // The last commands are due after the second picture of the progress, and the first ones fill a block of it.
+      const options = [...load(240), "--rate", "600", "--in-flight", "8", "--mix", "get=2,put=1,delete=1"]
       const bench = yield* onTerminal(process.execPath, [main, "bench", ...options], { env: { GHOSTDB_NODES: file } })
       const { exit, text } = session(yield* bench.ended)
       assert.strictEqual(exit, 0)
-      assert.match(plain(text), /█+[▏▎▍▌▋▊▉]? +[\d,.]+ ops\/s {2}\d\.\d s/)
+      assert.match(plain(text), /█+[▏▎▍▌▋▊▉]? +[\d,.]+ ops\/s {2}\d+\.\d s/)
       assert.match(
         plain(text),
-        /COMMAND +COUNT +OPS\/S +P50 +P90 +P99 +P999 +MAX +ERRORS\nget +[\d,]+ +[\d,]+ +[\d.]+ [µm]s/
+        /COMMAND +COUNT +OPS\/S +P50 +P90 +P99 +P999 +MAX +ERRORS\nget +[\d,]+ +[\d,.]+ +[\d.]+( [µm])?s/
       )
       assert.match(
         plain(text),
-        /\d+\.\d s, 8 in flight on 1 connection a node, values of 100 bytes, 50 keys \(uniform\), [\d.]+% of gets hit\n/
+        /\d+\.\d s, 8 in flight on 1 connection a node, 600 commands a second wanted, values of 100 bytes, 10 keys \(uniform\), [\d.]+% of gets hit\n/
       )
 
       const { code, document } = yield* json(["bench", ...options])
@@ -597,7 +601,7 @@ describe.concurrent("on a terminal", () => {
         readonly latencyMillis: { readonly p50: number; readonly p99: number; readonly p999: number }
         readonly byOperation: object
       }
-      assert.isAbove(operations, 0)
+      assert.strictEqual(operations, 240)
       assert.isAbove(opsPerSecond, 0)
       assert.isTrue(0 < latencyMillis.p50 && latencyMillis.p50 <= latencyMillis.p99)
       assert.isAtMost(latencyMillis.p99, latencyMillis.p999)

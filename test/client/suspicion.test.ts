@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Schedule } from "effect"
+import { Array as Arr, Effect, Option, Schedule } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
-import { failureOf, isLive, revivals, scene, topologyWhere } from "../support/scene.js"
+import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../support/scene.js"
 
 /** Answers HTTP 500 to commands on the given keys, and correctly to all others. */
 const failing =
@@ -46,12 +46,15 @@ describe.concurrent("suspect failures", () => {
 
   it.scopedLive("a node that has not answered is pinged even if the command has run out of time", () =>
     Effect.gen(function* () {
-      const { context, hostile, keys } = yield* scene({ attemptTimeout: "1 second", deadline: "1 second" })
+      const hostile = yield* HostileServer.make()
       yield* Effect.gen(function* () {
+        yield* greet
         yield* hostile.behave("accepts and never answers", "badly")
-        yield* failureOf(GhostDB.get(keys[0]))
+        // On a busy machine, a command's time may be over before it is sent.
+        const wasSent = () => hostile.requests.some(({ command }) => command === "get")
+        yield* Effect.repeat(failureOf(GhostDB.get("key")), { until: wasSent })
         yield* topologyWhere((topology) => !isLive(hostile)(topology))
-      }).pipe(Effect.provide(context))
+      }).pipe(Effect.provide(client([hostile], { attemptTimeout: "1 second", deadline: "1 second" })))
     })
   )
 
@@ -94,10 +97,10 @@ describe.concurrent("suspect failures", () => {
         assert.isFalse(isLive(hostile)(yield* topologyNow))
         yield* hostile.behave("answers HTTP 500", "well")
         yield* topologyWhere(isLive(hostile))
-        const dead = yield* Effect.fork(topologyWhere((topology) => !isLive(hostile)(topology)))
-        yield* Effect.yieldNow()
-        yield* GhostDB.get(keys[0])
-        yield* Fiber.join(dead)
+        // Its next revival may come before anyone sees it dead. But only its death leads to the other node's miss.
+        const from = hostile.requests.length
+        assert.deepStrictEqual(yield* GhostDB.get(keys[0]), Option.none())
+        assert.isTrue(hostile.requests.slice(from).some(({ command }) => command === "get"))
       }).pipe(Effect.provide(context))
     })
   )
