@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Cause } from "effect"
 import { NodesFile } from "effect-ghostdb"
+import { commands } from "../src/cli/definitions.js"
 import { outcome, UsageError } from "../src/cli/exit.js"
 import { read } from "../src/cli/line/arguments.js"
 import { wrap } from "../src/cli/line/help.js"
@@ -27,10 +28,6 @@ const cost = (runs: number, run: () => unknown): number => {
   })
   return Math.min(...times)
 }
-
-const commands = new Map([
-  ["put", { settings: new Set(["nodes"]), flags: new Set(["json"]), arguments: "KEY [VALUE]" }]
-])
 
 const rowsReply = (rows: string) => ({
   status: 200,

@@ -22,7 +22,7 @@ import * as Monitor from "../operator/Monitor.js"
 import * as Probe from "../operator/Probe.js"
 import * as SocketTransport from "../transport/SocketTransport.js"
 import { NegativeAnswer, UsageError } from "./exit.js"
-import { headersVariable } from "./line/options.js"
+import { headersVariable } from "./line/values.js"
 import { watchNodes } from "./nodes.js"
 
 /** The options that all commands on a cluster share. */

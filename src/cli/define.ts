@@ -1,40 +1,53 @@
 /** How a command of the CLI is defined. */
-import * as Command from "@effect/cli/Command"
 import type * as FileSystem from "@effect/platform/FileSystem"
 import type * as Path from "@effect/platform/Path"
 import type * as Terminal from "@effect/platform/Terminal"
 import * as Cause from "effect/Cause"
+import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
-import type * as Types from "effect/Types"
-import { type CliError, untilSignal } from "./exit.js"
-import { shapeOf } from "./line/arguments.js"
-import type * as help from "./line/help.js"
+import * as Either from "effect/Either"
+import { type CliError, UsageError, untilSignal } from "./exit.js"
+import { type Given, type Parameter, rowsOf, type Table, type Values, valuesOf } from "./line/parameters.js"
 
 /** What the commands need from the platform. */
 export type Platform = FileSystem.FileSystem | Path.Path | Terminal.Terminal
 
-/** Loads the module with a command's body only when the command runs, so that other commands start without it. */
-export const lazily =
-  <M, C, A, E, R>(load: () => Promise<M>, select: (module: M) => (config: C) => Effect.Effect<A, E, R>) =>
-  (config: C): Effect.Effect<A, E, R> =>
-    Effect.flatMap(Effect.promise(load), (module) => select(module)(config))
+export interface Definition {
+  readonly name: string
+  readonly summary: string
+  /** Further explanations, a line each. */
+  readonly details: ReadonlyArray<string>
+  /** Command lines, without `ghostdb`. */
+  readonly examples: ReadonlyArray<string>
+  readonly table: Table
+  readonly arguments: ReadonlyArray<Parameter>
+  readonly options: ReadonlyArray<Parameter>
+  readonly run: (given: Given) => Effect.Effect<void, CliError, Platform>
+}
 
-/** A command with its help texts. `run` is its body, usually loaded {@link lazily}. */
-export const define = <const Name extends string, const C extends Command.Command.Config, E extends CliError>(
-  definition: Omit<help.Documented, "name" | "config"> & {
-    readonly name: Name
-    readonly config: C
+export const define = <T extends Table>(
+  self: Omit<Definition, "table" | "arguments" | "options" | "run"> & {
+    readonly table: T
     /** The command handles signals itself. Default: a signal interrupts it, and the exit code shows that. */
     readonly endsItself?: boolean
-    readonly run: (config: Types.Simplify<Command.Command.ParseConfig<C>>) => Effect.Effect<void, E, Platform>
+    /** Loads the command's body when it runs, so that other commands start without it. */
+    readonly load: () => Promise<(values: NoInfer<Values<T>>) => Effect.Effect<void, CliError, Platform>>
   }
-) => ({
-  ...definition,
-  shape: shapeOf(definition.config, definition.arguments),
-  command: Command.make(definition.name, definition.config, (config) =>
-    Effect.tapErrorCause(
-      definition.endsItself ? definition.run(config) : untilSignal(definition.run(config)),
-      (cause) => (Cause.isInterruptedOnly(cause) ? Effect.void : Effect.logDebug("the command failed", cause))
+): Definition => ({
+  ...self,
+  arguments: rowsOf(self.table).filter(({ kind }) => kind === "argument"),
+  options: rowsOf(self.table).filter(({ kind }) => kind !== "argument"),
+  run: Effect.fnUntraced(function* (given) {
+    const all = new Map(given)
+    for (const { name, variable } of rowsOf(self.table)) {
+      if (variable === undefined || all.has(name)) continue
+      const text = yield* Effect.orElseSucceed(Config.string(variable), () => "")
+      if (text !== "") all.set(name, text)
+    }
+    const values = yield* Either.mapLeft(valuesOf(self.table, all), (message) => new UsageError({ message }))
+    const body = Effect.flatMap(Effect.promise(self.load), (body) => body(values))
+    yield* Effect.tapErrorCause(self.endsItself ? body : untilSignal(body), (cause) =>
+      Cause.isInterruptedOnly(cause) ? Effect.void : Effect.logDebug("the command failed", cause)
     )
-  ).pipe(Command.withDescription(`${definition.summary}.`))
+  })
 })

@@ -1,8 +1,5 @@
 /** How the process ends: the exit codes, the errors that only the CLI has, and the line that reports each error. */
 import { constants } from "node:os"
-import { stripVTControlCharacters } from "node:util"
-import * as HelpDoc from "@effect/cli/HelpDoc"
-import type * as ValidationError from "@effect/cli/ValidationError"
 import type { PlatformError } from "@effect/platform/Error"
 import type { QuitException } from "@effect/platform/Terminal"
 import * as Cause from "effect/Cause"
@@ -50,7 +47,6 @@ export type CliError =
   | ServeError
   | PlatformError
   | QuitException
-  | ValidationError.ValidationError
 
 /** An exit code, and the line for standard error, if any. */
 export interface ExitReport {
@@ -64,8 +60,6 @@ const onOneLine = (text: string): string =>
     .map((line) => line.trim())
     .filter((line) => line !== "")
     .join(" ")
-
-const plain = (doc: HelpDoc.HelpDoc): string => onOneLine(stripVTControlCharacters(HelpDoc.toAnsiText(doc)))
 
 const interrupted = 128 + constants.signals.SIGINT
 
@@ -87,8 +81,6 @@ const ofError = (error: CliError): ExitReport => {
     case "BadArgument":
     case "SystemError":
       return { code: exitCodes.usage, line: error.message }
-    default:
-      return { code: exitCodes.usage, line: plain(error.error) }
   }
 }
 

@@ -4,8 +4,8 @@ import { mkdtempSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Either, FastCheck } from "effect"
-import { put } from "../../src/cli/definitions/keys.js"
-import { optionsIn, read, shapeOf } from "../../src/cli/line/arguments.js"
+import { commands } from "../../src/cli/definitions.js"
+import { read } from "../../src/cli/line/arguments.js"
 import { commandLine, withQuotes } from "../../src/cli/line/shell.js"
 import { cliFor, cluster, expectEnd, folder, live } from "./scene.js"
 import { runHere } from "./support.js"
@@ -174,37 +174,27 @@ describe("logs", () => {
 })
 
 describe("the words of a command line", () => {
-  const commands = new Map([["put", put.shape]])
-  const options = [...put.shape.flags, ...put.shape.settings].map((name) => `--${name}`)
+  const options = commands.flatMap(({ name, options }) =>
+    name === "put" ? options.map(({ name }) => `--${name}`) : []
+  )
   const word = FastCheck.oneof(
     FastCheck.constantFrom("put", "help", "--", "-h", "--help", "-1", "-", "", "--=", "--ttl=", ...options),
     FastCheck.fullUnicodeString()
   )
 
-  it("have an option for each in the configuration", () => {
-    assert.strictEqual(options.length, optionsIn(put.config).length)
-    assert.deepStrictEqual(shapeOf(put.config, "KEY [VALUE]"), put.shape)
-  })
-
   it.prop("are a request or one error, and no argument is lost or changed", [FastCheck.array(word)], ([words]) => {
     const request = read(words, commands)
     if (Either.isLeft(request)) return assert.notStrictEqual(request.left.message, "")
-    if (request.right._tag !== "Run" || request.right.args[0] !== "put") return
-    const { args } = request.right
-    const values = args.slice(args.indexOf("--") + 1)
-    for (const value of values) assert.include(words, value)
-    assert.isAtMost(values.length, 2)
+    if (request.right._tag !== "Run") return
+    const { command, given } = request.right
+    for (const { name } of command.arguments) if (given.has(name)) assert.include(words, given.get(name))
   })
 
   it.prop("after -- are the arguments", [FastCheck.fullUnicodeString(), FastCheck.jsonValue()], ([key, json]) => {
     const value = JSON.stringify(json)
-    assert.deepStrictEqual(
-      read(["put", "--json", "--", key, value], commands),
-      Either.right({
-        _tag: "Run" as const,
-        args: ["put", "--json", "true", "--", key, value]
-      })
-    )
+    const line = Either.getOrThrow(read(["put", "--json", "--", key, value], commands))
+    assert(line._tag === "Run")
+    assert.deepStrictEqual(Object.fromEntries(line.given), { json: "true", KEY: key, "[VALUE]": value })
   })
 
   live("end in an exit code and one line, whatever they are", () =>

@@ -1,68 +1,55 @@
-import * as Args from "@effect/cli/Args"
-import * as Options from "@effect/cli/Options"
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Duration, Either, FastCheck, Option, Schema } from "effect"
 import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, WatchdogMetrics } from "effect-ghostdb"
 import { inOrderOf, totalEntries } from "../../src/cli/connection.js"
+import { commands } from "../../src/cli/definitions.js"
 import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/exit.js"
-import { read, shapeOf } from "../../src/cli/line/arguments.js"
+import { read } from "../../src/cli/line/arguments.js"
 import * as values from "../../src/cli/line/values.js"
 import * as output from "../../src/cli/terminal/output.js"
 import { hitRate, rates, requests } from "../../src/operator/Rates.js"
 
 describe("the command line", () => {
-  const connection = { nodes: Options.text("nodes"), tls: Options.boolean("tls") }
-  const commands = new Map([
-    ["get", shapeOf({ key: Args.text(), json: Options.boolean("json"), connection }, "KEY")],
-    [
-      "put",
-      shapeOf({ key: Args.text(), ttl: Options.text("ttl"), json: Options.boolean("json"), connection }, "KEY [VALUE]")
-    ],
-    ["flush", shapeOf({ yes: Options.boolean("yes") }, "")]
-  ])
-  const args = (...words: ReadonlyArray<string>) => {
-    const request = Either.getOrThrow(read(words, commands))
-    return request._tag === "Run" ? request.args : request
+  const args = (...words: ReadonlyArray<string>): unknown => {
+    const line = Either.getOrThrow(read(words, commands))
+    if (line._tag === "Run") return [line.command.name, Object.fromEntries(line.given)]
+    if (line._tag === "Assist") return line.words
+    return line._tag === "Help" ? { ...line, command: line.command?.name } : line
   }
   const error = (...words: ReadonlyArray<string>) => Either.getOrThrow(Either.flip(read(words, commands))).message
 
-  it("finds the options of a configuration, nested ones too", () => {
-    assert.deepStrictEqual(commands.get("put"), {
-      settings: new Set(["ttl", "nodes"]),
-      flags: new Set(["json", "tls"]),
-      arguments: "KEY [VALUE]"
-    })
+  it("an option is of one kind in all commands, since it may stand before the command", () => {
+    const options = commands.flatMap(({ options }) => options)
+    for (const { kind, name, repeats } of options) {
+      const first = options.find((option) => option.name === name)
+      assert.deepStrictEqual([kind, repeats], [first?.kind, first?.repeats], name)
+    }
   })
 
-  it("moves options before arguments", () => {
-    const expected = ["put", "--ttl", "5m", "--json", "true", "--", "k", "1"]
+  it("takes options anywhere", () => {
+    const expected = ["put", { ttl: "5m", json: "true", KEY: "k", "[VALUE]": "1" }]
     assert.deepStrictEqual(args("put", "k", "1", "--ttl", "5m", "--json"), expected)
     assert.deepStrictEqual(args("--ttl=5m", "put", "--json", "k", "1"), expected)
     assert.deepStrictEqual(args("put", "--ttl", "9", "k", "--ttl", "5m", "--json=true", "1"), expected)
   })
 
   it("mistakes no argument for a flag's value, and no negative number for an option", () => {
-    assert.deepStrictEqual(args("get", "--json", "1"), ["get", "--json", "true", "--", "1"])
-    assert.deepStrictEqual(args("put", "k", "-5"), ["put", "--", "k", "-5"])
-    assert.deepStrictEqual(args("put", "k", "--ttl", "-1", "-"), ["put", "--ttl", "-1", "--", "k", "-"])
+    assert.deepStrictEqual(args("get", "--json", "1"), ["get", { json: "true", KEY: "1" }])
+    assert.deepStrictEqual(args("put", "-5", "-1e-5", "--json"), [
+      "put",
+      { json: "true", KEY: "-5", "[VALUE]": "-1e-5" }
+    ])
+    assert.deepStrictEqual(args("put", "k", "--ttl", "-1", "-"), ["put", { ttl: "-1", KEY: "k", "[VALUE]": "-" }])
   })
 
   it("leaves everything after -- alone", () => {
-    assert.deepStrictEqual(args("put", "--json", "--", "--ttl", "-h"), ["put", "--json", "true", "--", "--ttl", "-h"])
+    assert.deepStrictEqual(args("put", "--", "--ttl", "-h"), ["put", { KEY: "--ttl", "[VALUE]": "-h" }])
   })
 
-  it("puts the options of every command first", () => {
-    assert.deepStrictEqual(args("get", "k", "--json", "--log-level", "debug"), [
-      "get",
-      "--log-level",
-      "debug",
-      "--json",
-      "true",
-      "--",
-      "k"
-    ])
+  it("knows the options of every command", () => {
     assert.deepStrictEqual(args("--completions", "bash"), ["--completions", "bash"])
-    assert.deepStrictEqual(args("get", "k", "--log-level", "WARN"), ["get", "--log-level", "warning", "--", "k"])
+    assert.deepStrictEqual(args("--wizard", "get"), ["get", "--wizard"])
+    assert.deepStrictEqual(args("get", "k", "--log-level", "WARN"), ["get", { "log-level": "warning", KEY: "k" }])
   })
 
   it("recognises help and version", () => {

@@ -4,9 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { type DataCommands, GhostDB, GhostDBConfig, type GhostDBService } from "effect-ghostdb"
 import * as functions from "effect-ghostdb/GhostDB"
-import * as cluster from "../../src/cli/definitions/cluster.js"
-import * as keys from "../../src/cli/definitions/keys.js"
-import * as live from "../../src/cli/definitions/live.js"
+import { commands as definitions } from "../../src/cli/definitions.js"
 import { runHere } from "../cli/support.js"
 import { publicDeclarations } from "./public.js"
 import { root } from "./snippets.js"
@@ -35,12 +33,7 @@ const categories = [
 const pageOf = (room: string, name = "README.md") => readFileSync(join(root, "src", room, name), "utf8")
 
 /** The commands on a key. The compiler asks for those that are new, here and below. */
-const onKeys: Readonly<Record<keyof DataCommands, unknown>> = {
-  get: keys.get,
-  put: keys.put,
-  add: keys.add,
-  delete: keys.remove
-}
+const onKeys: Readonly<Record<keyof DataCommands, true>> = { get: true, put: true, add: true, delete: true }
 
 it("each command is a static of GhostDB and a function of its module, and on the page of commands", () => {
   const statics: Readonly<Record<keyof GhostDBService, unknown>> = GhostDB
@@ -64,10 +57,9 @@ it("each command is a static of GhostDB and a function of its module, and on the
 
 it.effect("each command of `ghostdb` is in its help, its completions and its page", () =>
   Effect.gen(function* () {
-    const definitions = [...Object.values(keys), ...Object.values(cluster), ...Object.values(live)]
     const help = yield* runHere(["help"])
     const completions = yield* runHere(["--completions", "sh"])
-    for (const { name } of definitions) {
+    for (const name of [...Object.keys(onKeys), ...definitions.map(({ name }) => name)]) {
       assert.match(help.stdout, new RegExp(`^ +${name}\\b`, "m"))
       assert.match(completions.stdout, new RegExp(`\\b${name}\\b`))
       assert.match(pageOf("cli"), new RegExp(`^\\| \`${name}\\b`, "m"))

@@ -1,13 +1,8 @@
 /** Command lines that releases accepted: every command, option and word. They are parsed, and not run. */
-import * as CliConfig from "@effect/cli/CliConfig"
-import * as Command from "@effect/cli/Command"
-import * as NodeContext from "@effect/platform-node/NodeContext"
-import { Array as Arr, Effect } from "effect"
-import * as cluster from "../../src/cli/definitions/cluster.js"
-import * as keys from "../../src/cli/definitions/keys.js"
-import * as live from "../../src/cli/definitions/live.js"
-import { outcome } from "../../src/cli/exit.js"
+import { Effect, Either } from "effect"
+import { commands } from "../../src/cli/definitions.js"
 import { read } from "../../src/cli/line/arguments.js"
+import { valuesOf } from "../../src/cli/line/parameters.js"
 import type { Missing } from "./check.js"
 
 const connecting = `--nodes 10.0.0.1,10.0.0.2:7992 --port 7991 --replicas 10 --timeout 300ms --tls --ca ca.pem --cert a.crt
@@ -58,31 +53,17 @@ export const accepted: ReadonlyArray<string> = [
   ...["5min", "5minutes", "2hours", "1week", "1day"].map((ttl) => `put a --ttl ${ttl}`)
 ]
 
-const definitions = [...Object.values(keys), ...Object.values(cluster), ...Object.values(live)]
-const shapes = new Map(definitions.map(({ name, shape }) => [String(name), shape]))
-
-/** Parses a command's arguments, up to where it would begin its work. */
-const parse = (args: ReadonlyArray<string>) => {
-  const definition = definitions.find(({ name }) => name === args[0])
-  // The other requests, such as `--completions`, name no command.
-  if (definition === undefined) return Effect.void
-  // The handlers differ in what they take; this one takes anything.
-  const command = definition.command as Command.Command<string, never, never, unknown>
-  const program = Command.withSubcommands(Command.make("ghostdb"), [Command.withHandler(command, () => Effect.void)])
-  return Command.run(program, { name: "ghostdb", version: "0" })(["node", "ghostdb", ...args])
-}
-
-/** What the command says that is wrong with a command line, or undefined. */
-const refusal = (line: string): Effect.Effect<string | undefined> =>
-  read(line.split(/\s+/), shapes).pipe(
-    Effect.flatMap((request) => (request._tag === "Run" ? parse(request.args) : Effect.void)),
-    Effect.as(undefined),
-    Effect.catchAllCause((cause) => Effect.succeed(outcome(cause).line)),
-    Effect.provide([NodeContext.layer, CliConfig.layer({ isCaseSensitive: true, autoCorrectLimit: 0 })])
+/** Parses a command line, up to where the command would begin its work. */
+const parse = (line: string): Either.Either<unknown, string> =>
+  read(line.split(/\s+/), commands).pipe(
+    Either.mapLeft(({ message }) => message),
+    Either.flatMap((line) => (line._tag === "Run" ? valuesOf(line.command.table, line.given) : Either.right({})))
   )
 
 /** The command lines that the current command refuses. */
 export const refused = (lines: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Missing>> =>
-  Effect.forEach(lines, (line) =>
-    Effect.map(refusal(line), (reason) => (reason === undefined ? [] : [{ name: `ghostdb ${line}`, reason }]))
-  ).pipe(Effect.map(Arr.flatten))
+  Effect.sync(() =>
+    lines.flatMap((line) =>
+      Either.match(parse(line), { onLeft: (reason) => [{ name: `ghostdb ${line}`, reason }], onRight: () => [] })
+    )
+  )

@@ -5,7 +5,16 @@ import * as Either from "effect/Either"
 import type { Ttl } from "../../model/Ttl.js"
 
 /** `Left` says in a few words what was expected. */
-export type Parser<A> = (text: string) => Either.Either<A, string>
+export interface Parser<A> {
+  (text: string): Either.Either<A, string>
+  /** All texts that it accepts, if they are few. */
+  readonly choices?: ReadonlyArray<string>
+}
+
+export const text: Parser<string> = Either.right
+
+/** The environment variable with headers of each request, one a line. Other users of the machine cannot read it. */
+export const headersVariable = "GHOSTDB_HEADERS"
 
 /** Each unit by its names: `5m`, `5 min` and `5 minutes` are the same. */
 const units: ReadonlyMap<string, number> = new Map(
@@ -54,13 +63,11 @@ export const whole =
   }
 
 /** One of some words. */
-export const oneOf =
-  <const A extends string>(...words: ReadonlyArray<A>): Parser<A> =>
-  (text) =>
-    Either.fromNullable(
-      words.find((word) => word === text),
-      () => `one of ${words.join(", ")}`
-    )
+export const oneOf = <const A extends string>(...choices: ReadonlyArray<A>): Parser<A> => {
+  const find = (text: string) => choices.find((choice) => choice === text)
+  const expected = () => `one of ${choices.join(", ")}`
+  return Object.assign((text: string) => Either.fromNullable(find(text), expected), { choices })
+}
 
 /** Bytes, up to `max`: `100`, `4k`, `1m`. */
 export const size =

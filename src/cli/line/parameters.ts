@@ -1,0 +1,68 @@
+/** The rows of a command's table: its arguments and options. The parser, the help and the completions read them. */
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Record from "effect/Record"
+import type { Parser } from "./values.js"
+
+export interface Parameter<A = unknown> {
+  /** A setting is an option with a value, a flag one without. */
+  readonly kind: "argument" | "setting" | "flag"
+  /** Of an option, without the hyphens; of an argument, as in the usage line: `KEY`, or `[KEY]` if it is optional. */
+  readonly name: string
+  /** What stands for a setting's value in the help. */
+  readonly placeholder?: string | undefined
+  readonly description: string
+  /** The environment variable that is read if the option is not given. */
+  readonly variable?: string
+  /** Whether it may be given several times. The values are joined by line feeds. */
+  readonly repeats?: boolean
+  readonly parse: Parser<A>
+  /** Its value if it is not given. */
+  readonly absent: A
+}
+
+/** The parameters of a command, by the names under which its body gets their values. */
+export interface Table {
+  readonly [member: string]: Parameter | Table
+}
+
+export type Values<T> = { readonly [K in keyof T]: T[K] extends Parameter<infer A> ? A : Values<T[K]> }
+
+/** The texts that a user gave, by the names of their parameters. */
+export type Given = ReadonlyMap<string, string>
+
+/** An option with a value and a default. `usage` is its name and its placeholder: `ttl TIME`. */
+export const setting = <A>(usage: string, description: string, parse: Parser<A>, absent: NoInfer<A>): Parameter<A> => {
+  const [name = "", placeholder = parse.choices?.join(" | ")] = usage.split(" ")
+  return { kind: "setting", name, placeholder, description, parse, absent }
+}
+
+/** A {@link setting} without a default. */
+export const optional = <A>(usage: string, description: string, parse: Parser<A>): Parameter<Option.Option<A>> =>
+  setting(usage, description, (text) => Either.map(parse(text), Option.some), Option.none())
+
+export const flag = (name: string, description: string): Parameter<boolean> => ({
+  ...setting(name, description, (text) => Either.right(text === "true"), false),
+  kind: "flag"
+})
+
+/** The same as a word after the command. */
+export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kind: "argument" })
+
+const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kind === "string"
+
+export const rowsOf = (table: Table): ReadonlyArray<Parameter> =>
+  Object.values(table).flatMap((row) => (isParameter(row) ? [row] : rowsOf(row)))
+
+/** The values of all parameters, or what is wrong with the first that has none. */
+export const valuesOf = <T extends Table>(table: T, given: Given): Either.Either<Values<T>, string> => {
+  const values = Record.map(table, (row: Parameter | Table): Either.Either<unknown, string> => {
+    if (!isParameter(row)) return valuesOf(row, given)
+    const text = given.get(row.name)
+    if (text === undefined) return Either.right(row.absent)
+    const source = `--${row.name}${row.variable === undefined ? "" : ` or $${row.variable}`}`
+    return Either.mapLeft(row.parse(text), (expected) => `${source} is ${expected}, not ${JSON.stringify(text)}`)
+  })
+  // Each member of the table has the value that its own parser made.
+  return Either.all(values) as Either.Either<Values<T>, string>
+}
