@@ -91,6 +91,22 @@ describe("a request's JSON", () => {
     }
   )
 
+  it("writes long numbers with the fewest digits, whichever came", () => {
+    const texts = Array.from({ length: 3000 }, (_, i) => {
+      const number = i % 10 === 0 ? 2 ** ((i % 770) / 10 - 20) : Math.sin(i) * 10 ** ((i % 53) - 30)
+      const spelt = [String(number), ...[15, 16, 17, 18].map((digits) => number.toPrecision(digits))]
+      return spelt.flatMap((text) => [text, ...["0", "1", "5", "9"].map((digit) => text.replace(/\d(?=e|$)/, digit))])
+    })
+    const wrong = texts.flat().filter((text) => goJson(text) !== String(Number(text)))
+    expect(wrong).toEqual([])
+  })
+
+  it("sorts each record by its own names, though it is like the one before", () => {
+    expect(goJson('[{"cx":1,"ax":2,"bx":3},{"bx":1,"cx":2,"ax":3},{"bx":1,"bx":2,"ax":3}]')).toBe(
+      '[{"ax":2,"bx":3,"cx":1},{"ax":3,"bx":1,"cx":2},{"ax":3,"bx":2}]'
+    )
+  })
+
   it("keeps the last of several members with one name", () => {
     expect(goJson('{"b":1,"a":{"z":1,"y":2},"b":[{"d":1,"c":2,"d":3}],"a":0}')).toBe('{"a":0,"b":[{"c":2,"d":3}]}')
     expect(goJson('{"a":1,"\\u0061":2}')).toBe('{"a":2}')

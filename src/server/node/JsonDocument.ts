@@ -4,6 +4,7 @@
  */
 
 import type { JsonText } from "../../model/Wire.js"
+import { isShortest } from "./ShortestNumber.js"
 
 const codeOf = (character: string): number => character.charCodeAt(0)
 
@@ -64,12 +65,14 @@ const hexCodes = encoder.encode(hexDigits)
 
 const words = new Map(["true", "false", "null"].map((word) => [codeOf(word), encoder.encode(word)] as const))
 
+/** Numbers that begin so are written with an exponent. */
+const tiny = encoder.encode("0.000000")
+
 /** Go refuses more levels. */
 const maxDepth = 10_000
 
-/** The memory that is kept for the next document, in bytes: more is given back. */
+/** The memory of rows that is kept for the next document, in bytes: more is given back. */
 const keptRows = 1024 * 1024
-const keptText = 5 * 1024 * 1024
 
 /** Thrown while a document is read, to end that. */
 const notJson = new Error("not JSON")
@@ -114,6 +117,8 @@ class Rows {
 const isObject = 0
 const firstMember = 1
 const currentMember = 2
+/** One of 256, by its names. */
+const kindOf = 3
 
 /** The columns of a member, of a sorted member, and of an object with sorted members. */
 const start = 0
@@ -130,13 +135,16 @@ const firstSorted = 3
 /** Up to this many members are sorted by insertion. */
 const fewMembers = 16
 
+/** Up to this many, their order is remembered. */
+const manyMembers = 256
+
 const notAscii = /[^\0-\x7f]/
 
 /** How much of the text is read ahead for its numbers, in bytes. */
-const readAhead = 512
+const readAhead = 1024
 
 /** From this length on, a system's copy is faster than one of our own. */
-const longPiece = 64
+const longPiece = 128
 
 /** The JSON text of a member's name. */
 export const nameOf = (name: string): Uint8Array => encoder.encode(JSON.stringify(name))
@@ -156,6 +164,9 @@ export class JsonDocument {
   private written = new Uint8Array(4096)
   private length = 0
   private arranged = new Uint8Array(0)
+  /** The same two, to read and write four bytes at once. */
+  private writtenWords = new DataView(this.written.buffer)
+  private arrangedWords = new DataView(this.arranged.buffer)
   private ahead = ""
   private aheadFrom = 0
   private aheadTo = 0
@@ -164,6 +175,8 @@ export class JsonDocument {
   /** The objects whose members came in another order, inner ones first. */
   private readonly objects = new Rows()
   private readonly sorted = new Rows()
+  /** How the last object of each kind was sorted: the records of a list are alike. */
+  private readonly orders = new Map<number, ReadonlyArray<number>>()
 
   /** In that many outer levels, members are not sorted, but found by their names. */
   constructor(private readonly namedLevels: number) {}
@@ -238,8 +251,6 @@ export class JsonDocument {
     this.at = 0
     this.aheadTo = 0
     this.length = 0
-    if (this.written.length > keptText) this.written = new Uint8Array(4096)
-    if (this.arranged.length > keptText) this.arranged = new Uint8Array(0)
     this.reserve(0)
   }
 
@@ -248,9 +259,10 @@ export class JsonDocument {
     const left = this.end - this.at
     if (this.length + bytes + left <= this.written.length) return
     // At most, a byte becomes six. The system provides memory when it is first written to.
-    const larger = new Uint8Array(this.length + bytes + (this.length === 0 ? left : 6 * left))
+    const larger = new Uint8Array(this.length + bytes + (this.length === 0 ? 2 * left : 6 * left))
     larger.set(this.written.subarray(0, this.length))
     this.written = larger
+    this.writtenWords = new DataView(larger.buffer)
   }
 
   /** The next byte that is not blank; -1 at the end. */
@@ -310,7 +322,7 @@ export class JsonDocument {
         return true
       }
       if (byte !== (hasNames ? closeBrace : closeBracket)) throw notJson
-      if (hasNames && open.count > this.namedLevels) this.sort(open.get(within, firstMember))
+      if (hasNames && open.count > this.namedLevels) this.sort(open.get(within, firstMember), open.get(within, kindOf))
       this.copy(byte)
     }
     return false
@@ -318,8 +330,12 @@ export class JsonDocument {
 
   private readName(): void {
     if (this.peek() !== quote) throw notJson
-    this.open.set(this.open.count - 1, currentMember, this.members.add(this.length, 0, this.objects.count, 0))
+    const { length, open } = this
+    const within = open.count - 1
+    open.set(within, currentMember, this.members.add(length, 0, this.objects.count, 0))
     this.readString()
+    const mark = this.length - length + (this.written[this.length - 2] ?? 0)
+    open.set(within, kindOf, (37 * open.get(within, kindOf) + mark) & 255)
     if (this.peek() !== colon) throw notJson
     this.copy(colon)
   }
@@ -440,34 +456,46 @@ export class JsonDocument {
     const { text } = this
     const from = this.at
     if (text[from] === minus) this.at++
-    const isBelowOne = text[this.at] === zero
-    if (isBelowOne) this.at++
+    const digits = this.at
+    if (text[digits] === zero) this.at++
     else this.readDigits()
     let isShort = true
+    let places = 0
     if (this.byte() === point) {
-      // Small ones are written with an exponent.
-      isShort = !(isBelowOne && text[this.at + 1] === zero)
-      this.at++
+      const fraction = ++this.at
       this.readDigits()
-      isShort &&= text[this.at - 1] !== zero
+      places = this.at - fraction
+      isShort = text[this.at - 1] !== zero && !startsWith(text, digits, tiny)
     }
+    const to = this.at
     if ((this.byte() | 0x20) === letterE) {
-      isShort = false
-      this.at++
-      if (this.byte() === minus || this.byte() === plus) this.at++
-      this.readDigits()
+      const hasOneDigit = text[digits] !== zero && (to === digits + 1 || text[digits + 1] === point)
+      const exponent = this.readExponent()
+      isShort &&= hasOneDigit && exponent <= -7
+      places -= exponent
     }
-    // Up to 15 digits are exact: there is no shorter way to write them.
-    if (isShort && this.at - from <= 15) {
+    if (isShort && isShortest(text, digits, to, places)) {
       this.copyFrom(from)
       return
     }
-    const number = Number(this.characters(from, this.at))
+    const number = Number.parseFloat(this.characters(from, this.at))
     const shortest = Object.is(number, -0) ? "-0" : Number.isFinite(number) ? String(number) : "null"
     this.reserve(shortest.length)
     const { length, written } = this
     for (let i = 0; i < shortest.length; i++) written[length + i] = shortest.charCodeAt(i)
     this.length = length + shortest.length
+  }
+
+  /** Returns the exponent if it is below 0 and written as Go does, otherwise 0. */
+  private readExponent(): number {
+    const { at, text } = this
+    this.at++
+    if (this.byte() === minus || this.byte() === plus) this.at++
+    this.readDigits()
+    if (text[at] !== letterE || text[at + 1] !== minus || text[at + 2] === zero) return 0
+    let exponent = 0
+    for (let i = at + 2; i < this.at; i++) exponent = 10 * exponent - ((text[i] ?? 0) - zero)
+    return exponent
   }
 
   /** Copies the text from there to the current place. */
@@ -511,17 +539,15 @@ export class JsonDocument {
   }
 
   /** Sorts the members of an object from `first` on, and forgets them where they came in that order. */
-  private sort(first: number): void {
+  private sort(first: number, kind: number): void {
     const { members, objects, sorted } = this
     let row = first + 1
     while (row < members.count && this.compare(row - 1, row) < 0) row++
     if (row < members.count) {
-      const order = this.inOrder(first, members.count)
+      const order = this.inOrder(first, members.count - first, kind)
       objects.add(members.get(first, start), this.length, members.get(first, objectsBefore), sorted.count)
-      for (let i = 0; i < order.length; i++) {
-        const row = order[i] ?? 0
-        // Of several members with one name, the last one counts.
-        if (i + 1 < order.length && this.compare(row, order[i + 1] ?? 0) === 0) continue
+      for (const index of order) {
+        const row = first + index
         const upTo = row + 1 < members.count ? members.get(row + 1, objectsBefore) : objects.count - 1
         sorted.add(members.get(row, start), members.get(row, end), members.get(row, objectsBefore), upTo)
       }
@@ -529,18 +555,27 @@ export class JsonDocument {
     members.count = first
   }
 
-  private inOrder(first: number, last: number): ReadonlyArray<number> {
+  /** The members from `first` on by their names, counted from there. Of several with one name, the last one counts. */
+  private inOrder(first: number, count: number, kind: number): ReadonlyArray<number> {
+    const known = this.orders.get(kind)
+    if (known?.length === count && this.ascends(first, known)) return known
+    const compare = (one = 0, other = 0) => this.compare(first + one, first + other)
     const order: Array<number> = []
-    if (last - first > fewMembers) {
-      for (let row = first; row < last; row++) order.push(row)
-      return order.sort((one, other) => this.compare(one, other))
+    for (let index = 0; index < count; index++) {
+      let at = index
+      for (; count <= fewMembers && at > 0 && compare(order[at - 1], index) > 0; at--) order[at] = order[at - 1] ?? 0
+      order[at] = index
     }
-    for (let row = first; row < last; row++) {
-      let at = order.length
-      for (; at > 0 && this.compare(order[at - 1] ?? 0, row) > 0; at--) order[at] = order[at - 1] ?? 0
-      order[at] = row
-    }
-    return order
+    if (count > fewMembers) order.sort(compare)
+    if (count <= manyMembers) this.orders.set(kind, order)
+    if (this.ascends(first, order)) return order
+    return order.filter((index, at) => at + 1 === count || compare(index, order[at + 1]) !== 0)
+  }
+
+  private ascends(first: number, order: ReadonlyArray<number>): boolean {
+    let at = 1
+    while (at < order.length && this.compare(first + (order[at - 1] ?? 0), first + (order[at] ?? 0)) < 0) at++
+    return at === order.length
   }
 
   /** Compares the names of two members by their characters. */
@@ -572,8 +607,11 @@ export class JsonDocument {
   private arrange(from: number, to: number, before: number, upTo: number): Uint8Array {
     const { objects, open, sorted, written } = this
     if (before === upTo) return written.subarray(from, to)
-    if (this.arranged.length < to - from) this.arranged = new Uint8Array(to - from)
-    const { arranged } = this
+    if (this.arranged.length < to - from) {
+      this.arranged = new Uint8Array(2 * (to - from))
+      this.arrangedWords = new DataView(this.arranged.buffer)
+    }
+    const { arranged, arrangedWords, writtenWords } = this
     let at = arranged.length
     // From its end to its beginning: there, an object comes before those in it.
     for (;;) {
@@ -581,7 +619,11 @@ export class JsonDocument {
       const cut = upTo > before ? objects.get(object, end) : from
       at -= to - cut
       if (to - cut > longPiece) arranged.set(written.subarray(cut, to), at)
-      else for (let i = cut; i < to; i++) arranged[at + i - cut] = written[i] ?? 0
+      else {
+        let i = cut
+        for (; i + 4 <= to; i += 4) arrangedWords.setInt32(at + i - cut, writtenWords.getInt32(i, true), true)
+        for (; i < to; i++) arranged[at + i - cut] = written[i] ?? 0
+      }
       if (upTo > before) open.add(from, before, object, this.afterSorted(object))
       const around = open.count - 1
       if (around < 0) return arranged.subarray(at)
