@@ -136,7 +136,10 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
     // `node:http` takes long to load: only who starts a server waits for it.
     const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
     const listenOn = (port: number) =>
-      Effect.mapError(listen({ host, port, tls, answer }), (cause) => new ServeError({ host, port, cause }))
+      Effect.mapError(
+        listen({ host, port, tls, answer, writes: node.writes }),
+        (cause) => new ServeError({ host, port, cause })
+      )
 
     const listening = listenOn(wantedPort)
     const current = yield* Effect.acquireRelease(

@@ -14,9 +14,10 @@ import type { JsonText } from "../model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
 import { ServeError } from "./NodeServer.js"
 import { memoryUsage } from "./node/NodeMetrics.js"
-import type { Answer } from "./node/ServerDialect.js"
+import { type Answer, FoundReply } from "./node/ServerDialect.js"
 import * as Access from "./production/Access.js"
 import * as CertificateTimes from "./production/CertificateTimes.js"
+import * as Garbage from "./production/Garbage.js"
 import { type Certificates, type Listener, listen } from "./production/Listener.js"
 import * as NodeSnapshot from "./production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
@@ -62,6 +63,12 @@ const requestSeconds = 30
 
 /** How long clients have to read their last replies. */
 const drainTime = Duration.seconds(5)
+
+/** What the process takes besides entries and unfinished requests before it looks after its garbage. */
+const usualBytes = 112 * 1024 * 1024
+
+/** Shorter requests and replies leave no garbage that lasts. */
+const longBytes = 64 * 1024
 
 /** Expired entries are swept once in this many seconds. */
 const sweepSeconds = 60
@@ -147,8 +154,11 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     let credentials: Credentials = options
     let access = accessOf(credentials)
     const server = `effect-ghostdb/${version} (${dialect})`
+    const moved = Garbage.keepWithin(entryBytes + unfinishedBytes + usualBytes)
     const answer = (command: string, body: JsonText): Answer => {
       const reply = node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
+      const bytes = body.length + (reply instanceof FoundReply ? reply.value.length : 0)
+      if (bytes > longBytes) moved(bytes)
       return command === "ping" && "body" in reply ? { ...reply, server } : reply
     }
     const figures = (): Figures => ({
@@ -171,6 +181,8 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
         port,
         tls: options.tls,
         answer,
+        writes: node.writes,
+        echoes: dialect === "v1",
         access: (authorization) => access(authorization),
         pages: pages(figures),
         limits: { connections, unfinishedBytes, requestSeconds }

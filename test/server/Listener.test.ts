@@ -3,10 +3,11 @@ import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, NodeServer, TestCluster } from "effect-ghostdb"
-import { type Answer, FoundReply, ok } from "../../src/server/node/ServerDialect.js"
+import { type Answer, FoundReply, ok, replyOf } from "../../src/server/node/ServerDialect.js"
 import { bearer } from "../../src/server/production/Access.js"
 import { serve } from "../../src/server/production/HttpServer.js"
 import { type Listener, type ListenerOptions, listen } from "../../src/server/production/Listener.js"
+import { health } from "../../src/server/production/OperatorPages.js"
 import { pem, serverTls } from "../support/tls.js"
 
 const token = "s3cret"
@@ -101,6 +102,35 @@ describe("a listener", () => {
       }).pipe(Effect.scoped)
     )
   }
+
+  it.live("keeps nothing of what strangers send with a request for its health", () =>
+    Effect.gen(function* () {
+      const server = yield* listener({ pages: health() })
+      yield* Effect.promise(async () => {
+        const [stranger, client] = [await Client.to(server.port), await Client.to(server.port)]
+        const body = "x".repeat(1_000_000)
+        for (let i = 0; i < 4; i++) await stranger.ask(request("health", body, "").replace("POST", "GET"))
+        expect(statuses(await client.ask(request("put", body)))).toEqual(["200"])
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("ends a connection with more open requests than there is memory for", () =>
+    Effect.gen(function* () {
+      const server = yield* listener()
+      yield* Effect.promise(async () => {
+        const [stranger, mistaken] = [await Client.to(server.port), await Client.to(server.port)]
+        stranger.socket.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n".repeat(2000))
+        await stranger.until(() => stranger.isClosed || statuses(stranger.received).length === 2000)
+        expect(stranger.isClosed).toBe(true)
+        for (let round = 0; round < 3; round++) {
+          await mistaken.ask(request("ping", "{}", "").repeat(200))
+          await mistaken.until(() => mistaken.isClosed || statuses(mistaken.received).length === 200)
+        }
+        expect(mistaken.isClosed).toBe(false)
+      })
+    }).pipe(Effect.scoped)
+  )
 
   it.live("gives the place of a stranger to a client", () =>
     Effect.gen(function* () {
@@ -230,7 +260,61 @@ describe("long values that clients do not read", () => {
     )
   }
 
-  it.live("end the connections of those who read nothing, while others wait for the memory", () =>
+  const later = { later: async (command: string, body: string) => answer(command, body) }
+
+  it.live("are not fetched all at once, where answers take time", () =>
+    Effect.gen(function* () {
+      const server = yield* listener({ answer: { later: (...args) => turn().then(() => answer(...args)) }, limits })
+      yield* Effect.promise(async () => {
+        const client = await Client.to(server.port)
+        client.socket.pause().write(request("get", String(value.length)).repeat(40))
+        await client.until(() => server.counts().unreadBytes >= value.length)
+        await turn()
+        expect(server.counts().unreadBytes).toBeLessThan(limits.unfinishedBytes)
+        client.socket.destroy()
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  it.live("leave nothing of the requests behind them when the client goes", () =>
+    Effect.gen(function* () {
+      const server = yield* listener({ answer, limits: { ...limits, unfinishedBytes: 400_000 } })
+      yield* Effect.promise(async () => {
+        for (let i = 0; i < 4; i++) {
+          const client = await Client.to(server.port)
+          const gets = request("get?unusual", String(value.length)).repeat(8)
+          client.socket.pause().write(gets + request("put", "x".repeat(50_000)))
+          await client.until(() => server.counts().unreadBytes > 0)
+          client.socket.resetAndDestroy()
+          await client.until(() => server.counts().open === 0)
+        }
+        const client = await Client.to(server.port)
+        expect(statuses(await client.ask(request("put", "x".repeat(390_000))))).toEqual(["200"])
+      })
+    }).pipe(Effect.scoped)
+  )
+
+  for (const letter of ["k", "é"]) {
+    it.live(`may follow a long key of ${letter}, which counts too`, () =>
+      Effect.gen(function* () {
+        const found = new FoundReply(letter.repeat(8_000_000), value.subarray(0, 1000), ">")
+        const server = yield* listener({ answer: () => found, limits })
+        yield* Effect.promise(async () => {
+          const client = await Client.to(server.port)
+          client.socket.pause().end(request("get"))
+          await client.until(() => server.counts().unreadBytes > 0)
+          client.socket.resume()
+          await client.closed
+          expect(Buffer.from(client.received, "latin1").toString().endsWith(replyOf(found).body)).toBe(true)
+        })
+      }).pipe(Effect.scoped)
+    )
+  }
+
+  it.live.each([
+    { by: "a node", answer },
+    { by: "node:http", answer: later }
+  ])("end the connections of those who read nothing, while others wait for the memory: $by", ({ answer }) =>
     Effect.gen(function* () {
       const server = yield* listener({ answer, limits })
       yield* Effect.promise(async () => {

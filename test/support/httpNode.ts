@@ -2,7 +2,6 @@
 import { createServer, type Server } from "node:http"
 import { Effect } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
-import { commandOf } from "../../src/server/production/Listener.js"
 import { requestListener } from "../../src/server/production/RequestListener.js"
 
 /** Starts it, and returns its port. */
@@ -10,7 +9,7 @@ export const httpNode = (dialect: Dialect) =>
   Effect.gen(function* () {
     const node = yield* CacheNode.make({ dialect })
     const answer = requestListener({
-      handle: (url, body) => node.unsafeHandle(commandOf(url), body, 0),
+      handle: (command, body) => node.unsafeHandle(command, body, 0),
       reset: (socket) => socket.resetAndDestroy()
     })
     const server = yield* Effect.acquireRelease(

@@ -6,6 +6,7 @@
  * has found an owner again, the node serves nobody for that term: whoever has not noticed the return is told. So no
  * key is served in two places, and the owner learns which of its keys were written meanwhile.
  */
+import * as Iterable from "effect/Iterable"
 import { Lru } from "../../runtime/Lru.js"
 
 /** The most owners that it remembers. */
@@ -172,6 +173,11 @@ export class Absences {
       owner.term = this.#firstTerm
       owner.since = undefined
     }
+  }
+
+  /** Owners that have something to be told: at most so many, since each near cache is sent them again and again. */
+  owed(most: number): ReadonlyArray<string> {
+    return Array.from(Iterable.take(this.#owed, most))
   }
 
   /** Whether it knows nothing that an owner has to know. */

@@ -9,6 +9,7 @@ import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
 import { Absences, keptForOthers } from "./Absences.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace } from "./Keyspace.js"
+import type { RecentWrites } from "./RecentWrites.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
@@ -73,6 +74,7 @@ export class Handover {
   constructor(
     private readonly entries: Keyspace,
     private readonly fences: Fences,
+    private readonly writes: RecentWrites,
     private readonly dialect: Dialect,
     private past: Past,
     public isSettled: boolean
@@ -99,8 +101,10 @@ export class Handover {
     const { Away, Id, IsBack, Known, Owner, Told, Written } = requestOf(body)
     const leftAt = typeof Away === "number" ? now - Away : undefined
     if (typeof Owner === "string") return this.lend(Owner, IsBack === true, now)
-    if (typeof Told === "string") this.absences.told(Told, Number(Id))
-    else if (Written === null) this.forgetAll(now)
+    if (typeof Told === "string") {
+      this.absences.told(Told, Number(Id))
+      this.writes.release()
+    } else if (Written === null) this.forgetAll(now)
     else if (Array.isArray(Written)) for (const key of Written) this.forget(String(key), now)
     else if (typeof Known === "number") this.settle(now - Known, leftAt, now)
     return replyWith({ IsBehind: this.isBehind(leftAt) })
@@ -114,7 +118,10 @@ export class Handover {
   private lend(owner: string, isBack: boolean, now: number): NodeReply {
     const takeover = this.absences.lend(owner, now)
     if (takeover === undefined) return replyWith({ Busy: true })
-    if (isBack) this.fences.written(keptForOthers)
+    if (isBack) {
+      this.fences.written(keptForOthers)
+      this.writes.allWritten()
+    }
     return replyWith({
       Term: isBack ? this.absences.returned(owner, now) : undefined,
       Id: takeover.id,
@@ -138,6 +145,8 @@ export class Handover {
   private forget(key: string, now: number): void {
     const { entries } = this
     this.fences.written(key, isStamp(key))
+    if (key === keptForOthers) this.writes.allWritten()
+    else this.writes.written(key, now)
     if (key === keptForOthers) this.absences.wasAway(now)
     else if (!isStamp(key)) entries.apply({ _tag: "Delete", key }, now)
     else {
@@ -150,6 +159,7 @@ export class Handover {
 
   private forgetAll(now: number): void {
     this.fences.flushed()
+    this.writes.allWritten()
     this.fences.lostStamps(now)
     this.entries.apply({ _tag: "Flush" }, now)
   }

@@ -12,9 +12,6 @@ const wordsInBlock = blockBytes / 4
 
 const timesInBlock = blockBytes / 8
 
-/** Larger memory is given back after it was used. */
-const keptBytes = 4 * 1024 * 1024
-
 /** The memory of a block with its place in a chain. */
 export const blockCost = blockBytes + 4
 
@@ -133,15 +130,16 @@ export class BlockMemory {
   }
 
   private join(length: number): Buffer {
-    if (this.joined.length < length || this.joined.length > keptBytes) {
-      this.joined = Buffer.allocUnsafeSlow(Math.max(length, Math.min(2 * length, keptBytes)))
-    }
+    // The system provides memory when it is first written to.
+    if (this.joined.length < length) this.joined = Buffer.allocUnsafeSlow(2 * length)
     return this.joined.subarray(0, length)
   }
 
   /** Whether part of a record is the first `length` of these bytes. */
   equals(first: number, offset: number, bytes: Uint8Array, length: number): boolean {
-    if (offset + length > blockBytes) return this.read(first, offset, length).every((byte, i) => byte === bytes[i])
+    if (offset + length > blockBytes) {
+      return Buffer.compare(this.read(first, offset, length), bytes.subarray(0, length)) === 0
+    }
     const memory = this.segment(first).bytes
     const start = (first & placeMask) * blockBytes + offset
     for (let i = 0; i < length; i++) if (memory[start + i] !== bytes[i]) return false

@@ -15,9 +15,6 @@ export class Unfinished {
 
 const leastCapacity = 1024
 
-/** Who has sent so much will send the rest: each larger piece of memory would be one more for the garbage collector. */
-const seriousLength = 64 * 1024
-
 /** The bytes of one connection, in one piece of memory that grows with them. */
 export class Gathered {
   private memory = Buffer.alloc(0)
@@ -31,8 +28,8 @@ export class Gathered {
     const length = this.length + bytes.length
     if (length > this.memory.length) {
       // Not `expected` at once: a client can announce much and send little.
-      const usual = length < seriousLength ? Math.min(expected, 2 * length) : Math.max(expected, 2 * length)
-      const memory = Buffer.allocUnsafeSlow(Math.max(length, usual, leastCapacity))
+      const usual = expected < length ? 2 * length : Math.min(expected, 4 * length)
+      const memory = Buffer.allocUnsafeSlow(Math.max(usual, leastCapacity))
       memory.set(this.memory.subarray(0, this.length))
       this.memory = memory
     }

@@ -12,6 +12,7 @@ import { type JsonText, stringOf } from "../../model/Wire.js"
 import { type Answer, jsonType } from "../node/ServerDialect.js"
 import { type Access, open } from "./Access.js"
 import { Unfinished } from "./Gathered.js"
+import type { HttpConnection, HttpContext } from "./HttpConnection.js"
 import { Pipeline, type PipelineContext } from "./Pipeline.js"
 import { pageSize } from "./ReplyWriter.js"
 import { RequestHeads } from "./RequestHead.js"
@@ -45,7 +46,7 @@ const noLimits: ListenerLimits = {
   requestSeconds: 0
 }
 
-export interface ListenerOptions {
+export interface ListenerOptions extends Pick<HttpContext, "writes"> {
   readonly host: string
   readonly port: number
   readonly tls: Certificates | undefined
@@ -53,6 +54,8 @@ export interface ListenerOptions {
   readonly answer:
     | ((command: string, body: JsonText) => Answer)
     | { readonly later: (command: string, body: string) => Promise<Answer> }
+  /** Whether replies may repeat the key and value of their request, as in v1. Default: false. */
+  readonly echoes?: boolean | undefined
   /** Default: anyone may use the node. */
   readonly access?: Access | undefined
   /** Default: none. */
@@ -90,18 +93,6 @@ export interface Listener {
   readonly counts: () => ListenerCounts
 }
 
-/** The command in the path of a request's URL. */
-export const commandOf = (url: string): string => {
-  const query = url.indexOf("?")
-  const path = query === -1 ? url.slice(1) : url.slice(1, query)
-  if (!path.includes("%")) return path
-  try {
-    return decodeURIComponent(path)
-  } catch {
-    return path
-  }
-}
-
 const ignore = () => {}
 
 /** The system probes idle connections: those of clients that vanished, such as a machine without power, would stay for ever. */
@@ -109,16 +100,16 @@ export const probing = { keepAlive: true, keepAliveInitialDelay: 30_000 } as con
 
 /** The server that answers unusual requests. */
 const makeFallback = (
-  { access, answer, limits = noLimits, pages }: ListenerOptions,
-  shared: Pick<RequestListenerOptions, "onAccess" | "onNoAccess" | "reset" | "unfinished" | "unread">
+  { access, answer, limits = noLimits, pages, writes }: ListenerOptions,
+  shared: Pick<RequestListenerOptions, "onAccess" | "onConnection" | "onNoAccess" | "reset" | "unfinished" | "unread">
 ): http.Server => {
-  const handle = (url: string, body: JsonText) =>
-    typeof answer === "function" ? answer(commandOf(url), body) : answer.later(commandOf(url), stringOf(body))
+  const handle = (command: string, body: JsonText) =>
+    typeof answer === "function" ? answer(command, body) : answer.later(command, stringOf(body))
   const timeout = limits.requestSeconds * 1000
   const server = http.createServer(
     // Like the real servers: idle connections stay open.
     { keepAliveTimeout: 0, requestTimeout: timeout, headersTimeout: timeout, connectionsCheckingInterval: 1000 },
-    requestListener({ ...shared, handle, access, pages })
+    requestListener({ ...shared, handle, writes, access, pages })
   )
   // Requests of a client that has closed its side are answered.
   Object.assign(server, { httpAllowHalfOpen: true })
@@ -152,7 +143,11 @@ const longestPause = 5
 
 /** A connection, from before its handshake until it is closed. */
 class Connection {
+  /** What answers its requests: first one, then perhaps the other. */
   pipeline: Pipeline | undefined
+  http: HttpConnection | undefined
+  /** The socket of its requests: under TLS, the upper one. */
+  served: net.Socket | undefined
   /** For how many seconds it has had no accepted request. */
   unknownFor = 0
   /** For how many seconds it should have been closed. */
@@ -163,6 +158,7 @@ class Connection {
   /** Whether there were too many when it came. */
   isRefused = false
   private hadAccess = false
+  private writtenBytes = 0
 
   constructor(readonly socket: net.Socket) {}
 
@@ -177,9 +173,10 @@ class Connection {
 
   /** Counts what its client does not read. */
   checkReading(): void {
-    const heldBytes = this.pipeline?.heldBytes ?? 0
-    this.pausedFor = heldBytes > 0 && heldBytes === this.heldBytes ? this.pausedFor + 1 : 0
-    this.heldBytes = heldBytes
+    const writtenBytes = this.served?.bytesWritten ?? 0
+    this.heldBytes = (this.pipeline ?? this.http)?.heldBytes ?? 0
+    this.pausedFor = this.heldBytes > 0 && writtenBytes === this.writtenBytes ? this.pausedFor + 1 : 0
+    this.writtenBytes = writtenBytes
   }
 }
 
@@ -211,7 +208,7 @@ class Port {
   private refusedTokens = 0
 
   constructor(options: ListenerOptions) {
-    const { access = open, answer, limits = noLimits, tls } = options
+    const { access = open, answer, echoes = false, limits = noLimits, tls } = options
     this.limits = limits
     this.isEncrypted = tls !== undefined
     this.unfinished = new Unfinished(limits.unfinishedBytes)
@@ -222,13 +219,24 @@ class Port {
       // Under TLS, the socket of a request cannot reset the connection: the one below it can.
       reset: (socket) => this.bySocket.get(socket)?.socket.resetAndDestroy(),
       onAccess: (socket) => this.bySocket.get(socket)?.know(),
+      onConnection: (socket, http) => {
+        const connection = this.bySocket.get(socket)
+        if (connection !== undefined) connection.http = http
+      },
       onNoAccess: () => {
         this.refusedTokens++
       }
     })
     if (typeof answer === "function") {
       const heads = new RequestHeads(maxBodyBytes, access)
-      this.context = { heads, unfinished: this.unfinished, unread: this.unread, answer, handOver: this.handOver }
+      this.context = {
+        heads,
+        echoes,
+        unfinished: this.unfinished,
+        unread: this.unread,
+        answer,
+        handOver: this.handOver
+      }
     }
     const socketOptions = { ...probing, noDelay: true, highWaterMark: pageSize }
     this.server = tls === undefined ? net.createServer(socketOptions) : this.encrypted(tls, socketOptions)
@@ -255,9 +263,8 @@ class Port {
     let heldBytes = 0
     for (const connection of this.connections) {
       const { pipeline } = connection
-      if (pipeline === undefined) continue
-      pipeline.checkTime(requestSeconds)
-      if (pipeline.hasEnded && ++connection.endedFor > farewell) connection.socket.destroy()
+      pipeline?.checkTime(requestSeconds)
+      if (pipeline?.hasEnded === true && ++connection.endedFor > farewell) connection.socket.destroy()
       connection.checkReading()
       heldBytes += connection.heldBytes
     }
@@ -282,7 +289,7 @@ class Port {
     this.server.close(() => resume(Effect.void))
     // What has arrived is read in the next turn of the event loop.
     setImmediate(() => {
-      for (const { pipeline } of this.connections) pipeline?.finish()
+      for (const { http, pipeline } of this.connections) (pipeline ?? http)?.finish()
       this.fallback.closeIdleConnections()
     })
   })
@@ -350,6 +357,7 @@ class Port {
     const connection = this.bySocket.get(socket) ?? this.handshakes.get(addressOf(socket))
     if (connection === undefined) return
     this.bySocket.set(socket, connection)
+    connection.served = socket
     if (connection.isRefused) {
       socket.setTimeout(refusalTime, () => socket.destroy())
       this.refusal.emit("connection", socket)
@@ -366,9 +374,27 @@ class Port {
 
   private serveByHttp(socket: net.Socket): void {
     this.fallback.emit("connection", socket)
-    // Without a listener for the data, Node.js passes it to the HTTP parser although that is paused, which breaks long pipelines.
-    socket.on("data", ignore)
+    const connection = this.bySocket.get(socket)
+    feedSlowly(socket, () => connection?.http?.isFull === true)
   }
+}
+
+const portion = 4096
+
+/**
+ * Gives `node:http` the bytes of a socket in portions. It makes objects of all requests in what it gets, even on a
+ * connection that is paused or broken.
+ */
+const feedSlowly = (socket: net.Socket, isFull: () => boolean): void => {
+  const readers = socket.listeners("data")
+  socket.removeAllListeners("data")
+  socket.on("data", (bytes: Buffer) => {
+    for (let at = 0; at < bytes.length && !socket.destroyed; at += portion) {
+      // `node:http` has paused it because of unread replies, and throws if it gets more.
+      if (isFull() || Reflect.get(socket, "_paused") === true) return socket.pause().unshift(bytes.subarray(at))
+      for (const read of readers) read(bytes.subarray(at, at + portion))
+    }
+  })
 }
 
 const addressOf = ({ remoteAddress, remotePort }: net.Socket): string => `${remoteAddress} ${remotePort}`

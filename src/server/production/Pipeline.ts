@@ -9,7 +9,7 @@ import type { Socket } from "node:net"
 import type { JsonText } from "../../model/Wire.js"
 import { type Answer, FoundReply, jsonType } from "../node/ServerDialect.js"
 import { Gathered, type Unfinished } from "./Gathered.js"
-import { pageSize, ReplyWriter } from "./ReplyWriter.js"
+import { bodyOf, pageSize, ReplyWriter } from "./ReplyWriter.js"
 import { maxHeadLength, type RequestHead, type RequestHeads } from "./RequestHead.js"
 import { noRoom } from "./RequestListener.js"
 import type { Unread } from "./Unread.js"
@@ -17,6 +17,7 @@ import type { Unread } from "./Unread.js"
 /** What the connections of a listener share. */
 export interface PipelineContext {
   readonly heads: RequestHeads
+  readonly echoes: boolean
   readonly unfinished: Unfinished
   readonly unread: Unread
   readonly answer: (command: string, body: JsonText) => Answer
@@ -244,13 +245,13 @@ export class Pipeline {
   }
 
   /**
-   * Answers a request, unless it has to wait for memory: a write that may be answered with its long value, and a `get` that has found
+   * Answers a request, unless it has to wait for memory: one that may be answered with its long key or value, and a `get` that has found
    * one. That is then asked again.
    */
   private answer(head: RequestHead, body: JsonText): boolean {
-    const { answer, unread } = this.context
+    const { answer, echoes, unread } = this.context
     const isRead = head.command === "get"
-    let bytes = isRead ? 0 : head.length
+    let bytes = echoes ? head.length : 0
     if (bytes <= pageSize || unread.hasRoomFor(bytes)) {
       const reply = answer(head.command, body)
       if (isRead && reply instanceof FoundReply) bytes = reply.value.length
@@ -288,6 +289,11 @@ export class Pipeline {
       const beforeBytes = Buffer.byteLength(before)
       const valueBytes = typeof value === "string" ? Buffer.byteLength(value) : value.length
       replies.addAscii(jsonHead(beforeBytes + valueBytes + after.length))
+      if (beforeBytes > pageSize) {
+        // Nothing but a short text may follow a long part.
+        replies.addBytes(bodyOf(answer))
+        return
+      }
       replies.addText(before, beforeBytes)
       if (typeof value === "string") replies.addText(value, valueBytes)
       else replies.addBytes(value)

@@ -5,6 +5,7 @@
 
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import { type Answer, FoundReply } from "../node/ServerDialect.js"
 import type { Unread } from "./Unread.js"
 
 /** The size of a page, in bytes. It is also the most that a socket gets at once. */
@@ -36,6 +37,13 @@ const writePage = (socket: Socket, length: number): void => {
   socket.write("", () => {
     if (spare.length < maxSpare) spare.push(written)
   })
+}
+
+/** The body of a reply, in one piece. */
+export const bodyOf = (answer: Answer): Buffer => {
+  if (!(answer instanceof FoundReply)) return Buffer.from(answer.body)
+  const parts = [answer.before, answer.value, answer.after]
+  return Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)))
 }
 
 /** The replies to one read of a connection; `flush` must follow before control returns to the event loop. */
@@ -78,7 +86,7 @@ export class ReplyWriter {
 
   /** Adds a text that takes `length` bytes in UTF-8. */
   addText(text: string, length: number): void {
-    if (text.length === length) this.text += text
+    if (text.length === length && length <= pageSize) this.text += text
     else this.addBytes(Buffer.from(text))
   }
 

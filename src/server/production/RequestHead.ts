@@ -44,7 +44,8 @@ const meaningful = new Set([
 export const parse = (text: string, maxBodyBytes: number): RequestHead | undefined => {
   const [first = "", ...lines] = text.slice(0, -4).split("\r\n")
   const command = requestLine.exec(first)?.[1]
-  if (command === undefined || lines.length > maxLines) return undefined
+  // Requests for `writes` are held, and a pipeline answers at once.
+  if (command === undefined || command === "writes" || lines.length > maxLines) return undefined
   let length: number | undefined
   let authorization: string | undefined
   let hosts = 0

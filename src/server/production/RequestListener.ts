@@ -1,34 +1,28 @@
-/**
- * The HTTP side of a node: reads bodies, rejects requests of web pages, and answers each connection's requests in order, no
- * faster than its client reads the replies.
- */
+/** A node behind `node:http`: reads bodies, and rejects requests of strangers and of web pages. */
 
-import { Buffer, isUtf8 } from "node:buffer"
+import type { Buffer } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import type { JsonText } from "../../model/Wire.js"
-import { type Answer, FoundReply, type NodeReply, ok } from "../node/ServerDialect.js"
+import { type NodeReply, ok } from "../node/ServerDialect.js"
 import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"
+import { HttpConnection, type HttpContext } from "./HttpConnection.js"
 import { maxHeadLength } from "./RequestHead.js"
 import { Unread } from "./Unread.js"
 
 /** A request with a larger body resets the connection without being read, as on real servers. */
 export const maxBodyBytes = 4 * 1024 * 1024
 
-/** The maximum size in bytes of replies that a client has not read yet; beyond it, its next request waits. */
-const maxUnread = 1024 * 1024
+/** What `node:http` keeps of a request until its reply is written, in bytes. */
+const requestBytes = 4096
 
-/** Replies smaller than this are not counted: Node.js itself stops reading before many of them wait. */
-const smallReply = 1024
-
-/** How many requests of a connection may wait for their replies before no more are read. */
-const maxPending = 64
+/** So many requests of a connection may always be open. */
+const fewRequests = 4
 
 /** How requests are answered. */
-export interface RequestListenerOptions {
-  /** The reply to a command, given the request's URL and body; bytes are valid until it returns. */
-  readonly handle: (url: string, body: JsonText) => Answer | Promise<Answer>
+export interface RequestListenerOptions extends Omit<HttpContext, "unread"> {
+  /** Told of each connection at its first request. */
+  readonly onConnection?: ((socket: Socket, connection: HttpConnection) => void) | undefined
   /** Breaks a connection without an answer. */
   readonly reset: (socket: Socket) => void
   /** Default: any request may be answered. */
@@ -48,34 +42,65 @@ export interface RequestListenerOptions {
 /** What a node tells those who operate it. */
 export type Pages = ReadonlyMap<string, { readonly isOpen: boolean; readonly reply: () => NodeReply }>
 
+/** The command in the path of a request's URL. */
+const commandOf = (url: string): string => {
+  const query = url.indexOf("?")
+  const path = query === -1 ? url.slice(1) : url.slice(1, query)
+  if (!path.includes("%")) return path
+  try {
+    return decodeURIComponent(path)
+  } catch {
+    return path
+  }
+}
+
+/** Counts requests until their replies are written, and says whether there is room for one. */
+const admission = (most: number): ((socket: Socket, response: ServerResponse) => boolean) => {
+  const open = new WeakMap<Socket, number>()
+  let all = 0
+  const add = (socket: Socket, count: number) => {
+    open.set(socket, (open.get(socket) ?? 0) + count)
+    all += count
+  }
+  return (socket, response) => {
+    if (socket.destroyed || (all >= most && (open.get(socket) ?? 0) >= fewRequests)) return false
+    if (!open.has(socket)) socket.once("close", () => add(socket, -(open.get(socket) ?? 0)))
+    add(socket, 1)
+    response.on("finish", () => add(socket, socket.destroyed ? 0 : -1))
+    return true
+  }
+}
+
 /** Answers each request. */
 export const requestListener = (options: RequestListenerOptions): RequestListener => {
-  const { handle, reset } = options
+  const { handle, reset, writes } = options
   const unfinished = options.unfinished ?? new Unfinished(Number.POSITIVE_INFINITY)
   const unread = options.unread ?? new Unread(Number.POSITIVE_INFINITY)
-  const connections = new WeakMap<Socket, ClientConnection>()
+  const connections = new WeakMap<Socket, HttpConnection>()
+  // Apart, so that strangers cannot take the room of clients.
+  const admitsClient = admission(unfinished.limit / requestBytes)
+  const admitsStranger = admission(unfinished.limit / requestBytes / 4)
   return (request, response) => {
     const { socket, url = "/" } = request
     const headers = readHeaders(request.rawHeaders)
     if (headers.contentLength > maxBodyBytes) return reset(socket)
     let connection = connections.get(socket)
     if (connection === undefined) {
-      connection = new ClientConnection(socket, unread)
+      connection = new HttpConnection(socket, { handle, unread, writes })
+      options.onConnection?.(socket, connection)
       connections.set(socket, connection)
     }
     const page = pageOf(request, options)
     const refusal = refusalOf(request, headers, options)
+    const isClient = refusal === undefined && page?.isOpen !== true
     if (refusal === noAccess) options.onNoAccess?.()
-    else if (refusal === undefined && page?.isOpen !== true) options.onAccess?.(socket)
+    if (!(isClient ? admitsClient : admitsStranger)(socket, response)) return void socket.destroy()
+    if (isClient) options.onAccess?.(socket)
     const body = new Gathered(unfinished)
-    receive(request, body, { expected: headers.contentLength, refusal, reset }, (problem) => {
-      const text = () => {
-        const bytes = body.take()
-        return isUtf8(bytes) ? bytes : bytes.toString()
-      }
-      // Neither has to wait until others have read.
-      if (problem !== undefined || page !== undefined) connection.send(response, problem ?? page?.reply() ?? notPost)
-      else connection.answer(response, () => handle(url, text()))
+    receive(request, body, { expected: headers.contentLength, known: refusal ?? page?.reply(), reset }, (reply) => {
+      // Refusals and pages do not wait until others have read.
+      if (reply !== undefined) connection.send(response, reply)
+      else connection.answer(response, commandOf(url), body)
     })
   }
 }
@@ -83,7 +108,8 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
 interface Receiving {
   /** How many bytes there will be; 0 if that is unknown. */
   readonly expected: number
-  readonly refusal: NodeReply | undefined
+  /** The reply, if the body does not matter. */
+  readonly known: NodeReply | undefined
   readonly reset: (socket: Socket) => void
 }
 
@@ -91,16 +117,16 @@ interface Receiving {
 const receive = (
   request: IncomingMessage,
   body: Gathered,
-  { expected, refusal, reset }: Receiving,
+  { expected, known, reset }: Receiving,
   done: (problem: NodeReply | undefined) => void
 ): void => {
   const { all } = body
   let bytes = 0
-  let problem = refusal
+  let problem = known
   request.on("data", (chunk: Buffer) => {
     bytes += chunk.length
     if (bytes > maxBodyBytes) return reset(request.socket)
-    // The body of a rejected request is read but not kept, so that the connection can be reused.
+    // A body that does not matter is read but not kept, so that the connection can be reused.
     if (problem !== undefined) return
     body.add(chunk, expected)
     if (all.bytes <= all.limit || body.length <= maxHeadLength) return
@@ -109,94 +135,11 @@ const receive = (
     body.take()
   })
   request.on("close", () => {
-    if (!request.complete) body.take()
+    if (!request.readableEnded || bytes > maxBodyBytes) body.take()
   })
   request.on("end", () => {
     if (bytes <= maxBodyBytes) done(problem)
   })
-}
-
-interface Waiting {
-  readonly response: ServerResponse
-  readonly reply: () => Answer | Promise<Answer>
-}
-
-/** The requests of one connection that wait until the client has read the earlier replies, or others have read theirs. */
-class ClientConnection {
-  private waiting: Array<Waiting> = []
-  private unreadBytes = 0
-  /** How many requests have no reply yet. */
-  private pending = 0
-
-  constructor(
-    private readonly socket: Socket,
-    private readonly unread: Unread
-  ) {
-    socket.once("close", () => {
-      this.waiting = []
-      unread.forget(this.next)
-      unread.remove(this.unreadBytes)
-      this.unreadBytes = 0
-    })
-  }
-
-  /** Answers a request, and reads no more of them where many wait. */
-  answer(response: ServerResponse, reply: () => Answer | Promise<Answer>): void {
-    if (++this.pending === maxPending) this.socket.pause()
-    this.waiting.push({ response, reply })
-    this.next()
-  }
-
-  send(response: ServerResponse, answer: Answer): void {
-    // The connection is broken: there is no one to answer.
-    if (response.destroyed || this.socket.destroyed) return
-    const reply = answer instanceof FoundReply ? ok("") : answer
-    const body =
-      answer instanceof FoundReply
-        ? Buffer.concat([Buffer.from(answer.before), Buffer.from(answer.value), Buffer.from(answer.after)])
-        : Buffer.from(answer.body)
-    response.sendDate = false
-    const length = String(body.length)
-    const headers =
-      reply.contentType === undefined
-        ? ["Content-Length", length]
-        : ["Content-Type", reply.contentType, "Content-Length", length]
-    if (reply.server !== undefined) headers.push("Server", reply.server)
-    if (reply === notPost) headers.push("Allow", "POST")
-    if (reply === noAccess) headers.push("WWW-Authenticate", "Bearer")
-    response.writeHead(reply.status, headers)
-    if (body.length < smallReply) {
-      response.end(body)
-      return
-    }
-    this.unreadBytes += body.length
-    this.unread.add(body.length)
-    response.end(body, () => {
-      // Nothing is left of a connection that was closed.
-      if (this.unreadBytes === 0) return
-      this.unreadBytes -= body.length
-      this.unread.remove(body.length)
-      this.next()
-    })
-  }
-
-  private readonly next = (): void => {
-    while (this.waiting.length > 0 && this.unreadBytes < maxUnread) {
-      if (!this.unread.hasRoomFor(1)) {
-        this.unread.wait(1, this.next)
-        return
-      }
-      const next = this.waiting.shift()
-      if (next === undefined) return
-      const done = (answer: Answer) => {
-        if (this.pending-- === maxPending) this.socket.resume()
-        this.send(next.response, answer)
-      }
-      const answer = next.reply()
-      if (answer instanceof Promise) void answer.then(done)
-      else done(answer)
-    }
-  }
 }
 
 interface RequestFields {

@@ -1,13 +1,15 @@
 /**
- * The requests that take the most memory, all at once, to a node with a limit: `npm run soak:memory`. Fails when its process takes over
- * a quarter more than `--memory`, ends, or gives a wrong value. Where systemd runs, the system kills a process that takes more.
+ * The requests that take the most memory, all at once, to a node with a limit: `npm run soak:memory`. Fails when its
+ * process takes more than the documentation allows, ends, or gives a wrong value.
  *
+ *   --enforce         the system kills a node that takes more: needs the right to make a cgroup
+ *   --rest N          seconds without requests after each 10 with them, default 0
  *   --seconds N       how long, default 60
  *   --memory SIZE     as the node takes it, default 256m
  *   --dialect DIALECT v2 or v1, default v2
  *   --only STRAIN     one of those below; can be repeated
  */
-import { execFileSync, spawn, spawnSync } from "node:child_process"
+import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { connect, type Socket } from "node:net"
@@ -16,23 +18,24 @@ import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Console, Effect, Schedule } from "effect"
+import { memoryLimit } from "./memoryLimit.js"
 
 const { values: args } = parseArgs({
   options: {
     seconds: { type: "string", default: "60" },
+    enforce: { type: "boolean", default: false },
+    rest: { type: "string", default: "0" },
     memory: { type: "string", default: "256m" },
     dialect: { type: "string", default: "v2" },
     only: { type: "string", multiple: true, default: [] }
   }
 })
+const memory = Number.parseInt(args.memory, 10) * (args.memory.endsWith("g") ? 1024 : 1)
 /** What the documentation lets the system allow, in MiB. */
-const limit = 1.25 * Number.parseInt(args.memory, 10) * (args.memory.endsWith("g") ? 1024 : 1)
+const limit = memory + 256 + memory / 8
 const isV1 = args.dialect === "v1"
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
-
-/** Whether systemd can limit a process. */
-const hasSystemd = spawnSync("systemctl", ["is-system-running"], { encoding: "utf8" }).stdout?.trim() === "running"
 
 const serve = Effect.gen(function* () {
   const folder = yield* Effect.acquireRelease(
@@ -44,10 +47,8 @@ const serve = Effect.gen(function* () {
   )
   execFileSync(process.execPath, [join(root, "src", "cli", "build.mjs"), join(folder, "cli")])
   const options = `--nodes 1 --port 0 --json --dialect ${args.dialect} --memory ${args.memory} --snapshot-interval 10s --data ${join(folder, "data")}`
-  const scope = hasSystemd
-    ? ["systemd-run", "--scope", "--quiet", "-p", `MemoryMax=${limit}M`, "-p", "MemorySwapMax=0"]
-    : []
-  const [command = "", ...rest] = [...scope, process.execPath, join(folder, "cli", "main.js"), "serve"]
+  const system = args.enforce ? yield* memoryLimit(limit) : undefined
+  const [command = "", ...rest] = [...(system?.prefix ?? []), process.execPath, join(folder, "cli", "main.js"), "serve"]
   const child = yield* Effect.acquireRelease(
     Effect.sync(() => spawn(command, [...rest, ...options.split(" ")], { stdio: ["ignore", "pipe", "inherit"] })),
     (child) =>
@@ -59,7 +60,7 @@ const serve = Effect.gen(function* () {
       })
   )
   const [line] = yield* Effect.promise(() => once(child.stdout, "data"))
-  return { child, port: Number(/:(\d+)"/.exec(String(line))?.[1]) }
+  return { child, system, port: Number(/:(\d+)"/.exec(String(line))?.[1]) }
 })
 
 const bodyOf = (key: string, json: string): string => {
@@ -99,12 +100,20 @@ const values = (name: string, part: (index: number) => string, first = "[", last
   }
 }
 
+/** Clients that ask for much and read nothing. */
+const unread = (clients: number, requests: (client: number) => string) => async (port: number) => {
+  const sockets = Array.from({ length: clients }, () => open(port).pause())
+  for (const [i, socket] of sockets.entries()) socket.write(requests(i))
+  await sleep(8000)
+  for (const socket of sockets) socket.destroy()
+}
+
 const text = "v".repeat(100_000)
 
 /** Each is repeated for as long as the test runs, beside all others. */
 const strains: Readonly<Record<string, (port: number, round: number) => Promise<void>>> = {
   texts: async (port, round) => {
-    await post(port, "put", bodyOf(`text:${round % 5000}`, `"${text}"`))
+    await post(port, "put", bodyOf(`text:${round % 2 === 0 ? 0 : round}`, `"${text}"`))
   },
   records: values("records", (id) => `{"id":${id},"name":"n${id}","price":${id / 7},"tags":[1,2]}`),
   objects: values("objects", () => "{}"),
@@ -133,25 +142,39 @@ const strains: Readonly<Record<string, (port: number, round: number) => Promise<
     await sleep(5000)
     for (const socket of sockets) socket.destroy()
   },
-  /** Clients that ask for much and read nothing, of long and of short values. */
-  unread: async (port) => {
-    const sockets = Array.from({ length: 100 }, (_, i) => {
-      const socket = open(port).pause()
-      const body = bodyOf(i % 2 === 0 ? "markup:0" : "text:1", "null")
-      socket.write(requestOf("get", body).repeat(2000))
-      return socket
-    })
-    await sleep(8000)
-    for (const socket of sockets) socket.destroy()
+  /** Long and short values, also by requests that `node:http` reads. */
+  unread: unread(100, (i) =>
+    requestOf(i % 10 < 8 ? "get" : "get?unusual", bodyOf(i % 2 === 0 ? "markup:0" : "text:0", "null")).repeat(2000)
+  ),
+  /** What anyone may send, without a token. */
+  strangers: unread(10, () => "GET /health HTTP/1.1\r\nHost: x\r\n\r\n".repeat(20_000)),
+  /** Writes for ever new nodes that are absent, and handovers of many parts. */
+  absent: async (port, round) => {
+    await post(
+      port,
+      "put",
+      `${bodyOf(`${round}${text}`, "1").slice(0, -1)},"Fence":"","Absent":"node-${round >> 3} 0"}`
+    )
+    if (round % 16 === 0) await post(port, "handover", `{"Written":[${"{},".repeat(100_000)}{}]}`)
+  },
+  /** Near caches that ask what was written. */
+  listeners: async (port) => {
+    const { Next } = JSON.parse(await post(port, "writes", "{}"))
+    await unread(100, () => requestOf("writes", JSON.stringify({ After: Next })).repeat(20))(port)
   }
 }
 
 const program = Effect.gen(function* () {
-  const { child, port } = yield* serve
-  const end = performance.now() + Number(args.seconds) * 1000
+  const { child, port, system } = yield* serve
+  // The node is full from the start.
+  for (let i = 0; i < 10 * (memory - 128); i++)
+    yield* Effect.promise(() => post(port, "put", bodyOf(`text:${i}`, `"${text}"`)))
+  const start = performance.now()
+  const cycle = 10_000 + Number(args.rest) * 1000
+  const end = start + Number(args.seconds) * 1000
   const names = args.only.length > 0 ? args.only : Object.keys(strains)
   const resident = () =>
-    Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"))?.[1]) / 1024
+    Number(/^VmHWM:\s+(\d+) kB/m.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"))?.[1]) / 1024
   let most = 0
   const isOver = () => performance.now() > end || child.exitCode !== null || child.signalCode !== null
   const rounds = new Map<string, number>()
@@ -162,6 +185,7 @@ const program = Effect.gen(function* () {
       // A node that refuses a request for want of memory may also close the connection.
       await strain(port, round).catch(() => sleep(100))
       rounds.set(name, round + 1)
+      while ((performance.now() - start) % cycle >= 10_000 && !isOver()) await sleep(250)
     }
   }
   yield* Effect.promise(() => post(port, "put", bodyOf("checked", '"still here"')))
@@ -177,7 +201,7 @@ const program = Effect.gen(function* () {
   yield* Effect.promise(() => Promise.all(names.map(repeat)))
   const ended = child.exitCode ?? child.signalCode
   yield* Console.log(
-    `--memory ${args.memory}: at most ${most.toFixed(0)} MiB${hasSystemd ? ", within a limit of the system" : ""}; ` +
+    `--memory ${args.memory}: at most ${most.toFixed(0)} MiB${system === undefined ? "" : `, ${system.report()}`}; ` +
       names.map((name) => `${rounds.get(name) ?? 0} × ${name}`).join(", ")
   )
   const problems = [

@@ -1,0 +1,120 @@
+/**
+ * The command `writes`, by which near caches hear which keys anybody has written. `adapters/NodeWrites.ts` is the
+ * client's side. A request names the place up to which its client knows the list, and is held until there is more.
+ *
+ * All clients share one list of a fixed size, which exists only while somebody asks. Whoever has fallen behind its
+ * beginning is told that all keys were written.
+ */
+import * as Effect from "effect/Effect"
+import { type JsonText, stringOf } from "../../model/Wire.js"
+import { nameOf } from "./JsonDocument.js"
+import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.js"
+
+/** How long a request is held, in milliseconds. A reply without keys shows that the node is still there. */
+export const holdTime = 300
+
+/** The list ends when nobody has asked for that long. */
+const keptFor = 10_000
+
+/** In bytes. */
+const listSize = 1024 * 1024
+const replySize = 48 * 1024
+
+/** A longer key, as JSON, might not fit a reply: it counts as all keys. */
+const maxKeyLength = replySize / 3
+
+const question = '{"Writes":null}'
+
+/** Whether a ping asks for the end of the list. Servers that have none answer it as any other. */
+export const isQuestion = (body: JsonText): boolean => body.length === question.length && stringOf(body) === question
+
+const after = nameOf("After")
+
+const newline = 10
+
+const encoder = new TextEncoder()
+
+interface List {
+  readonly id: string
+  /** A line for each key: its JSON and a comma. */
+  readonly bytes: Uint8Array
+  /** The place of the first byte. Places only grow. */
+  start: number
+  length: number
+}
+
+export class RecentWrites {
+  #list: List | undefined
+  #askedAt = 0
+  readonly #held = new Set<() => void>()
+
+  written(key: string, now: number): void {
+    const list = this.#list
+    if (list === undefined) return
+    if (now - this.#askedAt > keptFor && this.#held.size === 0) {
+      this.#list = undefined
+      return
+    }
+    const line = `${JSON.stringify(key.slice(0, maxKeyLength))},\n`
+    if (line.length > maxKeyLength) {
+      this.allWritten()
+      return
+    }
+    if (list.length + 3 * line.length > listSize) {
+      const half = list.bytes.indexOf(newline, listSize / 2) + 1
+      list.bytes.copyWithin(0, half, list.length)
+      list.start += half
+      list.length -= half
+    }
+    list.length += encoder.encodeInto(line, list.bytes.subarray(list.length)).written
+    this.release()
+  }
+
+  allWritten(): void {
+    if (this.#list === undefined) return
+    this.#list.start += this.#list.length + 1
+    this.#list.length = 0
+    this.release()
+  }
+
+  /** Lets the held requests go, after the one that is being answered. */
+  release(): void {
+    if (this.#held.size === 0) return
+    for (const wake of this.#held) queueMicrotask(wake)
+    this.#held.clear()
+  }
+
+  /** If there is nothing to tell, calls `wake` once there is, and returns how to stop waiting for that. */
+  hold(body: JsonText, wake: () => void): (() => void) | undefined {
+    if (this.#list === undefined || offsetOf(this.#list, body) !== this.#list.length) return undefined
+    this.#held.add(wake)
+    return () => void this.#held.delete(wake)
+  }
+
+  /** {@link hold} as an effect. */
+  news(body: JsonText): Effect.Effect<void> {
+    return Effect.async((resume) => {
+      const stopWaiting = this.hold(body, () => resume(Effect.void))
+      return stopWaiting === undefined ? resume(Effect.void) : Effect.sync(stopWaiting)
+    })
+  }
+
+  /** `owed` are the nodes that do not know yet what was written here in their place. */
+  handle(body: JsonText, now: number, owed: ReadonlyArray<string>): NodeReply {
+    this.#askedAt = now
+    this.#list ??= { id: crypto.randomUUID(), bytes: new Uint8Array(listSize), start: 0, length: 0 }
+    const { bytes, id, length, start } = this.#list
+    const from = offsetOf(this.#list, body)
+    const hasMore = from !== undefined && length - from > replySize
+    const to = hasMore ? bytes.lastIndexOf(newline, from + replySize) + 1 : length
+    const keys = from === undefined ? "null" : `[${stringOf(bytes.subarray(from, Math.max(from, to - 2)))}]`
+    return ok(`{"Next":"${id} ${start + to}","More":${hasMore},"Owed":${JSON.stringify(owed)},"Keys":${keys}}\n`)
+  }
+}
+
+/** Where the keys begin that a request asks for; undefined if it names no line of this list. */
+const offsetOf = ({ bytes, id, length, start }: List, body: JsonText): number | undefined => {
+  const [named, place] = (problemOf(body) === undefined ? textOf(0, after) : undefined)?.split(" ", 2) ?? []
+  const offset = Number(place) - start
+  return named === id && (offset === 0 || (offset <= length && bytes[offset - 1] === newline)) ? offset : undefined
+}

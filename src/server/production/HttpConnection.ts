@@ -1,0 +1,175 @@
+/** The requests of a connection that `node:http` reads: in order, and no faster than the client reads the replies. */
+
+import { type Buffer, isUtf8 } from "node:buffer"
+import type { ServerResponse } from "node:http"
+import type { Socket } from "node:net"
+import type { JsonText } from "../../model/Wire.js"
+import { holdTime, type RecentWrites } from "../node/RecentWrites.js"
+import { type Answer, FoundReply, ok } from "../node/ServerDialect.js"
+import type { Gathered } from "./Gathered.js"
+import { bodyOf } from "./ReplyWriter.js"
+import type { Unread } from "./Unread.js"
+
+/** The maximum size in bytes of replies that a client has not read yet; beyond it, its next request waits. */
+const maxUnread = 1024 * 1024
+
+/** Replies smaller than this are not counted: Node.js itself stops reading before many of them wait. */
+const smallReply = 1024
+
+/** How many requests of a connection may wait for their replies before no more are read. */
+const maxPending = 64
+
+/** What the connections of a listener share. */
+export interface HttpContext {
+  /** The reply to a command; bytes are valid until it returns. */
+  readonly handle: (command: string, body: JsonText) => Answer | Promise<Answer>
+  /** Holds requests for `writes`. Default: none is held. */
+  readonly writes?: RecentWrites | undefined
+  readonly unread: Unread
+}
+
+interface Waiting {
+  readonly response: ServerResponse
+  readonly command: string
+  readonly body: Gathered
+  wasHeld?: boolean
+}
+
+const textOf = (bytes: Buffer): JsonText => (isUtf8(bytes) ? bytes : bytes.toString())
+
+export class HttpConnection {
+  private readonly waiting: Array<Waiting> = []
+  /** Of replies that were not read, and of those that are being made. */
+  private unreadBytes = 0
+  /** What a reply counts while it is being made: much at first, then about as much as the last ones took. */
+  private expectedBytes = maxUnread
+  /** How many requests have no reply yet. */
+  private pending = 0
+  /** Lets the first request go, if it is held. */
+  private release: (() => void) | undefined
+  private isEnding = false
+  private isClosed = false
+
+  constructor(
+    private readonly socket: Socket,
+    private readonly context: HttpContext
+  ) {
+    socket.once("close", () => {
+      for (const { body } of this.waiting.splice(0)) body.take()
+      this.release?.()
+      context.unread.forget(this.next)
+      this.count(-this.unreadBytes)
+      this.isClosed = true
+    })
+  }
+
+  /** Whether no more requests must be read. It resumes the socket when that ends. */
+  get isFull(): boolean {
+    return this.pending >= maxPending
+  }
+
+  /** What its client keeps in memory by not reading, in bytes. */
+  get heldBytes(): number {
+    return this.socket.writableLength > 0 ? this.unreadBytes : 0
+  }
+
+  /** Ends the connection with the reply to the last request that was read. */
+  finish(): void {
+    this.isEnding = true
+    this.release?.()
+  }
+
+  /** Answers a request after the earlier ones. */
+  answer(response: ServerResponse, command: string, body: Gathered): void {
+    if (this.socket.destroyed) {
+      body.take()
+      return
+    }
+    this.pending++
+    this.waiting.push({ response, command, body })
+    // Nothing waits behind a request that is held.
+    this.release?.()
+    this.next()
+  }
+
+  /** Returns the length of the reply, in bytes. */
+  send(response: ServerResponse, answer: Answer): number {
+    // The connection is broken: there is no one to answer.
+    if (response.destroyed || this.socket.destroyed) return 0
+    const { contentType, server, status } = answer instanceof FoundReply ? ok("") : answer
+    const body = bodyOf(answer)
+    const { length } = body
+    response.sendDate = false
+    const headers = contentType === undefined ? [] : ["Content-Type", contentType]
+    headers.push("Content-Length", String(length))
+    if (server !== undefined) headers.push("Server", server)
+    if (status === 405) headers.push("Allow", "POST")
+    if (status === 401) headers.push("WWW-Authenticate", "Bearer")
+    if (this.isEnding && this.pending === 0) headers.push("Connection", "close")
+    response.writeHead(status, headers)
+    if (length < smallReply) response.end(body)
+    else {
+      this.count(length)
+      response.end(body, () => {
+        this.count(-length)
+        this.next()
+      })
+    }
+    return length
+  }
+
+  private count(bytes: number): void {
+    if (this.isClosed) return
+    this.unreadBytes += bytes
+    if (bytes > 0) this.context.unread.add(bytes)
+    else this.context.unread.remove(-bytes)
+  }
+
+  private readonly next = (): void => {
+    const { handle, unread } = this.context
+    for (let [first] = this.waiting; first !== undefined; [first] = this.waiting) {
+      if (this.unreadBytes >= maxUnread || this.holds(first)) return
+      // Near caches must not wait for others. Their replies are short, and one at a time.
+      if (!unread.hasRoomFor(1) && (first.command !== "writes" || this.unreadBytes > 0)) {
+        unread.wait(1, this.next)
+        return
+      }
+      this.waiting.shift()
+      const { body, command, response } = first
+      const reserved = this.expectedBytes + body.length
+      const answer = handle(command, textOf(body.take()))
+      if (answer instanceof Promise) {
+        this.count(reserved)
+        void answer.then((answer) => {
+          this.expectedBytes = Math.max(this.done(response, answer), this.expectedBytes >> 1, maxUnread / maxPending)
+          this.count(-reserved)
+          this.next()
+        })
+      } else this.done(response, answer)
+    }
+  }
+
+  private done(response: ServerResponse, answer: Answer): number {
+    if (this.pending-- === maxPending) this.socket.resume()
+    return this.send(response, answer)
+  }
+
+  /** Whether the request waits until there is something to tell. */
+  private holds(request: Waiting): boolean {
+    if (this.release !== undefined) return true
+    if (request.command !== "writes" || request.wasHeld === true || this.isEnding || this.pending > 1) return false
+    request.wasHeld = true
+    const release = () => {
+      if (this.release !== release) return
+      this.release = undefined
+      clearTimeout(timer)
+      stopWaiting?.()
+      this.next()
+    }
+    const stopWaiting = this.context.writes?.hold(textOf(request.body.read()), release)
+    if (stopWaiting === undefined) return false
+    const timer = setTimeout(release, holdTime)
+    this.release = release
+    return true
+  }
+}
