@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../model/Dialect.js"
 import { isRecord, parse } from "../model/Wire.js"
-import { bad, greeting, notOk, ok } from "./Decode.js"
+import { bad, notOk, ok } from "./Decode.js"
 import { envelopes, gobj } from "./Gobj.js"
 import type { Protocol, Request } from "./Protocol.js"
 import { fencedV1, v1 } from "./V1.js"
@@ -14,7 +14,8 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
   raft: gobj("raft")
 }
 
-const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
+/** The same for nodes of this package, which have fences. */
+export const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 /** The protocol of a node that has said whether it has fences. */
 export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
@@ -39,7 +40,7 @@ export interface Greeting {
  */
 export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   command: "ping",
-  encode: () => greeting,
+  encode: () => '{"Replaces":null,"Fence":""}',
   decode: (reply) => {
     const parsed = parse(reply.body)
     const replaces = isRecord(parsed) && parsed.Replaces === true
