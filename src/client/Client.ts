@@ -5,7 +5,6 @@ import * as Config from "effect/Config"
 import * as ConfigError from "effect/ConfigError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -23,6 +22,7 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { logWarnings } from "../model/misuse.js"
 import { escaped, shown } from "../model/shown.js"
+import * as Dialects from "../protocol/Dialects.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
@@ -73,9 +73,9 @@ const start = Effect.fnUntraced(function* (options: ClientOptions, settings: Gho
       if (cluster !== undefined) Runtime.runSync(runtime)(isIdle ? cluster.unwatched(node) : cluster.disconnected(node))
     })
   )
-  const changes = options.changes === undefined ? undefined : validChanges(options.changes, settings.port)
-  const cluster = yield* Cluster.make(nodes, changes, connections, settings)
+  const cluster = yield* Cluster.make(nodes, connections, settings)
   built.cluster = cluster
+  if (options.changes !== undefined) yield* Fibers.forkScoped(follow(options.changes, cluster, settings.port))
   const clock = yield* Effect.clock
   const { metrics, spans } = settings
   const registry = yield* Registry.current
@@ -91,6 +91,7 @@ const start = Effect.fnUntraced(function* (options: ClientOptions, settings: Gho
   })
   const env: Environment = {
     cluster,
+    protocols: { plain: Dialects.protocols, fenced: Dialects.fenced },
     post,
     exchange: PostOnly.exchangeOf({ ...connections, post }),
     postMany: connections.postMany,
@@ -130,23 +131,20 @@ const validate = Effect.fnUntraced(function* (addresses: ReadonlyArray<string>, 
   return nodes
 })
 
-/** The valid lists. An invalid one, or a failure of the stream, is logged and leaves the ring as it is. */
-const validChanges = (
-  changes: Stream.Stream<ReadonlyArray<string>>,
-  port: number
-): Stream.Stream<ReadonlyArray<string>> => {
+/** Applies each valid list. An invalid one, or a failure of the stream, is logged and leaves the ring as it is. */
+const follow = (changes: Stream.Stream<ReadonlyArray<string>>, { reload }: Cluster.Cluster, port: number) => {
   const warn = (reason: string) => Effect.logWarning(`GhostDB ${reason}; the nodes stay as they are`)
-  return changes.pipe(
-    Stream.mapEffect((nodes) =>
-      Effect.suspend(() => validate(nodes, port)).pipe(
-        Effect.map((nodes) => Option.some(nodes)),
-        Effect.catchAll((error) => Effect.as(warn(error.message), Option.none())),
-        // Not even a list of strings, from untyped code.
-        Effect.catchAllDefect((defect) => Effect.as(warn(`nodes: ${escaped(String(defect))}`), Option.none()))
-      )
-    ),
-    Stream.filterMap((nodes) => nodes),
-    Stream.catchAllCause((cause) => Stream.execute(warn(`changes have failed: ${escaped(Cause.pretty(cause))}`)))
+  // Not `Stream.mapEffect`, which brings Effect's queues and concurrent channels into every bundle.
+  return Stream.runForEach(changes, (nodes) =>
+    Effect.suspend(() => validate(nodes, port)).pipe(
+      Effect.matchEffect({ onFailure: (error) => warn(error.message), onSuccess: reload }),
+      // Not even a list of strings, from untyped code.
+      Effect.catchAllDefect((defect) => warn(`nodes: ${escaped(String(defect))}`))
+    )
+  ).pipe(
+    Effect.catchAllCause((cause) =>
+      Cause.isInterruptedOnly(cause) ? Effect.void : warn(`changes have failed: ${escaped(Cause.pretty(cause))}`)
+    )
   )
 }
 

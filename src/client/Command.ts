@@ -21,6 +21,8 @@ import type * as Progress from "./Progress.js"
 /** What every command needs. */
 export interface Environment {
   readonly cluster: Cluster.Cluster
+  /** For nodes without fences, and with them. */
+  readonly protocols: Record<"plain" | "fenced", Record<Dialect, Protocol.Protocol>>
   readonly post: Connections["post"]
   readonly exchange: NonNullable<Connections["exchange"]>
   readonly postMany: NonNullable<Connections["postMany"]>
@@ -61,6 +63,17 @@ export interface FirstAttempt {
   /** Undefined if the handshake failed. */
   readonly dialect: Dialect | undefined
   readonly fault: Fault
+  /** Tells the cluster that the command has failed on a node. Default: its `failed`. */
+  readonly report?: Cluster.Cluster["failed"]
+}
+
+/** Adds an event to a command's span. */
+export type AddEvent = (name: string, node?: string, reason?: string, others?: Record<string, unknown>) => void
+
+/** Records an attempt that has failed. */
+export const attemptFailed = (env: Environment, node: string, { reason }: Fault, addEvent?: AddEvent): void => {
+  env.attempts.failed(node, reason)
+  addEvent?.("attempt failed", node, reason)
 }
 
 // Keys
@@ -77,19 +90,23 @@ export const keyError = (key: string): KeyError | undefined => {
  * later; `write` makes its request, which shows whether it is too large to be sent.
  */
 export const prepare = (
-  { cluster, settings }: Environment,
-  protocol: Protocol.Protocol,
+  { cluster, protocols, settings }: Environment,
+  dialect: Dialect,
   key: string,
   to: ClusterState.NodeState | undefined,
   now: number,
   write: ToRequest<unknown> | undefined
 ): Protocol.Protocol | undefined => {
+  const protocol = protocols[to?.fences === true ? "fenced" : "plain"][dialect]
   if (key === "" && !protocol.allowsEmptyKey) return undefined
   if (to === undefined) return protocol
-  if (protocol.dialect === "raft") {
+  if (dialect === "raft") {
     if (write === undefined && settings.readFrom !== "any") cluster.renewLease(now)
-  } else if (to.fences === true) return cluster.protocolFor(protocol, to, key)
-  else if (
+    return protocol
+  }
+  if (cluster.state.current.counts.dead === 0) return protocol
+  if (to.fences === true) return cluster.protocolFor(protocol, to, key)
+  if (
     write !== undefined &&
     Routing.isStandIn(cluster.state.current, key, to) &&
     oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
@@ -106,13 +123,13 @@ export const prepare = (
  * The stamps of tags and generations are overwritten in any case.
  */
 export const earlierOn = (
-  { cluster, settings }: Environment,
-  { earlier }: Pick<Protocol.Request<unknown>, "earlier">,
+  { settings }: Environment,
+  request: Pick<Protocol.Request<unknown>, "earlier">,
   key: string | undefined,
-  node: string
+  to: ClusterState.NodeState | undefined
 ): ReadonlyArray<EarlierRequest> | undefined => {
-  if (earlier === undefined || cluster.state.current.nodes.get(node)?.replaces === true) return undefined
-  return settings.overwrites || key === undefined || ReservedKeys.isOverwritten(key) ? earlier : undefined
+  if (to?.replaces === true) return undefined
+  return settings.overwrites || key === undefined || ReservedKeys.isOverwritten(key) ? request.earlier : undefined
 }
 
 const encoder = new TextEncoder()
@@ -147,7 +164,7 @@ export class Outgoing<A> {
   post(node: string, deadline: number): Effect.Effect<Reply, Fault> {
     const { env, request } = this
     env.attempts.attempted(node, 1)
-    const earlier = earlierOn(env, request, this.key, node)
+    const earlier = earlierOn(env, request, this.key, env.cluster.state.current.nodes.get(node))
     if (earlier === undefined) return env.post(node, request.command, () => this.body(), deadline)
     const exchange = { body: () => this.body(), earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
     return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
@@ -179,9 +196,10 @@ export const warnOversized = (
   { settings: { maxRequestBytes } }: Pick<Environment, "settings">,
   command: string,
   key: string | undefined,
-  bytes: number | undefined
+  bytes: number | undefined,
+  what = "not sent: it is larger than maxRequestBytes"
 ): Effect.Effect<void> =>
-  Effect.logWarning("GhostDB request not sent: it is larger than maxRequestBytes").pipe(
+  Effect.logWarning(`GhostDB request ${what}`).pipe(
     Effect.annotateLogs({ command, key: key === undefined ? key : escaped(shorten(key)), bytes, maxRequestBytes })
   )
 
@@ -190,16 +208,13 @@ export const tooLarge = 413
 
 /** Warns of a request that a node has refused as {@link tooLarge}. */
 export const warnRefused = (
-  { settings: { maxRequestBytes } }: Environment,
+  env: Environment,
   { command, encode }: Pick<Protocol.Request<unknown>, "command" | "encode">,
   key: string | undefined
 ): Effect.Effect<void> =>
   Effect.suspend(() => {
-    const body = encode()
-    const bytes = typeof body === "string" ? encoder.encode(body).length : body.length
-    return Effect.logWarning(
-      "GhostDB request refused (HTTP 413): it is too large for the node, or for a proxy; set maxRequestBytes to their limit"
-    ).pipe(Effect.annotateLogs({ command, key: key === undefined ? key : shorten(key), bytes, maxRequestBytes }))
+    const what = "refused (HTTP 413): it is too large for the node, or for a proxy; set maxRequestBytes to their limit"
+    return warnOversized(env, command, key, oversizeBytes(encode(), 0), what)
   })
 
 // Time

@@ -3,16 +3,15 @@ import * as Effect from "effect/Effect"
 import type * as Tracer from "effect/Tracer"
 import type * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
-import type { Dialect } from "../model/Dialect.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { Reply } from "../model/Wire.js"
-import * as Dialects from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CommandSpan from "../telemetry/CommandSpan.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import type { EarlierRequest, Exchange } from "../transport/Transport.js"
 import {
+  type AddEvent,
   type Command,
   type CommandResult,
   type Environment,
@@ -28,30 +27,34 @@ import {
 } from "./Command.js"
 import { runWithFailover } from "./Failover.js"
 
-type Events = Pick<Tracer.Span, "event">
+/** The events of a span are the steps of its command. */
+export const eventsOf =
+  ({ clock }: Environment, span: Tracer.Span): AddEvent =>
+  (name, node, reason, others) =>
+    span.event(name, Fibers.unixNanos(clock), {
+      ...(node === undefined ? {} : Telemetry.nodeAttributes(node)),
+      ...(reason === undefined ? {} : { "error.type": reason }),
+      ...others
+    })
 
-/** A command with a span, whose events are the command's steps. */
+/** A command with a span. */
 const traced = <A>(
-  { settings }: Environment,
+  env: Environment,
   { operation }: Telemetry.Recorder,
   key: string | undefined,
-  use: (span: Events) => CommandResult<A>
-): CommandResult<A> =>
-  CommandSpan.one(
-    CommandSpan.ghostdb,
-    operation,
-    settings.keysInSpans && key !== undefined ? { "ghostdb.key": key } : {},
-    (span) => {
-      const event: Events["event"] = (name, time, attributes = {}) => {
-        const node = attributes["server.address"]
-        const ofNode = typeof node === "string" ? Telemetry.nodeAttributes(node) : {}
-        // The command's own are those of the node that was tried last.
-        if (name === "attempt") for (const [name, value] of Object.entries(ofNode)) span.attribute(name, value)
-        span.event(name, time, { ...attributes, ...ofNode })
+  use: (addEvent: AddEvent) => CommandResult<A>
+): CommandResult<A> => {
+  const attributes = env.settings.keysInSpans && key !== undefined ? { "ghostdb.key": key } : {}
+  return CommandSpan.one(CommandSpan.ghostdb, operation, attributes, (span) =>
+    use((name, node, reason) => {
+      // The command's own attributes are those of the node that was tried last.
+      if (name === "attempt" && node !== undefined) {
+        for (const attribute of Object.entries(Telemetry.nodeAttributes(node))) span.attribute(...attribute)
       }
-      return use({ event })
-    }
+      eventsOf(env, span)(name, node, reason)
+    })
   )
+}
 
 /** A command on a key. */
 export interface Keyed<A> {
@@ -76,8 +79,8 @@ export const runKeyed = <A>(
     const error = keyError(key)
     if (error !== undefined) return refuse(recorder, error)
     if (!env.isTraced(fiber)) return new FastPath(env, recorder, key, access, toRequest, caller).run()
-    return traced(env, recorder, key, (span) =>
-      Fibers.withCaller((_, caller) => new FastPath(env, recorder, key, access, toRequest, caller, span).run())
+    return traced(env, recorder, key, (addEvent) =>
+      Fibers.withCaller((_, caller) => new FastPath(env, recorder, key, access, toRequest, caller, addEvent).run())
     )
   })
 
@@ -92,7 +95,7 @@ class FastPath<A> implements Keyed<A> {
     readonly access: "read" | "write",
     readonly toRequest: ToRequest<A>,
     private readonly caller: Fibers.Caller,
-    private readonly span?: Events
+    private readonly addEvent?: AddEvent
   ) {
     this.startedAt = env.startedAt ?? now(env)
   }
@@ -111,20 +114,19 @@ class FastPath<A> implements Keyed<A> {
         onSuccess: () => this.run(now(env))
       })
     }
-    const known = Dialects.protocolOf(dialect, to.fences)
-    const protocol = prepare(env, known, key, to, at, access === "write" ? this.toRequest : undefined)
+    const protocol = prepare(env, dialect, key, to, at, access === "write" ? this.toRequest : undefined)
     if (protocol === undefined) {
       return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
     }
     const request = this.toRequest(protocol)
-    this.span?.event("attempt", Fibers.unixNanos(env.clock), { "server.address": node })
+    this.addEvent?.("attempt", node)
     env.attempts.attempted(node, 1)
-    const exchange = new FastExchange(env, request, this, node, dialect)
+    const exchange = new FastExchange(env, request, this, to)
     return env.exchange(node, request.command, exchange, deadline, caller)
   }
 
   fallBack(first?: FirstAttempt): CommandResult<A> {
-    return runWithFailover(this.env, keyCommand(this.env, this), first, this.span)
+    return runWithFailover(this.env, keyCommand(this.env, this), first, this.addEvent)
   }
 }
 
@@ -134,20 +136,20 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     env: Environment,
     request: Protocol.Request<A>,
     private readonly command: FastPath<A>,
-    private readonly node: string,
-    private readonly dialect: Dialect
+    private readonly to: ClusterState.NodeState
   ) {
     super(env, request, command.key)
   }
 
   get earlier(): ReadonlyArray<EarlierRequest> | undefined {
-    return earlierOn(this.env, this.request, this.key, this.node)
+    return earlierOn(this.env, this.request, this.key, this.to)
   }
 
   onReply(reply: Reply): CommandResult<A> {
     const decoded = this.read(reply)
     if (!decoded.ok) return this.onFault(decoded.fault)
-    const { command, env, node } = this
+    const { command, env } = this
+    const { node } = this.to
     command.recorder.succeeded(decoded.answer, elapsed(env, command.startedAt))
     const done = Effect.succeed(decoded.answer)
     if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
@@ -156,7 +158,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   onFault(fault: Fault): CommandResult<A> {
-    return this.command.fallBack({ node: this.node, dialect: this.dialect, fault })
+    return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault })
   }
 }
 
@@ -197,7 +199,7 @@ export const runUnkeyed = <A>(env: Environment, command: Command<A>): Effect.Eff
   Effect.withFiberRuntime((fiber) =>
     Effect.catchTag(
       env.isTraced(fiber)
-        ? traced(env, command.recorder, undefined, (span) => runWithFailover(env, command, undefined, span))
+        ? traced(env, command.recorder, undefined, (addEvent) => runWithFailover(env, command, undefined, addEvent))
         : runWithFailover(env, command),
       "KeyError",
       Effect.die

@@ -1,14 +1,14 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type * as Tracer from "effect/Tracer"
 import * as ClusterState from "../cluster/ClusterState.js"
 import type { Dialect } from "../model/Dialect.js"
 import { type Fault, KeyError, type NodeFailure } from "../model/GhostDBError.js"
 import { isReturned } from "../protocol/Handover.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Backoff from "../runtime/Backoff.js"
-import * as Fibers from "../runtime/Fibers.js"
 import {
+  type AddEvent,
+  attemptFailed,
   type Command,
   type CommandResult,
   type Environment,
@@ -21,9 +21,6 @@ import {
 } from "./Command.js"
 import * as Progress from "./Progress.js"
 
-/** Adds an event to the command's span, if it has one. */
-type AddEvent = (event: string, attributes: Record<string, unknown>) => void
-
 /**
  * Runs a command that cannot take the fast path: the node's dialect is unknown, an attempt failed, or there is no live node
  * or leader. Nothing in it waits beyond the command's deadline, and none of its waits needs an interruption to end.
@@ -32,12 +29,11 @@ export const runWithFailover = <A>(
   env: Environment,
   command: Command<A>,
   first?: FirstAttempt,
-  span?: Pick<Tracer.Span, "event">
+  addEvent: AddEvent = () => {}
 ): CommandResult<A> => {
   const { cluster, settings } = env
   const { deadline, recorder } = command
-  if (first !== undefined && isLate(first.fault, now(env) >= deadline)) return endLate(env, command, first, span)
-  const addEvent: AddEvent = (event, attributes) => span?.event(event, Fibers.unixNanos(env.clock), attributes)
+  if (first !== undefined && isLate(first.fault, now(env) >= deadline)) return endLate(env, command, first, addEvent)
 
   const run = (progress: Progress.Progress): CommandResult<A> =>
     Effect.suspend(() => {
@@ -83,10 +79,10 @@ export const runWithFailover = <A>(
     })
 
   const afterFailure = (progress: Progress.Progress, failure: NodeFailure, dialectUsed: Dialect | undefined) =>
-    Effect.flatMap(cluster.failed(failure.node, failure, dialectUsed, deadline), (verdict) => {
+    Effect.flatMap((first?.report ?? cluster.failed)(failure.node, failure, dialectUsed, deadline), (verdict) => {
       if (verdict === "dead" || verdict === "redirect") {
         env.attempts.failedOver()
-        addEvent("failover", { "server.address": failure.node, "error.type": failure.reason })
+        addEvent("failover", failure.node, failure.reason)
       }
       return run(Progress.afterFailure(progress, failure, verdict))
     })
@@ -94,7 +90,7 @@ export const runWithFailover = <A>(
   let election: Backoff.Backoff<undefined> | undefined
   const awaitLeader = (progress: Progress.Progress): CommandResult<A> => {
     if (progress.ended) return run(progress)
-    addEvent("no leader", {})
+    addEvent("no leader")
     election ??= Backoff.make(settings.election, env.clock)
     return Effect.flatMap(election.next(undefined, deadline), (again) => run(Progress.afterWait(progress, again)))
   }
@@ -124,13 +120,9 @@ const endLate = <A>(
   env: Environment,
   { recorder, startedAt }: Command<A>,
   { fault, node }: FirstAttempt,
-  span: Pick<Tracer.Span, "event"> | undefined
+  addEvent: AddEvent
 ): CommandResult<A> => {
-  env.attempts.failed(node, fault.reason)
-  span?.event("attempt failed", Fibers.unixNanos(env.clock), {
-    "server.address": node,
-    "error.type": fault.reason
-  })
+  attemptFailed(env, node, fault, addEvent)
   const error = noMoreServers([lateFailure(env, node, fault)])
   recorder.failed(error._tag, elapsed(env, startedAt))
   return fault.reason === "QueueTimeout" ? error : Effect.zipRight(env.cluster.unanswered(node), error)
@@ -169,7 +161,7 @@ const sendTo = <A>(
   const to = env.cluster.state.current.nodes.get(node)
   const protocol =
     key !== undefined
-      ? prepare(env, known, key, to, now(env), access === "write" ? toRequest : undefined)
+      ? prepare(env, known.dialect, key, to, now(env), access === "write" ? toRequest : undefined)
       : to === undefined
         ? known
         : env.cluster.protocolFor(known, to)
@@ -177,7 +169,7 @@ const sendTo = <A>(
     return Effect.succeed({ _tag: "Refused", error: new KeyError({ key, reason: "Empty" }) })
   }
   const outgoing = new Outgoing(env, toRequest(protocol), key)
-  addEvent("attempt", { "server.address": node })
+  addEvent("attempt", node)
   return Effect.flatMap(outgoing.post(node, deadline), (reply) => {
     const decoded = outgoing.read(reply)
     if (!decoded.ok) return Effect.fail(decoded.fault)
@@ -227,8 +219,7 @@ const attemptOn = <A>(
   const afterFault = (fault: Fault): Effect.Effect<Attempted<A>> => {
     if (isReturned(fault)) return Effect.zipRight(cluster.returned(node, fault.returned, deadline), moved)
     const failure: NodeFailure = { ...fault, node }
-    env.attempts.failed(node, fault.reason)
-    addEvent("attempt failed", { "server.address": node, "error.type": fault.reason })
+    attemptFailed(env, node, fault, addEvent)
     if (fault.reason === "QueueTimeout") return Effect.succeed(late(failure))
     if (isLate(fault, now(env) >= deadline)) return Effect.as(cluster.unanswered(node), late(failure))
     const faultClass = ClusterState.classify(fault)

@@ -11,7 +11,7 @@ import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
 import * as Fence from "../model/Fence.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { CompleteService, StoreResult } from "../model/GhostDBService.js"
+import type { CompleteCommands, CompleteService, StoreResult } from "../model/GhostDBService.js"
 import type { Metrics } from "../model/Metrics.js"
 import { checkTtl, logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
@@ -23,7 +23,7 @@ import * as AsyncContext from "../runtime/AsyncContext.js"
 import type * as Telemetry from "../telemetry/Telemetry.js"
 import { type Environment, noMoreServers, now, type ToRequest } from "./Command.js"
 import { routeKey, runKeyed, runOn, runUnkeyed } from "./Execute.js"
-import { runMany } from "./Many.js"
+import { type ManyCommand, runMany } from "./Many.js"
 
 /** The value's JSON text. Throws if it has none (a defect inside an Effect): the compiler normally refuses that. */
 export const stringify = (key: string, value: unknown): JsonText => {
@@ -116,14 +116,31 @@ const reading = <In extends ReadonlyArray<unknown>, A, E>(
     Effect.flatMap(Intent.current, ({ fresh }) => (fresh === true ? fromLeader(...input) : asConfigured(...input)))
 }
 
+const recordersOf = ({ recorder }: Environment): Record<keyof CompleteCommands, Telemetry.Recorder> => ({
+  get: recorder("get"),
+  put: recorder("put"),
+  add: recorder("add"),
+  delete: recorder("delete")
+})
+
 /** The commands of a client on many keys. */
 export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
+  const recorders = recordersOf(env)
+  /** One key is a single command, in metrics and spans too. */
+  const run = <A>(env: Environment, command: ManyCommand<A>): Effect.Effect<Array<ManyKeys.KeyResult<A>>> => {
+    const { access, keys, operation, toRequest } = command
+    const [key] = keys
+    if (keys.length > 1) return runMany(env, command)
+    if (key === undefined) return Effect.sync(() => [])
+    const single = runKeyed(env, recorders[operation], key, access, (protocol) => toRequest(protocol, 0))
+    return Effect.map(Effect.either(single), (result) => [result])
+  }
   const store = (entries: ReadonlyArray<ManyKeys.Entry>, command: "put" | "add") =>
     Effect.suspend(() => {
       const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
       const warnings = entries.flatMap(({ key, value }) => env.losses.warnings(`${command}Many`, key, value))
       const text = AsyncContext.bind(({ key, value }: ManyKeys.Entry) => stringify(key, value))
-      const stored = runMany<StoreResult>(env, {
+      const stored = run<StoreResult>(env, {
         operation: command,
         access: "write",
         keys: entries.map(({ key }) => key),
@@ -140,7 +157,7 @@ export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
       env,
       (env): ManyKeys.ManyKeys["get"] =>
         (keys, onResult) =>
-          runMany(env, {
+          run(env, {
             operation: "get",
             access: "read",
             keys,
@@ -151,7 +168,7 @@ export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
     put: (entries) => store(entries, "put"),
     add: (entries) => store(entries, "add"),
     delete: (keys) =>
-      runMany(env, {
+      run(env, {
         operation: "delete",
         access: "write",
         keys,
@@ -212,13 +229,8 @@ export const fences = (env: Environment): NonNullable<Shared["fences"]> => {
 
 /** The commands of a client. */
 export const service = (env: Environment): CompleteService => {
-  const [get, put, add, remove, size] = [
-    env.recorder("get"),
-    env.recorder("put"),
-    env.recorder("add"),
-    env.recorder("delete"),
-    env.recorder("nodeSize")
-  ]
+  const { add, delete: remove, get, put } = recordersOf(env)
+  const size = env.recorder("nodeSize")
   const store = (recorder: Telemetry.Recorder, key: string, value: unknown, ttl: Ttl, command: "put" | "add") => {
     const stored = Effect.suspend(() => {
       const lifetime = Ttl.toSeconds(ttl)

@@ -6,10 +6,8 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Dialect } from "../model/Dialect.js"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Topology } from "../model/Topology.js"
-import * as Fibers from "../runtime/Fibers.js"
 import type { Connections } from "../transport/Transport.js"
 import * as ClusterState from "./ClusterState.js"
 import * as Delays from "./Delays.js"
@@ -41,14 +39,15 @@ export interface Cluster
    * leads.
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
+  /** Takes a new list of nodes, and closes the connections to those that are not in it. */
+  readonly reload: (nodes: ReadonlyArray<string>) => Effect.Effect<void>
   /** The current topology, then its changes. A slow consumer gets only the latest. */
   readonly topology: Stream.Stream<Topology>
 }
 
-/** The cluster of `nodes`; it applies `changes` to the list, if given. Revival runs until the scope closes. */
+/** The cluster of `nodes`. Revival runs until the scope closes. */
 export const make = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
-  changes: Stream.Stream<ReadonlyArray<string>> | undefined,
   transport: Connections,
   settings: Settings
 ): Effect.fn.Return<Cluster, never, Scope.Scope> {
@@ -62,7 +61,6 @@ export const make = Effect.fnUntraced(function* (
   const revival = yield* Revival.make(ref, handshake, handover, connections, settings)
   const suspicion = yield* Suspicion.make(ref, handshake, connections, settings)
   const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)
-  if (changes !== undefined) yield* Fibers.forkScoped(follow(ref, changes, connections, dialect))
   return {
     state: ref,
     ...handshake,
@@ -74,6 +72,10 @@ export const make = Effect.fnUntraced(function* (
     ...(yield* StandIns.make(ref, connections, settings)),
     disconnected: (node) => ref.update((self) => ClusterState.disconnected(self, node)),
     unwatched: (node) => ref.update((self) => ClusterState.leaderLost(self, node)),
+    reload: Effect.fnUntraced(function* (nodes) {
+      const { after, before } = yield* ref.update((self, now) => ClusterState.reloaded(self, nodes, { dialect, now }))
+      for (const node of before.nodes.keys()) if (!after.nodes.has(node)) yield* connections.release(node)
+    }),
     topology: ref.changes.pipe(
       Stream.map(({ view }) => view),
       Stream.changesWith((before, after) => before === after),
@@ -81,24 +83,3 @@ export const make = Effect.fnUntraced(function* (
     )
   }
 })
-
-/** Applies each change of the list of nodes, and closes the connections to removed nodes. */
-const follow = (
-  ref: StateRef.StateRef,
-  changes: Stream.Stream<ReadonlyArray<string>>,
-  connections: Connections,
-  dialect: Dialect | undefined
-): Effect.Effect<void> =>
-  Stream.runForEach(changes, (nodes) =>
-    ref
-      .update((self, now) => ClusterState.reloaded(self, nodes, { dialect, now }))
-      .pipe(
-        Effect.flatMap(({ after, before }) =>
-          Effect.forEach(
-            [...before.nodes.keys()].filter((node) => !after.nodes.has(node)),
-            connections.release,
-            { discard: true }
-          )
-        )
-      )
-  )

@@ -58,6 +58,19 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
+  it.scopedLive("a batch gives up a failed node while it still waits for another", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys, others, sound } = yield* scene({ attemptTimeout: "1 hour", deadline: "1 hour" })
+      yield* sound.behave("accepts and never answers")
+      yield* hostile.stop
+      yield* Effect.forkScoped(Effect.provide(GhostDB.getMany([...keys, ...others]), context))
+      yield* Effect.provide(
+        topologyWhere((topology) => !isLive(hostile)(topology)),
+        context
+      )
+    })
+  )
+
   it.scopedLive("a success in between clears them", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
