@@ -10,15 +10,20 @@ import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import type * as Types from "effect/Types"
+import * as CachedFunction from "./cache/CachedFunction.js"
 import type { CacheEvent } from "./cache/CacheEvents.js"
 import * as CacheEvents from "./cache/CacheEvents.js"
+import { keepsStale } from "./cache/checkOptions.js"
 import * as FailOpen from "./cache/FailOpen.js"
 import * as ManyKeys from "./cache/ManyKeys.js"
 import * as PerClient from "./cache/PerClient.js"
 import * as ReservedKeys from "./cache/ReservedKeys.js"
-import * as StoreOf from "./cache/Store.js"
+import * as Stores from "./cache/Store.js"
+import type { StoreOf } from "./cache/StoreOf.js"
 import type * as StoreOptions from "./cache/StoreOptions.js"
-import * as Tags from "./cache/Tags.js"
+import * as StoreStats from "./cache/StoreStats.js"
+import * as Writes from "./cache/Writes.js"
 import { fromEither } from "./model/fromEither.js"
 import { type KeyError, NoMoreServers } from "./model/GhostDBError.js"
 import type { DeleteResult, FlushResult, GhostDBService, StoreResult } from "./model/GhostDBService.js"
@@ -42,8 +47,10 @@ export interface Store<
   R = never,
   X extends StoreOptions.Expiry = "server",
   G = never,
-  W extends StoreOptions.Written = StoreOptions.Written
-> extends StoreOf.StoreOf<GhostDB, A, E, R, X, G, W> {}
+  W extends StoreOptions.Written = StoreOptions.Written,
+  K = string,
+  KE = KeyError
+> extends StoreOf<GhostDB, A, E, R, X, G, W, K, KE> {}
 
 const id = "effect-ghostdb/GhostDB"
 
@@ -165,7 +172,11 @@ export const topology: typeof GhostDB.topology = /* @__PURE__ */ Stream.unwrap(
  * @since 0.1.0
  */
 export const forSchema: typeof GhostDB.forSchema = (schema, options) =>
-  named("GhostDB.forSchema", options?.prefix, () => StoreOf.make(tag, schema, options))
+  named("GhostDB.forSchema", options?.prefix, () => storeOf(schema, options ?? {}))
+
+/** A store of the type that its caller's signature has worked out from the schema and the options. */
+const storeOf = <Made, A, I, R>(schema: Schema.Schema<A, I, R>, options: object): Made =>
+  Stores.make(tag, schema, options) as Made
 
 /**
  * {@link GhostDB.cached} as a function: the value of an effect, from the cache or by running it.
@@ -173,29 +184,31 @@ export const forSchema: typeof GhostDB.forSchema = (schema, options) =>
  * @category caching
  * @since 0.1.0
  */
-export const cached: typeof GhostDB.cached = <
-  A,
-  I,
-  R,
-  D extends StoreOptions.OnDecodeError | undefined,
-  X extends StoreOptions.Expiry,
-  O extends StoreOptions.OnOutage | undefined,
-  H extends DurationLike | ShortText | undefined,
-  F,
-  FI,
-  FR,
-  S
->(
-  key: string,
-  { schema, ...rest }: StoreOptions.CachedOptions<A, I, R, D, X, O, H, F, FI, FR, S>
-) => {
-  // The options of a store without a prefix; `schema` has been taken out of them.
-  const options = rest as StoreOptions.StoreOptions<A, D, X, O, H, F, FI, FR>
-  const store = named("GhostDB.cached", key, () =>
-    StoreOf.make<GhostDB, A, I, R, D, X, O, H, F, FI, FR>(tag, schema, options)
-  )
-  return <E2, R2, V extends A>(self: Effect.Effect<V, E2, R2>) => store.getOrElse(key, self)
+export const cached: typeof GhostDB.cached = (key, { schema, ...options }) => {
+  const store: Store<typeof schema.Type, never> = named("GhostDB.cached", key, () => storeOf(schema, options))
+  return (self) => store.getOrElse(key, self)
 }
+
+/**
+ * {@link GhostDB.cachedFunction} as a function of the module: caches the results of a function by its arguments.
+ *
+ * @category caching
+ * @since 0.2.0
+ */
+export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
+  named("GhostDB.cachedFunction", given?.prefix, () => {
+    const arity = CachedFunction.arityOf(f, given?.args, given?.prefix)
+    const { args, schema, ...options } = given
+    return CachedFunction.make(storeOf(schema, { ...options, key: args }), f, arity)
+  })
+
+/**
+ * {@link GhostDB.storeStats} as a value of the module: the numbers of each store.
+ *
+ * @category caching
+ * @since 0.2.0
+ */
+export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(tag, (db) => StoreStats.all(db))
 
 /**
  * {@link GhostDB.expireTags} as a function: ends all entries with one of the tags.
@@ -203,7 +216,8 @@ export const cached: typeof GhostDB.cached = <
  * @category caching
  * @since 0.1.0
  */
-export const expireTags: typeof GhostDB.expireTags = (tags) => Effect.flatMap(tag, (db) => Tags.expire(db, tags))
+export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, options?: StoreOptions.ExpireOptions) =>
+  Effect.flatMap(tag, (db) => Writes.expireTags(db, tags, keepsStale(options)))
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -295,18 +309,12 @@ const failUnlessLive = /* @__PURE__ */ Effect.fnUntraced(function* (db: GhostDBS
  * The client of a GhostDB cluster.
  *
  * @example
- * import { Effect, Option } from "effect"
+ * import { Effect, Schema } from "effect"
  * import { GhostDB } from "effect-ghostdb"
  *
- * const greeting = (name: string) =>
- *   GhostDB.get(name).pipe(
- *     Effect.flatMap(
- *       Option.match({
- *         onSome: Effect.succeed,
- *         onNone: () => Effect.as(GhostDB.put(name, `Hello, ${name}`, 300), `Hello, ${name}`)
- *       })
- *     )
- *   )
+ * const greetings = GhostDB.forSchema(Schema.String, { prefix: "greeting:", ttl: "5 minutes" })
+ *
+ * const greeting = (name: string) => greetings.getOrElse(name, Effect.succeed(`Hello, ${name}`))
  *
  * @category service
  * @since 0.1.0
@@ -450,17 +458,21 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
     F = never,
     FI = never,
     FR = never,
-    S = unknown
+    S = unknown,
+    K = string,
+    KI = never
   >(
     schema: Schema.Schema<A, I, R> & StoreOptions.JsonEncoded<I> & S,
-    options?: StoreOptions.StoreOptions<A, D, X, O, H, F, FI, FR>
+    options?: StoreOptions.StoreOptions<A, D, X, O, H, F, FI, FR, K, KI>
   ): Store<
     A,
     StoreOptions.DecodeError<D>,
     R | FR,
     X,
     F | StoreOptions.OutageError<O> | StoreOptions.TimeoutError<H>,
-    StoreOptions.WrittenOf<A, S>
+    StoreOptions.WrittenOf<A, S>,
+    Types.NoInfer<K>,
+    StoreOptions.KeyErrorOf<KI>
   > {
     return forSchema(schema, options)
   }
@@ -503,8 +515,83 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   }
 
   /**
+   * Caches the results of a function by its arguments. The result has `delete` and `refresh` for the same arguments.
+   * The other options are those of a store; functions among them get the arguments as the key.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const fetchRate = (from: string, to: string) => Effect.succeed(from === to ? 1 : 1.08)
+   *
+   * const rate = GhostDB.cachedFunction(fetchRate, {
+   *   args: Schema.Tuple(Schema.String, Schema.String),
+   *   schema: Schema.Number,
+   *   prefix: "rate:",
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.all([rate("EUR", "USD"), rate.refresh("EUR", "USD"), rate.delete("EUR", "USD")])
+   *
+   * @category caching
+   * @since 0.2.0
+   */
+  static cachedFunction<
+    P extends ReadonlyArray<unknown>,
+    PI,
+    A,
+    I,
+    R,
+    V extends A,
+    E2,
+    R2,
+    D extends StoreOptions.OnDecodeError | undefined = "fail",
+    X extends StoreOptions.Expiry = "server",
+    O extends StoreOptions.OnOutage | undefined = undefined,
+    H extends DurationLike | ShortText | undefined = undefined,
+    F = never,
+    FI = never,
+    FR = never,
+    S = unknown
+  >(
+    f: ((...args: Types.NoInfer<P>) => Effect.Effect<V, E2, R2>) &
+      StoreOptions.Instance<A, V, StoreOptions.WrittenOf<A, S>>,
+    options: StoreOptions.FunctionOptions<P, PI> &
+      StoreOptions.CachedOptions<A, I, R, D, X, O, H, F, FI, FR, S, Types.NoInfer<P>>
+  ): CachedFunction.CachedFunction<
+    GhostDB,
+    P,
+    A,
+    E2,
+    R | FR | R2,
+    StoreOptions.DecodeError<D> | F | StoreOptions.OutageError<O> | StoreOptions.TimeoutError<H>
+  > {
+    return cachedFunction(f, options)
+  }
+
+  /**
+   * The numbers of each store that this client was asked for: hits, misses, loads, time saved, and reloads that found
+   * the same value. They are also metrics: `ClientMetrics.store`.
+   *
+   * @category caching
+   * @since 0.2.0
+   */
+  static readonly storeStats: Effect.Effect<ReadonlyArray<StoreStats.StoreStats>, never, GhostDB> = storeStats
+
+  /**
+   * {@link GhostDB.expireTags} with options: `{ keepStale: true }` lets stores with `staleFor` serve the old values
+   * while new ones are loaded.
+   *
+   * @category caching
+   * @since 0.2.0
+   */
+  static expireTags(
+    tags: Iterable<string>,
+    options: StoreOptions.ExpireOptions | undefined
+  ): Effect.Effect<void, NoMoreServers | KeyError, GhostDB>
+  /**
    * Expires all entries with one of the tags, for all processes and stores: see the option `tags` of stores. The value
-   * of an effect that is running already goes to its current callers, and to nobody else.
+   * of an effect that is running already goes to its current callers, and to nobody else. A string is one tag.
    *
    * Nothing is deleted. Each tag has a small entry in the cluster, the time at which it was expired, and readers ignore what
    * was loaded before. So it is as exact as the clocks of the processes agree, and behind a near cache it takes up to its
@@ -513,8 +600,9 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * @category caching
    * @since 0.1.0
    */
-  static expireTags(tags: Iterable<string>): Effect.Effect<void, NoMoreServers | KeyError, GhostDB> {
-    return expireTags(tags)
+  static expireTags(tags: Iterable<string>): Effect.Effect<void, NoMoreServers | KeyError, GhostDB>
+  static expireTags(tags: Iterable<string>, options?: StoreOptions.ExpireOptions) {
+    return expireTags(tags, options)
   }
 
   /**

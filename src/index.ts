@@ -5,22 +5,27 @@ export * as Invalidations from "./adapters/Invalidations.js"
 export type { NearCacheOptions, NearCacheService, NearCacheStats } from "./adapters/NearCache.js"
 export { NearCache } from "./adapters/NearCache.js"
 export * as Resolver from "./adapters/Resolver.js"
+export type { CachedFunction } from "./cache/CachedFunction.js"
 export type { CacheEvent } from "./cache/CacheEvents.js"
 export { LoadTimeout } from "./cache/LoadTimeout.js"
 export type { LockOptions } from "./cache/Lock.js"
 export type { KeyResult } from "./cache/ManyKeys.js"
-export type { StoreOf, StoreWrite, StoreWriteMany } from "./cache/Store.js"
+export type { Loader, StoreOf, StoreWrite, StoreWriteMany } from "./cache/StoreOf.js"
 export type {
   CachedOptions,
   CallDecodeError,
   DecodeError,
   ExactFreshnessOptions,
+  ExpireOptions,
   Expiry,
   FailureOptions,
   FreshnessOptions,
+  FunctionOptions,
   GetOrElseOptions,
+  IfExact,
   Instance,
   JsonEncoded,
+  KeyErrorOf,
   NeedsExactExpiry,
   NotJsonEncoded,
   OnDecodeError,
@@ -28,6 +33,7 @@ export type {
   OptionsByExpiry,
   OutageError,
   PlainObject,
+  PutOptions,
   StoreKeyOptions,
   StoreOptions,
   TimeoutError,
@@ -35,6 +41,7 @@ export type {
   Written,
   WrittenOf
 } from "./cache/StoreOptions.js"
+export type { StoreStats } from "./cache/StoreStats.js"
 export type { ClientOptions } from "./client/Client.js"
 export * as Client from "./client/Client.js"
 export * as NodesFile from "./discovery/NodesFile.js"

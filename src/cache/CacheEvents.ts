@@ -7,7 +7,7 @@ import * as Fibers from "../runtime/Fibers.js"
  * The outcome of a `getOrElse` lookup, or of the work behind it.
  *
  * - `Hit`: a value that has not expired. `Stale`: an expired value, served while it is refreshed. `NegativeHit`: a cached
- *   failure. `Miss`: no usable value, so the effect runs or is awaited. `Shared`: the caller waited for another caller's
+ *   failure or absence. `Miss`: no usable value, so the effect runs or is awaited. `Shared`: the caller waited for another caller's
  *   work.
  * - `Stored`: the effect's value was stored. `NotStored`: it was not stored, because its `ttl` is 0, the key was written
  *   meanwhile, or it is too large.
@@ -34,11 +34,16 @@ export interface CacheEvent {
     | "Outage"
   /** The key, with the store's prefix. */
   readonly key: string
-}
-
-/** Costs nothing without listeners. */
-export const emit = (listeners: Set<(event: CacheEvent) => void>, type: CacheEvent["type"], key: string): void => {
-  for (const listener of listeners) listener({ type, key })
+  /** The store's `name`. */
+  readonly store: string
+  /** When it happened, in milliseconds since the epoch. */
+  readonly at: number
+  /** Of `Hit`, `Stale` and `NegativeHit`: the milliseconds that a load of this store takes on average. */
+  readonly saved?: number | undefined
+  /** Of `Stored` and `NotStored`: the milliseconds that the load took, for all its keys together. */
+  readonly took?: number | undefined
+  /** Of `Stored`, if a value was replaced because of its age: whether the new one is the same. */
+  readonly isUnchanged?: boolean | undefined
 }
 
 /** All events from now on. A slow consumer loses the oldest ones. */

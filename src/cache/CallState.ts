@@ -8,8 +8,8 @@
 export type CallState =
   /** It reads the entry. Callers of that moment join it: a later one may have begun after a write that the server carries out first. */
   | { readonly _tag: "looking"; readonly moment: number }
-  /** It runs the effect. Callers join it until a time, in milliseconds of the monotonic clock; then they run their own. */
-  | { readonly _tag: "loading"; readonly joinableUntil: number }
+  /** It runs the effect, or is about to. Callers join it until a time, in milliseconds of the monotonic clock. */
+  | { readonly _tag: "loading"; readonly joinableUntil: number; readonly hasBegun: boolean }
   /** It has loaded the value, which is being stored. Nobody joins it any more. */
   | { readonly _tag: "storing" }
   /** The key was written while the value was loaded, perhaps elsewhere: the value is only for callers that began before that. */
@@ -21,13 +21,14 @@ export type CallState =
 
 export const looking = (moment: number): CallState => ({ _tag: "looking", moment })
 
-export const loading = (joinableUntil: number = Number.POSITIVE_INFINITY): CallState =>
-  joinableUntil === Number.POSITIVE_INFINITY ? forever : { _tag: "loading", joinableUntil }
-
-const forever: CallState = { _tag: "loading", joinableUntil: Number.POSITIVE_INFINITY }
+export const loading = (joinableUntil: number = Number.POSITIVE_INFINITY): CallState => ({
+  _tag: "loading",
+  joinableUntil,
+  hasBegun: false
+})
 
 /** Only its end is of interest: nobody joins it. */
-export const alone: CallState = { _tag: "loading", joinableUntil: Number.NEGATIVE_INFINITY }
+export const alone: CallState = { _tag: "loading", joinableUntil: Number.NEGATIVE_INFINITY, hasBegun: true }
 
 const storing: CallState = { _tag: "storing" }
 const refused: CallState = { _tag: "refused" }
@@ -38,6 +39,9 @@ export const isWanted = (self: CallState): boolean => self._tag === "loading" ||
 /** Whether a value is being stored at this moment. */
 export const isStoring = (self: CallState): boolean =>
   self._tag === "storing" || (self._tag === "detached" && self.wasStoring)
+
+/** Its effect begins: what that reads is new enough for the callers that have joined until here. */
+export const begin = (self: CallState): CallState => (self._tag === "loading" ? { ...self, hasBegun: true } : self)
 
 /** It has loaded the value. */
 export const store = (self: CallState): CallState => (self._tag === "loading" ? storing : self)

@@ -53,7 +53,7 @@ export interface Call {
   readonly key: string
   readonly kind: Kind
   readonly state: CallState.CallState
-  /** Whether other callers have joined it. */
+  /** Whether other callers have joined it during its work. */
   readonly isShared: boolean
 }
 
@@ -145,10 +145,8 @@ export interface Led<A> {
 /** A call that a caller can wait for. */
 export interface Joined {
   readonly call: Call
-  /** Whether this caller has started it, in the background. */
-  readonly isOwn: boolean
-  /** Whether its value was already being stored, and is not for this caller. */
-  readonly isLate: boolean
+  /** When this caller came: it has started the call, in the background, or joined before, during or after its work. */
+  readonly since: "start" | "before" | "during" | "after"
 }
 
 /** What {@link Calls.lead} has done, and what is left to wait for. */
@@ -271,7 +269,7 @@ export class Calls implements Guest {
           ),
         Effect.map((fiber) => {
           audience.fiber = fiber
-          return { call, isOwn: true, isLate: false }
+          return { call, since: "start" as const }
         })
       )
     }).pipe(Effect.uninterruptible)
@@ -330,6 +328,13 @@ export class Calls implements Guest {
       if (before !== undefined) before.next = call.next
     }
     call.next = undefined
+  }
+
+  /** Runs the effect that loads the values of calls. */
+  run<A, E, R>(loading: ReadonlyArray<Stored>, load: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    const calls = loading.map(({ call }) => owned(call))
+    for (const call of calls) call.state = CallState.begin(call.state)
+    return within(calls, Effect.suspend(load))
   }
 
   /** Calls have loaded their values: nobody joins them any more. */
@@ -445,16 +450,16 @@ export class Calls implements Guest {
       } else if (state._tag === "loading") {
         if (state.joinableUntil === Number.POSITIVE_INFINITY || Fibers.now(clock) < state.joinableUntil) {
           // Until a refresh ends, there is an old value to look at.
-          if (kind === "load" || call.kind === "load") return joining(call)
+          if (kind === "load" || call.kind === "load") return joining(call, state.hasBegun ? "during" : "before")
         } else if (kind === "load") call.state = CallState.detach(state)
-      } else if (state._tag === "storing" && kind === "load") return joining(call, true)
+      } else if (state._tag === "storing" && kind === "load") return joining(call, "after")
     }
-    if (kind === "lookup") return lookup && joining(lookup)
+    if (kind === "lookup") return lookup && joining(lookup, "during")
     // Another copy's load may itself wait for this fiber's, or be lost, and nothing here would show it.
     if (this.shared.guests.length === 1 || waiting.size > 0 || this.shared.isolatesCallers) return undefined
     const call = new OwnedCall(key, kind, variant, CallState.loading())
     const isFollowed = this.shared.guests.some((guest) => guest !== this && guest.follow(key, () => this.end(call)))
-    return isFollowed ? joining(call, true) : undefined
+    return isFollowed ? joining(call, "after") : undefined
   }
 
   /** Waits for the end of a call, but not for longer than others may join it. */
@@ -500,9 +505,9 @@ export class Calls implements Guest {
   }
 }
 
-const joining = (call: OwnedCall, isLate = false): Joined => {
-  call.isShared = true
-  return { call, isOwn: false, isLate }
+const joining = (call: OwnedCall, since: Joined["since"]): Joined => {
+  call.isShared ||= since === "during"
+  return { call, since }
 }
 
 /** Every call is made here. */

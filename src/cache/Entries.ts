@@ -1,6 +1,6 @@
-/** The entries of a schema: how they are written and read, for any number of keys. */
+/** The entries of a schema: what is made of values, and what is read back, for any number of keys. */
 import * as Cause from "effect/Cause"
-import * as Clock from "effect/Clock"
+import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
@@ -9,10 +9,9 @@ import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import * as Fence from "../model/Fence.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import { shown } from "../model/shown.js"
-import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Variant } from "./Calls.js"
 import type { Door } from "./Door.js"
@@ -27,6 +26,7 @@ import * as SafeDecode from "./SafeDecode.js"
 import * as SchemaKey from "./SchemaKey.js"
 import * as Stamps from "./Stamps.js"
 import type { OnDecodeError } from "./StoreOptions.js"
+import type { Name } from "./StoreStats.js"
 
 /** What a node has for a key. */
 export type Read = ManyKeys.KeyResult<Option.Option<Json>>
@@ -36,6 +36,7 @@ export type FindResult = Either.Either<Option.Option<EntryFormat.Found>, NoMoreS
 
 /** Writes and reads the values of one schema. */
 export interface Entries<A, R> {
+  readonly name: Name
   readonly format: EntryFormat.Format
   /** The store's own options. */
   readonly freshness: Freshness.Freshness<A>
@@ -57,16 +58,18 @@ export const make = <A, I, R>(
   schema: Schema.Schema<A, I, R>,
   format: EntryFormat.Format,
   freshness: Freshness.Freshness<A>,
-  prefixStamp: string | undefined
+  prefixStamp: string | undefined,
+  name: Name
 ): Entries<A, R> => {
   const encode = Schema.encode(schema)
   const { longest } = freshness
   let shape: string | undefined
   return {
+    name,
     format,
     freshness,
     variantFor: (door) => {
-      shape ??= `${format.name}:${SchemaKey.of(schema.ast)}`
+      shape ??= `${format.isExact}:${format.version}:${SchemaKey.of(schema.ast)}`
       return { door, shape }
     },
     stampKeys: (tags) => {
@@ -89,14 +92,10 @@ export const make = <A, I, R>(
     decode: SafeDecode.decoder(schema),
     // An entry that the server expires does not contain its expiry.
     reading: (db, read) =>
-      format.name === "server" && Number.isFinite(longest) && PerClient.of(db).isNear
+      !format.isExact && Number.isFinite(longest) && PerClient.of(db).isNear
         ? Intent.run({ holdFor: longest }, read)
         : read,
-    readFresh: (json, clock) => {
-      // What the server expires is nothing but the value.
-      if (format.name === "server") return json
-      return prefixStamp === undefined ? EntryFormat.freshValue(json, clock) : undefined
-    }
+    readFresh: prefixStamp === undefined ? format.fresh : () => undefined
   }
 }
 
@@ -126,7 +125,8 @@ const none = Fibers.succeed(Option.none())
 export const entryOf = <A, R>({ format }: Entries<A, R>, json: Json): EntryFormat.Found => ({
   json,
   entry: format.read(json),
-  isEnded: false
+  isEnded: false,
+  staleSince: Number.POSITIVE_INFINITY
 })
 
 /** The entries that were read. Each stamp that may have invalidated them is read once; if it cannot be, they get its error. */
@@ -137,7 +137,7 @@ export const examine = <A, R>(
 ): Effect.Effect<ReadonlyArray<FindResult>> => {
   const { format, stampKeys } = entries
   const found = read.map((one) => Either.map(one, (found) => Fence.map(found, (json) => entryOf(entries, json))))
-  if (format.name === "server") return Effect.succeed(found)
+  if (!format.isExact) return Effect.succeed(found)
   const stampsOf = (one: FindResult): ReadonlyArray<string> =>
     Either.isRight(one) && Option.isSome(one.right) && Either.isRight(one.right.value.entry)
       ? stampKeys(one.right.value.entry.right.tags)
@@ -173,10 +173,55 @@ export const find = <A, R>(
 ): Effect.Effect<Option.Option<EntryFormat.Found>, NoMoreServers | KeyError> =>
   Effect.flatMap(db.get(key), (json) => ManyKeys.only(examine(db, entries, [Either.right(json)])))
 
-type Errors = NoMoreServers | KeyError | ParseResult.ParseError
+/** What a caller of `getOrElse` does with an entry. */
+export interface Decision<A, F> {
+  readonly type: "Hit" | "Stale" | "NegativeHit" | "Miss"
+  /** The answer. A miss has none, nor has a key that is known to be absent. */
+  readonly exit?: Exit.Exit<A, F>
+  /** The value that a load replaces: in the background, unless it is a miss. */
+  readonly previous?: EntryFormat.StoredEntry | undefined
+}
+
+/** Judges an entry and decodes it. `mayBeAbsent`: the caller can do without a value. `random` is from 0 to 1. */
+export const decide = <A, F, R>(
+  entries: Entries<A, R>,
+  freshness: Freshness.Freshness<A, F, R>,
+  found: EntryFormat.Found,
+  clock: Clock.Clock,
+  mayBeAbsent: boolean,
+  random: number
+): Effect.Effect<Decision<A, F>, ParseResult.ParseError, R> => {
+  const { absenceLifetime, failures, onDecodeError } = freshness
+  const miss: Decision<A, F> = { type: "Miss" }
+  const verdict = Freshness.judge(found, clock.unsafeCurrentTimeMillis(), freshness, random)
+  switch (verdict._tag) {
+    case "Over":
+      return Effect.succeed({ type: "Miss", previous: verdict.entry })
+    case "Broken":
+      return onDecodeError === "fail" ? Effect.fail(verdict.error) : Effect.succeed(miss)
+    case "Absence":
+      return Effect.succeed(mayBeAbsent && absenceLifetime > 0 ? { type: "NegativeHit" } : miss)
+    case "Failure":
+      if (failures === undefined) return Effect.succeed(miss)
+      // A cached failure that does not decode is a miss: the effect gives a new one.
+      return Effect.map(recoverDecode("miss", failures.decode(verdict.entry.json)), (error) =>
+        Option.isNone(error) ? miss : { type: "NegativeHit", exit: Exit.fail(error.value) }
+      )
+    case "Fresh":
+    case "Stale": {
+      const type = verdict._tag === "Stale" ? "Stale" : "Hit"
+      const previous = verdict._tag === "Stale" || verdict.early ? verdict.entry : undefined
+      return Effect.map(recoverDecode(onDecodeError, entries.decode(verdict.entry.json)), (value) =>
+        Option.isNone(value) ? miss : { type, exit: Exit.succeed(value.value), previous }
+      )
+    }
+  }
+}
+
+export type Errors = NoMoreServers | KeyError | ParseResult.ParseError
 
 /** Only fresh values count. */
-const lasting = { failureLifetime: 0, refreshAhead: 0, staleFor: 0 }
+const lasting = { refreshAhead: 0, staleFor: 0 }
 
 /** The value of a key; none if there is no value, it has expired, or it is a cached failure. */
 export const get = <A, R>(
@@ -247,7 +292,7 @@ const valuesOf = <A, R>(
   )
 }
 
-/** When values were loaded, and how long that took, in milliseconds; 0 if it does not matter. */
+/** When values were loaded, and how long that took, in milliseconds. */
 export interface LoadTime {
   readonly start: Stamps.LoadStart
   readonly took: number
@@ -256,177 +301,79 @@ export interface LoadTime {
 /** A value's JSON, and the entry to write. */
 export interface Prepared {
   readonly json: Json
-  readonly entry: ManyKeys.Entry
+  readonly entry: ManyKeys.Entry & { readonly value: Json }
   /** The keys of the stamps that can invalidate the entry, and the time that they are compared with. */
   readonly stamps: ReadonlyArray<string>
   readonly loadedAt: number
 }
 
+/** A value with its key: in the cluster, and as the user gave it. */
+export interface Keyed<A> {
+  readonly key: string
+  readonly id: unknown
+  readonly value: A
+}
+
+/** What an entry is made of. Times in milliseconds. */
+export interface Content extends Pick<EntryFormat.StoredEntry, "_tag" | "tags" | "took"> {
+  readonly json: Json
+  readonly lifetime: number
+  readonly staleFor: number
+}
+
+/** The entry of what is encoded. */
+export const wrap = <A, R>(
+  db: GhostDBService,
+  { format, stampKeys }: Entries<A, R>,
+  key: string,
+  { _tag, json, lifetime, staleFor, tags, took }: Content,
+  start: Stamps.LoadStart,
+  now: number
+): Prepared => {
+  const stamps = stampKeys(tags)
+  const loadedAt = Stamps.loadedAt(db, start, stamps)
+  // Untyped code may cache a failure in any store: as plain JSON it would pass for a value.
+  const { write } = _tag === "Value" || format.isExact ? format : EntryFormat.exact
+  const value = write({ _tag, json, expiresAt: now + lifetime, loadedAt, tags, took })
+  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, stamps, loadedAt }
+}
+
 /**
- * The entries to write, in the order of the values; undefined for a value whose lifetime is 0. If a function of the options
- * throws, that is a defect of its value.
+ * The entries to write, in the order of the values; undefined for a value whose lifetime is 0. If a function of the
+ * options throws, that is a defect of its value.
  */
 export const prepare = <A, R>(
   db: GhostDBService,
   entries: Entries<A, R>,
-  values: ReadonlyArray<readonly [key: string, value: A]>,
+  values: ReadonlyArray<Keyed<A>>,
   freshness: Freshness.Freshness<A>,
-  { start, took }: LoadTime
+  time: LoadTime
 ): Effect.Effect<ReadonlyArray<Exit.Exit<Prepared | undefined, ParseResult.ParseError>>, never, R> =>
   Effect.flatMap(Effect.clock, (clock) => {
-    const plans = values.map(([key, value]) =>
-      Either.try({
-        try: () => {
-          const lifetime = freshness.lifetimeOf(value)
-          return lifetime === 0 ? undefined : { key, value, lifetime, tags: freshness.tagsOf(value) }
-        },
-        catch: (defect) => defect
-      })
-    )
-    const lifetimeOf = (plan: (typeof plans)[number]) => (Either.isRight(plan) ? (plan.right?.lifetime ?? 0) : 0)
-    const encoding = plans.map((plan) =>
-      Either.isRight(plan) && plan.right !== undefined
-        ? entries.encode(plan.right.key, plan.right.value)
-        : Fibers.succeed(null)
-    )
-    return Effect.flatMap(ManyKeys.eithers(encoding), (encoded) => {
-      const now = clock.unsafeCurrentTimeMillis()
-      const toExit = (plan: (typeof plans)[number], at: number, lifetime: number) => {
-        if (Either.isLeft(plan)) return Exit.die(plan.left)
-        if (plan.right === undefined) return Exit.succeed(undefined)
-        const json = encoded[at] ?? Either.right(null)
-        if (Either.isLeft(json)) return Exit.fail(json.left)
-        const { key, tags } = plan.right
-        const stamps = entries.stampKeys(tags)
-        const loadedAt = Stamps.loadedAt(db, start, stamps)
-        const entry = { _tag: "Value", json: json.right, expiresAt: now + lifetime, loadedAt, tags, took } as const
-        const ttl = entries.format.ttl(lifetime, freshness.staleFor)
-        return Exit.succeed({
-          json: json.right,
-          entry: { key, value: entries.format.write(entry), ttl },
-          stamps,
-          loadedAt
-        })
+    const { lifetimeOf, refreshAhead, staleFor, tagsOf } = freshness
+    const took = refreshAhead > 0 ? Math.max(Math.round(time.took), 1) : 0
+    type Made = Exit.Exit<Prepared | undefined, ParseResult.ParseError>
+    const make = ({ id, key, value }: Keyed<A>): Effect.Effect<Made, ParseResult.ParseError, R> => {
+      let lifetime: number
+      let tags: ReadonlyArray<string>
+      try {
+        lifetime = lifetimeOf(value, id)
+        if (lifetime === 0) return Fibers.succeed(Exit.succeed(undefined))
+        tags = tagsOf(value, id)
+      } catch (defect) {
+        return Fibers.succeed(Exit.die(defect))
       }
-      return freshness.jitter === 0
-        ? Effect.succeed(plans.map((plan, at) => toExit(plan, at, lifetimeOf(plan))))
-        : Effect.forEach(plans, (plan, at) =>
-            Effect.map(Freshness.jittered(lifetimeOf(plan), freshness), (lifetime) => toExit(plan, at, lifetime))
-          )
-    })
-  })
-
-const write = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  command: "put" | "add",
-  entries: Entries<A, R>,
-  values: ReadonlyArray<readonly [key: string, value: A]>,
-  ttl: Ttl | undefined
-): Effect.Effect<Array<Either.Either<StoreResult, Errors>>, never, R> =>
-  Effect.flatMap(Stamps.begin(db), (start) => {
-    const lifetime = ttl === undefined ? undefined : Ttl.toMillis(ttl)
-    const freshness = lifetime === undefined ? entries.freshness : { ...entries.freshness, lifetimeOf: () => lifetime }
-    return Effect.flatMap(prepare(db, entries, values, freshness, { start, took: 0 }), (prepared) => {
-      const results: Array<Either.Either<StoreResult, Errors>> = []
-      const writes: Array<ManyKeys.Entry> = []
-      const places: Array<number> = []
-      for (const [at, exit] of prepared.entries()) {
-        if (Exit.isFailure(exit)) {
-          const error = Cause.failureOrCause(exit.cause)
-          if (Either.isRight(error)) return Effect.failCause(error.right)
-          results.push(Either.left(error.left))
-        } else {
-          results.push(Either.right("NOT_STORED"))
-          if (exit.value === undefined) continue
-          writes.push(exit.value.entry)
-          places.push(at)
-        }
+      const entry = (json: Json, lifetime: number): Made => {
+        const content = { _tag: "Value", json, lifetime, staleFor, tags, took } as const
+        return Exit.succeed(wrap(db, entries, key, content, time.start, clock.unsafeCurrentTimeMillis()))
       }
-      const written = reporting(
-        db,
-        writes.map(({ key }) => key),
-        commands[command](writes)
-      )
-      return Effect.map(written, (answers) => {
-        for (const [i, answer] of answers.entries()) results[places[i] ?? 0] = answer
-        return results
-      })
-    })
-  })
-
-/** Stores values with the store's options; a `ttl` overrides the store's. The results are in the order of the values. */
-export const put = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  entries: Entries<A, R>,
-  values: ReadonlyArray<readonly [key: string, value: A]>,
-  ttl: Ttl | undefined
-): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
-  write(db, commands, "put", entries, values, ttl)
-
-/** {@link put} for keys without an entry. One that has expired or was invalidated, and a cached failure, is replaced. */
-export const add = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  entries: Entries<A, R>,
-  values: ReadonlyArray<readonly [key: string, value: A]>,
-  ttl: Ttl | undefined
-): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
-  Effect.gen(function* () {
-    const results = yield* write(db, commands, "add", entries, values, ttl)
-    if (entries.format.name === "server") return results
-    const refused = values.flatMap(([key, value], at) => {
-      const result = results[at]
-      return result?._tag === "Right" && result.right === "NOT_STORED" ? [{ at, key, value }] : []
-    })
-    if (refused.length === 0) return results
-    const found = yield* examine(db, entries, yield* commands.get(refused.map(({ key }) => key)))
-    const now = yield* Clock.currentTimeMillis
-    const over = refused.filter(({ at }, i) => {
-      const one = found[i]
-      if (one?._tag === "Left") results[at] = Either.left(one.left)
-      return one?._tag === "Right" && Option.exists(one.right, (found) => isOver(found, now))
-    })
-    const removed = yield* remove(
-      db,
-      commands,
-      over.map(({ key }) => key)
+      const json = entries.encode(key, value)
+      const known = freshness.jitter === 0 ? Fibers.resultOf(json) : undefined
+      return known?._tag === "Right"
+        ? Fibers.succeed(entry(known.right, lifetime))
+        : Effect.zipWith(json, Freshness.jittered(lifetime, freshness), entry)
+    }
+    return Effect.map(ManyKeys.eithers(values.map(make)), (all) =>
+      all.map((one): Made => (Either.isLeft(one) ? Exit.fail(one.left) : one.right))
     )
-    const free = over.filter(({ at }, i) => {
-      const one = removed[i]
-      if (one?._tag === "Left") results[at] = Either.left(one.left)
-      return one?._tag === "Right"
-    })
-    const added = yield* write(
-      db,
-      commands,
-      "add",
-      entries,
-      free.map(({ key, value }) => [key, value]),
-      ttl
-    )
-    for (const [i, { at }] of free.entries()) results[at] = added[i] ?? Either.right("NOT_STORED")
-    return results
   })
-
-/** Whether an entry counts as absent although the server still has it. */
-const isOver = ({ entry, isEnded }: EntryFormat.Found, now: number): boolean =>
-  Either.isRight(entry) && (isEnded || entry.right._tag === "Failure" || entry.right.expiresAt <= now)
-
-/** Removes keys. The results are in their order. */
-export const remove = (
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  keys: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<ManyKeys.KeyResult<DeleteResult>>> => reporting(db, keys, commands.delete(keys))
-
-/** Reports writes of the user's, unless the client itself reports its writes. */
-const reporting = <A, E, R>(
-  db: GhostDBService,
-  keys: ReadonlyArray<string>,
-  write: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => {
-  const { shared } = PerClient.of(db)
-  return shared.scope === undefined ? Effect.suspend(() => PerClient.writing(shared, keys, () => write)) : write
-}

@@ -4,7 +4,9 @@
  * With `expiry: "server"` an entry is only the value's encoded JSON. With `expiry: "exact"` it is `{ "value": <JSON>,
  * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
  * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"`, the time when the effect started,
- * `"tags"`, and `"took"`, the duration of the effect in milliseconds.
+ * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
+ * `{ "failure": null, "expiresAt": 1, "absentUntil": … }`, which every release can take for a miss. For the member
+ * `"versions"`, see `Versions`.
  */
 
 import type * as Clock from "effect/Clock"
@@ -17,7 +19,7 @@ import * as Withheld from "../telemetry/Withheld.js"
 
 /** An entry as stored; its value or failure is still encoded. */
 export interface StoredEntry {
-  readonly _tag: "Value" | "Failure"
+  readonly _tag: "Value" | "Failure" | "Absence"
   readonly json: unknown
   /** `Infinity` for never. */
   readonly expiresAt: number
@@ -35,11 +37,17 @@ export interface Found {
   readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
   /** Whether a stamp has invalidated the entry: one of its tags was expired, or the store was cleared. */
   readonly isEnded: boolean
+  /** When a stamp has made it stale, in milliseconds since the epoch; `Infinity` if none has. */
+  readonly staleSince: number
 }
 
 /** Writes and reads entries of one format. */
 export interface Format {
-  readonly name: "server" | "exact"
+  /** Whether entries say themselves when they end. */
+  readonly isExact: boolean
+  readonly version?: string
+  /** The encoded value of an entry that has not expired and has no tags; undefined for all others. */
+  readonly fresh: (json: Json, clock: Clock.Clock) => unknown
   readonly read: (json: Json) => Either.Either<StoredEntry, ParseResult.ParseError>
   readonly write: (entry: StoredEntry & { readonly json: Json }) => Json
   /** The TTL for the server, of an entry that lives this long and is served stale for some time. Times in milliseconds. */
@@ -48,14 +56,15 @@ export interface Format {
 
 /** Values as plain JSON, which the server expires. */
 export const server: Format = {
-  name: "server",
+  isExact: false,
+  fresh: (json) => json,
   read: (json) => Either.right(value(json, Number.POSITIVE_INFINITY)),
   write: ({ json }) => json,
   ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
 }
 
 /** An entry of a value without metadata other than its expiry. */
-export const value = <J>(json: J, expiresAt: number): StoredEntry & { readonly json: J } => ({
+const value = <J>(json: J, expiresAt: number): StoredEntry & { readonly json: J } => ({
   _tag: "Value",
   json,
   expiresAt,
@@ -71,6 +80,7 @@ interface Envelope {
   readonly value?: unknown
   readonly failure?: unknown
   readonly expiresAt: number | null
+  readonly absentUntil?: number | null
   readonly loadedAt?: number
   readonly tags?: ReadonlyArray<string>
   readonly took?: number
@@ -85,7 +95,7 @@ const isEnvelope = (json: unknown): json is Envelope => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return false
   const { expiresAt, loadedAt, tags, took }: { readonly [name in keyof Envelope]?: unknown } = json
   return (
-    (expiresAt === null || Number.isFinite(expiresAt)) &&
+    isEnd(expiresAt) &&
     isFiniteIfGiven(loadedAt) &&
     isTags(tags) &&
     isFiniteIfGiven(took) &&
@@ -97,26 +107,32 @@ const EntrySchema = Schema.declare(isEnvelope, {
   identifier: 'an entry with its expiry; onDecodeError: "miss" replaces those of a store without expiry: "exact"'
 })
 
-/** The encoded value of an exact entry that has not expired and has no tags; undefined for all others. */
-export const freshValue = (json: Json, clock: Clock.Clock): unknown =>
-  isEnvelope(json) &&
-  json.tags === undefined &&
-  (json.expiresAt === null || clock.unsafeCurrentTimeMillis() < json.expiresAt)
-    ? json.value
-    : undefined
+/** An entry that is a miss for every release: a failure that has long expired. */
+export const nothing = { failure: null, expiresAt: 1 } as const
+
+const isEnd = (value: unknown) => value === null || Number.isFinite(value)
+
+const endOf = (time: number) => (Number.isFinite(time) ? time : null)
 
 /** Values and failures with their expiry. */
 export const exact: Format = {
-  name: "exact",
+  isExact: true,
+  fresh: (json, clock) =>
+    isEnvelope(json) &&
+    json.tags === undefined &&
+    (json.expiresAt === null || clock.unsafeCurrentTimeMillis() < json.expiresAt)
+      ? json.value
+      : undefined,
   read: (json) => {
     if (!isEnvelope(json)) {
       return Either.left(Withheld.withoutValue(ParseResult.parseError(new ParseResult.Type(EntrySchema.ast, json))))
     }
     const isValue = Object.hasOwn(json, "value")
+    const isAbsence = !isValue && isEnd(json.absentUntil)
     return Either.right({
-      _tag: isValue ? "Value" : "Failure",
+      _tag: isValue ? "Value" : isAbsence ? "Absence" : "Failure",
       json: isValue ? json.value : json.failure,
-      expiresAt: json.expiresAt ?? Number.POSITIVE_INFINITY,
+      expiresAt: (isAbsence ? json.absentUntil : json.expiresAt) ?? Number.POSITIVE_INFINITY,
       loadedAt: json.loadedAt ?? Number.NEGATIVE_INFINITY,
       tags: json.tags ?? noTags,
       took: json.took ?? 0
@@ -124,7 +140,7 @@ export const exact: Format = {
   },
   write: ({ _tag, expiresAt, json, loadedAt, tags, took }) => ({
     ...(_tag === "Value" ? { value: json } : { failure: json }),
-    expiresAt: Number.isFinite(expiresAt) ? expiresAt : null,
+    ...(_tag === "Absence" ? { ...nothing, absentUntil: endOf(expiresAt) } : { expiresAt: endOf(expiresAt) }),
     ...(Number.isFinite(loadedAt) ? { loadedAt } : {}),
     ...(tags.length > 0 ? { tags } : {}),
     ...(took > 0 ? { took } : {})
@@ -132,13 +148,26 @@ export const exact: Format = {
   ttl: (livesFor, staleFor) => Ttl.forServer(livesFor + staleFor)
 }
 
+type Members = { readonly [name: string]: Json }
+
+const noMembers: Members = {}
+
+/** The members of an object; other JSON has none. */
+export const membersOf = (json: Json | undefined): Members =>
+  // Not an array, so its members can be read by name.
+  typeof json !== "object" || json === null || Array.isArray(json) ? noMembers : (json as Members)
+
+/** The entries of the versions in an entry, by name. */
+export const versionsIn = (json: Json): Members => membersOf(membersOf(json).versions)
+
 /**
- * The expiry of JSON that looks like an exact entry; otherwise `Infinity`. A cheap check for callers that do not know the
- * store.
+ * When the last part of JSON ends that looks like an exact entry; otherwise `Infinity`. A cheap check for callers that
+ * do not know the store.
  */
 export const expiryOf = (json: Json): number => {
-  if (typeof json !== "object" || json === null || Array.isArray(json)) return Number.POSITIVE_INFINITY
-  // Not an array, so its members can be read by name.
-  const { expiresAt } = json as { readonly [name: string]: Json | undefined }
-  return typeof expiresAt === "number" ? expiresAt : Number.POSITIVE_INFINITY
+  const own = (json: Json) => {
+    const { expiresAt, absentUntil: end = expiresAt } = membersOf(json)
+    return typeof end === "number" ? end : Number.POSITIVE_INFINITY
+  }
+  return Object.values(versionsIn(json)).reduce<number>((end, version) => Math.max(end, own(version)), own(json))
 }

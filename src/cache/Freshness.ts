@@ -4,19 +4,23 @@ import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import type * as Option from "effect/Option"
 import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
 import * as Random from "effect/Random"
+import * as Schema from "effect/Schema"
+import type { Json } from "../model/Json.js"
 import { shown } from "../model/shown.js"
 import { DurationLike, type ShortText, Ttl } from "../model/Ttl.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 import * as Lock from "./Lock.js"
-import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage } from "./StoreOptions.js"
+import * as SafeDecode from "./SafeDecode.js"
+import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, PutOptions } from "./StoreOptions.js"
 
 /** The options of a call, with its store's options as defaults. Times in milliseconds. */
-export interface Freshness<A> {
+export interface Freshness<A, F = unknown, R = unknown> {
   /** Milliseconds, `Infinity` for never, 0 for "do not store". Throws if the `ttl` function throws. */
-  readonly lifetimeOf: (value: A) => number
+  readonly lifetimeOf: (value: A, key: unknown) => number
   /** The lifetime of all values; `Infinity` if it depends on the value. */
   readonly longest: number
   readonly jitter: number
@@ -25,21 +29,30 @@ export interface Freshness<A> {
   readonly refreshAhead: number
   readonly soft: number
   readonly hard: number
-  /** How long failures are cached, in milliseconds; 0 for not at all. */
-  readonly failureLifetime: number
+  readonly failures: Failures<F, R> | undefined
+  /** How long the absence of a value is remembered; 0 for not at all. */
+  readonly absenceLifetime: number
   readonly lock: Lock.LockSettings | undefined
-  readonly tagsOf: (value: A) => ReadonlyArray<string>
-  /** The tags of cached failures: those that do not depend on a value. */
-  readonly failureTags: ReadonlyArray<string>
+  readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
+  /** The tags that do not depend on a value: cached failures and absences have them too. */
+  readonly fixedTags: ReadonlyArray<string>
   readonly onDecodeError: OnDecodeError
   readonly onOutage: OnOutage
 }
 
+/** How failures of the effect are cached. */
+export interface Failures<F, R> {
+  readonly lifetime: number
+  readonly decode: (json: unknown) => Effect.Effect<F, ParseResult.ParseError, R>
+  /** The JSON of a failure; none if it is not cached. */
+  readonly encode: (error: unknown) => Effect.Effect<Option.Option<Json>, ParseResult.ParseError, R>
+}
+
 /** All options, for callers whose types have already been checked. */
-export interface AnyOptions<A>
-  extends FreshnessOptions<A, OnDecodeError | undefined, OnOutage | undefined, DurationLike | undefined>,
-    Omit<ExactFreshnessOptions<A, never, never, never>, "failure"> {
-  readonly failure?: { readonly ttl: Ttl | ShortText } | undefined
+export interface AnyOptions<A, F, R>
+  extends FreshnessOptions<A, OnDecodeError | undefined, OnOutage | undefined, DurationLike | undefined, unknown>,
+    Omit<ExactFreshnessOptions<A, never, never, never, unknown>, "failure"> {
+  readonly failure?: { readonly schema: Schema.Schema<F, Json, R>; readonly ttl: Ttl | ShortText } | undefined
 }
 
 const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
@@ -65,9 +78,41 @@ const checkedTags = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
   throw refuse(`the tags of a value must be an array, not ${shown(tags)}`)
 }
 
+type Tags<A> = Pick<Freshness<A>, "tagsOf" | "fixedTags">
+
+const noTags: Tags<unknown> = { tagsOf: () => noTags.fixedTags, fixedTags: [] }
+
+/** The tags of options: `tags` take the place of the `usual` ones, and `extraTags` join them. */
+const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exact", unknown>, "ttl">): Tags<A> => {
+  const of = (tags: NonNullable<typeof extraTags>): Tags<A> =>
+    typeof tags === "function"
+      ? { tagsOf: (value, key) => checkedTags(tags(value, key)), fixedTags: [] }
+      : { tagsOf: () => tags, fixedTags: checkedTags(tags) }
+  const own = tags === undefined ? usual : of(tags)
+  if (extraTags === undefined) return own
+  const extra = of(extraTags)
+  return {
+    tagsOf: (value, key) => [...new Set([...own.tagsOf(value, key), ...extra.tagsOf(value, key)])],
+    fixedTags: [...new Set([...own.fixedTags, ...extra.fixedTags])]
+  }
+}
+
+/** Creating a decoder costs as much as a command, so it is created when needed. */
+const failuresOf = <F, R>({
+  schema,
+  ttl
+}: NonNullable<AnyOptions<never, F, R>["failure"]>): Failures<F, R> | undefined =>
+  lifetime(ttl) === 0
+    ? undefined
+    : {
+        lifetime: lifetime(ttl),
+        decode: (json) => SafeDecode.decoder(schema)(json),
+        encode: (error) => (Schema.is(schema)(error) ? Effect.asSome(Schema.encode(schema)(error)) : Effect.succeedNone)
+      }
+
 /** The options in force. Throws on invalid options (a defect inside an Effect), before anything is looked up. */
-export const resolve = <A>(options: AnyOptions<A>): Freshness<A> => {
-  const { failure, jitter = 0, lock, refreshAhead = false, tags = [], timeout, ttl = Ttl.forever } = options
+export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Freshness<A, F, R> => {
+  const { absenceTtl = 0, failure, jitter = 0, lock, refreshAhead = false, timeout, ttl = Ttl.forever } = options
   if (!(jitter >= 0 && jitter <= 1)) throw refuse(`jitter is a share from 0 to 1, as 0.1: not ${shown(jitter)}`)
   // In untyped code, null is none, too.
   if (timeout !== null) checkObject('timeout is { hard, soft }, as { hard: "5s" }', timeout)
@@ -80,21 +125,43 @@ export const resolve = <A>(options: AnyOptions<A>): Freshness<A> => {
   if (!(beta >= 0 && Number.isFinite(beta))) {
     throw refuse(`refreshAhead is true, or a number, 0 or more, as 1.5, and not a time: not ${shown(beta)}`)
   }
+  const longest = typeof ttl === "function" ? Number.POSITIVE_INFINITY : lifetime(ttl)
+  const { fixedTags, tagsOf } = tagsIn<A>(noTags, options)
   return {
-    lifetimeOf: typeof ttl === "function" ? (value) => lifetime(ttl(value)) : () => lifetime(ttl),
-    longest: typeof ttl === "function" ? Number.POSITIVE_INFINITY : lifetime(ttl),
+    lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : () => longest,
+    longest,
     jitter,
     staleFor: millis("staleFor", options.staleFor, 0),
     refreshAhead: beta,
     soft: millis("timeout.soft", timeout?.soft, 0),
     hard: millis("timeout.hard", timeout?.hard, Number.POSITIVE_INFINITY),
-    failureLifetime: failure === undefined ? 0 : lifetime(failure.ttl),
+    failures: failure && failuresOf(failure),
+    absenceLifetime: lifetime(absenceTtl),
     lock: lock === undefined || lock === false ? undefined : Lock.resolve(lock === true ? {} : lock),
-    tagsOf: typeof tags === "function" ? (value) => checkedTags(tags(value)) : () => tags,
-    failureTags: typeof tags === "function" ? [] : tags,
+    tagsOf,
+    fixedTags,
     onDecodeError: options.onDecodeError ?? "fail",
     onOutage: options.onOutage ?? "run"
   }
+}
+
+/** The options of a call, with the store's as defaults, also for undefined ones. The extra tags of both count. */
+export const ofCall = <A, F, R>(store: AnyOptions<A, F, R>, call: AnyOptions<A, F, R>): Freshness<A, F, R> => {
+  const given = Object.entries(call).filter(([name, option]) => option !== undefined && name !== "extraTags")
+  const own = resolve<A, F, R>({ ...store, ...Object.fromEntries(given) })
+  return call.extraTags === undefined ? own : { ...own, ...tagsIn(own, { extraTags: call.extraTags }) }
+}
+
+/** The options of a write, whose `ttl` cannot be 0. */
+export const ofWrite = <A, F, R>(
+  store: AnyOptions<A, F, R>,
+  usual: Freshness<A>,
+  { extraTags, tags, ttl }: PutOptions<A, "exact", unknown>
+): Freshness<A> => {
+  const own = tags === undefined && extraTags === undefined ? usual : ofCall(store, { extraTags, tags })
+  if (ttl === undefined) return own
+  const longest = Ttl.toMillis(ttl)
+  return { ...own, lifetimeOf: () => longest, longest }
 }
 
 /** A lifetime, shortened by a random share. */
@@ -109,6 +176,7 @@ export type Verdict =
   | { readonly _tag: "Fresh"; readonly entry: StoredEntry; readonly early: boolean }
   | { readonly _tag: "Stale"; readonly entry: StoredEntry }
   | { readonly _tag: "Failure"; readonly entry: StoredEntry }
+  | { readonly _tag: "Absence"; readonly entry: StoredEntry }
   | { readonly _tag: "Broken"; readonly error: ParseResult.ParseError }
   /** No usable value; an old one may still be there. */
   | { readonly _tag: "Over"; readonly entry: StoredEntry | undefined }
@@ -122,15 +190,17 @@ export type Verdict =
 export const judge = (
   found: Found,
   now: number,
-  { failureLifetime, refreshAhead, staleFor }: Pick<Freshness<never>, "failureLifetime" | "refreshAhead" | "staleFor">,
+  { refreshAhead, staleFor }: Pick<Freshness<never>, "refreshAhead" | "staleFor">,
   random: number
 ): Verdict => {
   if (Either.isLeft(found.entry)) return { _tag: "Broken", error: found.entry.left }
-  const entry = found.entry.right
-  if (entry._tag === "Failure") {
-    return !found.isEnded && now < entry.expiresAt && failureLifetime > 0
-      ? { _tag: "Failure", entry }
-      : { _tag: "Over", entry: undefined }
+  const stored = found.entry.right
+  // A stamp has made it stale by now, whatever the clock of its writer says.
+  const entry = Number.isFinite(found.staleSince)
+    ? { ...stored, expiresAt: Math.min(stored.expiresAt, found.staleSince, now) }
+    : stored
+  if (entry._tag !== "Value") {
+    return !found.isEnded && now < entry.expiresAt ? { _tag: entry._tag, entry } : { _tag: "Over", entry: undefined }
   }
   if (found.isEnded) return { _tag: "Over", entry }
   if (now < entry.expiresAt) {

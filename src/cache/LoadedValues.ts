@@ -1,221 +1,170 @@
-/** Stores the results of a cache-aside effect or loader. */
+/** Stores what a load has brought: values, the absence of values, or a failure. Its callers get that in any case. */
 import * as Cause from "effect/Cause"
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import type { ParseError } from "effect/ParseResult"
-import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
-import type { Json } from "../model/Json.js"
-import { Ttl } from "../model/Ttl.js"
-import * as CacheEvents from "./CacheEvents.js"
+import type { StoreResult } from "../model/GhostDBService.js"
 import * as CallState from "./CallState.js"
-import * as Calls from "./Calls.js"
-import type { Door } from "./Door.js"
 import * as Entries from "./Entries.js"
-import * as EntryFormat from "./EntryFormat.js"
-import type * as Freshness from "./Freshness.js"
+import * as ExactJson from "./ExactJson.js"
+import type { Loading, Lookup, Outcome } from "./Lookup.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as Outage from "./Outage.js"
 import * as PerClient from "./PerClient.js"
 import * as Stamps from "./Stamps.js"
+import * as Versions from "./Versions.js"
 
-/** How failures of the effect are cached. */
-export interface Failures<F, R> {
-  /** In milliseconds. */
-  readonly lifetime: number
-  readonly decode: (json: unknown) => Effect.Effect<F, ParseError, R>
-  /** The JSON of a failure; none if it is not cached. */
-  readonly encode: (error: unknown) => Effect.Effect<Option.Option<Json>, ParseError, R>
+/** A run of the source that has ended. */
+export interface Loaded<A, E> extends Entries.LoadTime {
+  readonly keys: ReadonlyArray<Loading>
+  readonly exit: Exit.Exit<ReadonlyMap<string, A>, E>
+  /** Whether it replaces values that are still served. */
+  readonly isRefresh: boolean
 }
 
-/** Where and how values are stored. */
-export interface StoreTarget<A, R, F> {
-  readonly db: GhostDBService
-  readonly entries: Entries.Entries<A, R>
-  readonly freshness: Freshness.Freshness<A>
-  readonly failures: Failures<F, R> | undefined
-  readonly state: Door
-}
+/** The outcomes of the values that were encoded, or could not be, by key. */
+type Outcomes<A, E> = ReadonlyMap<string, Outcome<A, E>>
 
-/** A value that was loaded. */
-export interface Loaded<A> extends Calls.Stored {
-  readonly value: A
-}
+/** A key with its entry. */
+interface Write extends Loading, Entries.Prepared {}
 
-/** A value that was loaded, and the result of storing it. */
-export interface Ran<A> {
-  readonly _tag: "Ran"
-  readonly value: A
-  /** None if the value was not stored, and so not encoded. */
-  readonly json: Option.Option<Json>
-  readonly outage: Option.Option<NoMoreServers>
-}
+export const store = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>): Effect.Effect<Outcomes<A, E>, never, R> =>
+  Exit.isSuccess(load.exit)
+    ? storeValues(lookup, load, load.exit.value)
+    : Effect.as(storeFailure(lookup, load, load.exit.cause), new Map())
 
-/** A value without further information. */
-export const ran = <A>(
-  value: A,
-  json: Option.Option<Json> = Option.none(),
-  outage: Option.Option<NoMoreServers> = Option.none()
-): Ran<A> => ({ _tag: "Ran", value, json, outage })
-
-/** Removes the entries of keys that have no new value to store: the old one would be served in its place. */
-export const end = (
-  { db, state }: Pick<StoreTarget<unknown, unknown, unknown>, "db" | "state">,
-  ended: ReadonlyArray<Calls.Stored>
-): Effect.Effect<unknown> =>
-  ended.length === 0
-    ? Effect.void
-    : Calls.of(state).store(ended, (wanted) => ManyKeys.of(db).delete(wanted.map(({ call }) => call.key)))
-
-/**
- * Stores values in one operation, each with the TTL of the options. The results are by key. The caller gets its value even if
- * storing fails; a value that cannot be encoded is a defect of its call. If `isRefresh` is set, a value that is not stored ends
- * the old one.
- */
-export const store = <A, R, F>(
-  { db, entries, freshness, state }: StoreTarget<A, R, F>,
-  loaded: ReadonlyArray<Loaded<A>>,
-  time: Entries.LoadTime,
-  isRefresh = false
-): Effect.Effect<ReadonlyMap<string, Exit.Exit<Ran<A>>>, never, R> =>
-  Effect.gen(function* () {
-    const notStored = (call: Calls.Call) => {
-      CacheEvents.emit(state.shared.listeners, "NotStored", call.key)
-      return isRefresh ? end({ db, state }, [{ call }]) : Effect.void
-    }
-    const results = new Map<string, Exit.Exit<Ran<A>>>()
-    const writes: Array<Loaded<A> & Entries.Prepared> = []
-    const values = loaded.map(({ call, value }) => [call.key, value] as const)
-    for (const [at, one] of (yield* Entries.prepare(db, entries, values, freshness, time)).entries()) {
-      // They are in the order of the values.
-      const { call, fence, value } = loaded[at] as Loaded<A>
-      results.set(call.key, Exit.succeed(ran(value)))
-      if (Exit.isSuccess(one) && one.value !== undefined) {
-        writes.push({ call, fence, value, ...one.value })
-        continue
-      }
-      const error = Exit.isFailure(one) ? Cause.failureOption(one.cause) : Option.none()
-      if (Option.isSome(error)) results.set(call.key, Exit.die(error.value))
-      else {
-        if (Exit.isFailure(one)) yield* Outage.recordNotStored(db, call.key, one.cause)
-        yield* notStored(call)
-      }
-    }
-    if (writes.length === 0) return results
-    const answers = yield* Calls.of(state).store(writes, (wanted) =>
-      Effect.map(ManyKeys.of(db).put(wanted.map(({ entry }) => entry)), (results) =>
-        ManyKeys.zip(
-          wanted.map(({ call }) => call.key),
-          results
-        )
-      )
-    )
-    yield* checkStamps({ db, state }, writes)
-    const outages: Array<NoMoreServers> = []
-    for (const { call, json, value } of writes) {
-      const answer = answers.get(call.key)
-      const outage = answer?._tag === "Left" && Outage.isOutage(answer.left) ? answer.left : undefined
-      if (outage !== undefined) {
-        outages.push(outage)
-        // No server has said whether the key was written meanwhile: whoever joined the load looks again.
-        Calls.of(state).refuse(call)
-      }
-      const isStored = answer?._tag === "Right" && answer.right === "STORED"
-      if (outage === undefined && !isStored) yield* notStored(call)
-      else CacheEvents.emit(state.shared.listeners, isStored ? "Stored" : "Outage", call.key)
-      results.set(call.key, Exit.succeed(ran(value, Option.some(json), Option.fromNullable(outage))))
-    }
-    const [outage] = outages
-    if (outage !== undefined && freshness.onOutage === "run") yield* Outage.record(db, outage, outages.length)
-    return results
-  })
-
-/**
- * Whether a tag expired, or the store was cleared, while something was loaded that other callers wait for: they may have begun after
- * that.
- */
-const checkStamps = (
-  { db, state }: Pick<StoreTarget<unknown, unknown, unknown>, "db" | "state">,
-  loaded: ReadonlyArray<Calls.Stored & Pick<Entries.Prepared, "loadedAt" | "stamps">>
-): Effect.Effect<void> => {
-  const joined = loaded.filter(({ call, stamps }) => call.isShared && stamps.length > 0)
-  if (joined.length === 0) return Effect.void
-  const keys = new Set(joined.flatMap(({ stamps }) => stamps))
-  return Effect.map(Stamps.readKeptMany(db, [...keys]), (found) => {
-    for (const { call, loadedAt, stamps } of joined) {
-      const own = Either.all(stamps.flatMap((key) => found.get(key) ?? []))
-      if (Either.isRight(own) && own.right.some((stamp) => Stamps.hasEnded(stamp, loadedAt))) {
-        Calls.of(state).refuse(call)
-      }
-    }
-  })
-}
-
-/** Stores values in the background, unless their keys are written meanwhile. */
-export const storeLater = <A, R, F>(
-  target: StoreTarget<A, R, F>,
-  loaded: ReadonlyArray<Loaded<A>>,
-  time: Entries.LoadTime
-): Effect.Effect<ReadonlyMap<string, Exit.Exit<Ran<A>>>, never, R> =>
+/** {@link store} in the background, unless the keys are written meanwhile. */
+export const storeLater = <A, E, R>(
+  lookup: Lookup<A, E, R>,
+  load: Loaded<A, E>
+): Effect.Effect<Outcomes<A, E>, never, R> =>
   Effect.suspend(() => {
-    const calls = Calls.of(target.state)
-    const own = loaded
-      .filter(({ call }) => CallState.isWanted(call.state))
-      .map(({ call, fence, value }) => ({ call: calls.watch(call.key), fence, value }))
-    return Effect.as(
-      PerClient.fork(target.state, store(target, own, time), () => {
-        for (const { call } of own) calls.end(call)
-      }),
-      new Map(loaded.map(({ call, value }) => [call.key, Exit.succeed(ran(value))]))
-    )
+    const { calls, door } = lookup
+    const wanted = load.keys.filter(({ call }) => CallState.isWanted(call.state))
+    const keys = wanted.map((one) => ({ ...one, call: calls.watch(one.key) }))
+    const forked = PerClient.fork(door, store(lookup, { ...load, keys }), () => {
+      for (const { call } of keys) calls.end(call)
+    })
+    return Effect.as(forked, new Map())
   }).pipe(Effect.uninterruptible)
 
-/**
- * Caches a failure of the effect for each key, if the options say so. If that fails, the caller still gets the effect's
- * failure.
- */
-export const remember = <A, R, F>(
-  { db, entries, failures, freshness, state }: StoreTarget<A, R, F>,
-  failed: ReadonlyArray<Calls.Stored>,
-  error: unknown,
-  start: Stamps.LoadStart
-): Effect.Effect<void, never, R> => {
-  const [first] = failed
-  if (failures === undefined || first === undefined) return Effect.void
-  return Effect.gen(function* () {
-    const json = yield* failures.encode(error)
-    if (Option.isNone(json)) return
-    const expiresAt = (yield* Clock.currentTimeMillis) + failures.lifetime
-    const tags = freshness.failureTags
-    const stamps = entries.stampKeys(tags)
-    const loadedAt = Stamps.loadedAt(db, start, stamps)
-    const entry = { ...EntryFormat.value(json.value, expiresAt), _tag: "Failure", loadedAt, tags } as const
-    const value = EntryFormat.exact.write(entry)
-    const ttl = Ttl.forServer(failures.lifetime)
-    const results = yield* Calls.of(state).store(failed, (wanted) =>
-      ManyKeys.of(db).put(wanted.map(({ call }) => ({ key: call.key, value, ttl })))
-    )
-    yield* checkStamps(
-      { db, state },
-      failed.map((one) => ({ ...one, stamps, loadedAt }))
-    )
-    const errors = results.flatMap((result) => (Either.isLeft(result) ? [result.left] : []))
-    const outages = errors.filter(Outage.isOutage)
-    const [outage] = outages
-    if (outage !== undefined) {
-      // As for values.
-      for (const { call } of failed) Calls.of(state).refuse(call)
-      yield* Outage.record(db, outage, outages.length)
+/** A value that cannot be encoded is a defect of its key. */
+const storeValues = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, values: ReadonlyMap<string, A>) =>
+  Effect.gen(function* () {
+    const { calls, clock, db, entries, freshness, source, stats } = lookup
+    const outcomes = new Map<string, Outcome<A, E>>()
+    // Only for keys that the map has.
+    const valueOf = (key: string) => values.get(key) as A
+    const present = load.keys.filter(({ key }) => values.has(key))
+    const absent = load.keys.filter(({ key }) => !values.has(key))
+
+    const named = present.map(({ key }) => ({ key, id: source.idOf(key), value: valueOf(key) }))
+    const prepared = yield* Entries.prepare(db, entries, named, freshness, load)
+    const writes: Array<Write> = []
+    const unstored: Array<Loading> = []
+    for (const [at, one] of present.entries()) {
+      const exit = prepared[at] ?? Exit.succeed(undefined)
+      const error = Exit.isFailure(exit) ? Cause.failureOption(exit.cause) : Option.none()
+      if (Exit.isSuccess(exit) && exit.value !== undefined) writes.push({ ...one, ...exit.value })
+      else if (Option.isSome(error)) outcomes.set(one.key, { _tag: "Failed", cause: Cause.die(error.value) })
+      else {
+        if (Exit.isFailure(exit)) yield* Outage.recordNotStored(db, one.key, exit.cause)
+        unstored.push(one)
+      }
     }
-    const refused = errors.find((error) => !Outage.isOutage(error))
-    if (refused !== undefined) yield* Outage.recordNotStored(db, first.call.key, Cause.fail(refused))
+    const absence = { _tag: "Absence", json: null, lifetime: freshness.absenceLifetime } as const
+    const absences = absence.lifetime === 0 ? [] : withoutValues(lookup, { ...load, keys: absent }, absence)
+
+    const answers = yield* put(lookup, [...writes, ...absences])
+    for (const one of writes) {
+      const { json, key } = one
+      const answer = answers.get(key)
+      const outage = outageOf(answer)
+      const isUnchanged = compared(one)
+      if (isUnchanged !== undefined) stats.reloaded(isUnchanged)
+      if (outage !== undefined) stats.report("Outage", key, clock)
+      else if (answer?._tag !== "Right" || answer.right !== "STORED") unstored.push(one)
+      else stats.report("Stored", key, clock, { took: load.took, isUnchanged })
+      outcomes.set(key, { _tag: "Ran", value: valueOf(key), json, outage })
+    }
+    for (const { key } of unstored) stats.report("NotStored", key, clock, { took: load.took })
+
+    // An old value that nothing has replaced would go on being served.
+    const over = load.isRefresh ? [...unstored, ...(absences.length === 0 ? absent : [])] : []
+    if (over.length > 0) yield* calls.store(over, (wanted) => ManyKeys.of(db).delete(wanted.map(({ key }) => key)))
+    return outcomes
+  })
+
+/** Whether a value equals the one before it. Undefined unless that ended by its age, which a longer TTL would change. */
+const compared = ({ found, json, previous }: Write): boolean | undefined =>
+  previous === undefined || found === undefined || found.isEnded || Number.isFinite(found.staleSince)
+    ? undefined
+    : ExactJson.isSame(previous.json, json)
+
+/** Caches a failure for each key, if the options say so. It never replaces a value that may still be served. */
+const storeFailure = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, cause: Cause.Cause<E>) => {
+  const { failures } = lookup.freshness
+  const [error, [first]] = [Cause.failureOption(cause), load.keys]
+  if (failures === undefined || Option.isNone(error) || first === undefined) return Effect.void
+  if (load.isRefresh || !lookup.source.isOwnFailure) return Effect.void
+  return Effect.gen(function* () {
+    const json = yield* failures.encode(error.value)
+    if (Option.isNone(json)) return
+    yield* put(lookup, withoutValues(lookup, load, { _tag: "Failure", json: json.value, lifetime: failures.lifetime }))
   }).pipe(
     Effect.catchAllCause((cause) =>
-      Cause.isInterruptedOnly(cause) ? Effect.failCause(cause) : Outage.recordNotStored(db, first.call.key, cause)
-    ),
-    Effect.catchAll(() => Effect.void)
+      Cause.isInterruptedOnly(cause) ? Effect.interrupt : Outage.recordNotStored(lookup.db, first.key, cause)
+    )
   )
 }
+
+/** The entries of keys that have no value, with the tags that need none. */
+const withoutValues = <A, E, R>(
+  { clock, db, entries, freshness }: Lookup<A, E, R>,
+  { keys, start }: Loaded<A, E>,
+  content: Pick<Entries.Content, "_tag" | "json" | "lifetime">
+): ReadonlyArray<Write> => {
+  const whole = { ...content, tags: freshness.fixedTags, staleFor: 0, took: 0 }
+  const now = clock.unsafeCurrentTimeMillis()
+  return keys.map((one) => ({ ...one, ...Entries.wrap(db, entries, one.key, whole, start, now) }))
+}
+
+const outageOf = (answer: ManyKeys.KeyResult<StoreResult> | undefined) =>
+  answer?._tag === "Left" && Outage.isOutage(answer.left) ? answer.left : undefined
+
+/** Writes the entries of keys that were not written meanwhile, in one operation. The answers are by key. */
+const put = <A, E, R>(
+  lookup: Lookup<A, E, R>,
+  own: ReadonlyArray<Write>
+): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<StoreResult>>> =>
+  Effect.gen(function* () {
+    if (own.length === 0) return new Map()
+    const { calls, db, entries, freshness } = lookup
+    const { version } = entries.format
+    const writes =
+      version === undefined ? own : yield* Versions.besideOthers(db, version, own, freshness.staleFor, true)
+    const answers = yield* calls.store(writes, (wanted) => {
+      const keys = wanted.map(({ key }) => key)
+      return Effect.map(ManyKeys.of(db).put(wanted.map(({ entry }) => entry)), (all) => ManyKeys.zip(keys, all))
+    })
+    const outages = writes.flatMap(({ call, key }) => {
+      const outage = outageOf(answers.get(key))
+      // No server has said whether the key was written meanwhile.
+      if (outage !== undefined) calls.refuse(call)
+      return outage ?? []
+    })
+    if (outages[0] !== undefined && freshness.onOutage === "run") yield* Outage.record(db, outages[0], outages.length)
+    const joined = writes.filter(({ call, stamps }) => call.isShared && stamps.length > 0)
+    if (joined.length > 0) yield* checkStamps(lookup, joined)
+    return answers
+  })
+
+/** Refuses calls whose tag may have expired during the load: callers that joined it may have begun after that. */
+const checkStamps = <A, E, R>({ calls, db }: Lookup<A, E, R>, joined: ReadonlyArray<Write>): Effect.Effect<void> =>
+  Effect.map(Stamps.readKeptMany(db, [...new Set(joined.flatMap(({ stamps }) => stamps))]), (found) => {
+    for (const { call, loadedAt, stamps } of joined) {
+      const own = Either.all(stamps.flatMap((key) => found.get(key) ?? []))
+      if (Either.isLeft(own) || own.right.some((stamp) => Stamps.hasEnded(stamp, loadedAt))) calls.refuse(call)
+    }
+  })

@@ -96,10 +96,10 @@ export const only = <A, E, R>(
  * The keys without duplicates. Throws on invalid input of untyped code (a defect inside an Effect), including a single
  * string, which would be split into characters.
  */
-export const distinctKeys = (keys: Iterable<string>): ReadonlyArray<string> => [...new Set(iterable("keys", keys))]
+export const distinctKeys = <K>(keys: Iterable<K>): ReadonlyArray<K> => [...new Set(iterable("keys", keys))]
 
 /** Entries by key; the last of several entries for a key wins. Throws like {@link distinctKeys}. */
-export const distinctEntries = <A>(entries: Iterable<readonly [key: string, value: A]>): ReadonlyMap<string, A> =>
+export const distinctEntries = <K, A>(entries: Iterable<readonly [key: K, value: A]>): ReadonlyMap<K, A> =>
   new Map(iterable("entries [key, value]", entries))
 
 /** The iterable; throws if it is none, or a string. */
@@ -144,8 +144,8 @@ export const deleteMap = (
   })
 
 /** Maps the keys to the results, which are in the same order. */
-export const zip = <A>(keys: Iterable<string>, results: ReadonlyArray<A>): ReadonlyMap<string, A> => {
-  const map = new Map<string, A>()
+export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): ReadonlyMap<K, A> => {
+  const map = new Map<K, A>()
   let index = 0
   // There is a result for each key.
   for (const key of keys) map.set(key, results[index++] as A)
@@ -153,10 +153,10 @@ export const zip = <A>(keys: Iterable<string>, results: ReadonlyArray<A>): Reado
 }
 
 /** The values that exist. Fails with the first error, in the order of the keys. */
-export const somes = <A, E>(
-  results: ReadonlyMap<string, Either.Either<Option.Option<A>, E>>
-): Either.Either<ReadonlyMap<string, A>, E> => {
-  const values = new Map<string, A>()
+export const somes = <K, A, E>(
+  results: ReadonlyMap<K, Either.Either<Option.Option<A>, E>>
+): Either.Either<ReadonlyMap<K, A>, E> => {
+  const values = new Map<K, A>()
   for (const [key, result] of results) {
     if (Either.isLeft(result)) return Either.left(result.left)
     if (result.right._tag === "Some") values.set(key, result.right.value)

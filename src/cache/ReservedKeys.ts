@@ -22,11 +22,11 @@ export const ofUser = (key: string): string => (isOwn(key) ? `${userPrefix}${key
 /** The key of a key's lock. */
 export const lock = (key: string): string => `${lockPrefix}${key}`
 
-/** The key of a tag's stamp. */
-export const tag = (tag: string): string => `${tagPrefix}${tag}`
+/** The key of a tag's stamp. No server refuses it, whatever the tag. */
+export const tag = (tag: string): string => `${tagPrefix}${tag}`.toWellFormed()
 
 /** The key of the stamp for all entries with a store's prefix. */
-export const prefix = (prefix: string): string => `${prefixPrefix}${prefix}`
+export const prefix = (prefix: string): string => `${prefixPrefix}${prefix}`.toWellFormed()
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {

@@ -224,7 +224,11 @@ const declare = (db: GhostDBService, key: string): Effect.Effect<Stamp> =>
  * Makes stamps later than the stored ones, which it reads first because clocks may differ. Reading and writing share one
  * deadline: if reading has used it up, nothing is written.
  */
-export const renew = (db: GhostDBService, keys: ReadonlyArray<string>): Effect.Effect<void, NoMoreServers | KeyError> =>
+export const renew = (
+  db: GhostDBService,
+  keys: ReadonlyArray<string>,
+  _keepStale = false
+): Effect.Effect<void, NoMoreServers | KeyError> =>
   Effect.gen(function* () {
     const many = ManyKeys.of(db)
     const clock = yield* Effect.clock

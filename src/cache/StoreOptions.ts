@@ -1,6 +1,7 @@
 import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
-import type { NoMoreServers } from "../model/GhostDBError.js"
+import type * as Types from "effect/Types"
+import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { NotJsonReason, ToJson } from "../model/Json.js"
 import type { DurationLike, ShortText, Ttl } from "../model/Ttl.js"
 import type { LoadTimeout } from "./LoadTimeout.js"
@@ -73,13 +74,14 @@ export interface FreshnessOptions<
   A,
   D extends OnDecodeError | undefined = OnDecodeError | undefined,
   O extends OnOutage | undefined = OnOutage | undefined,
-  H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined
+  H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
+  K = string
 > {
   /**
-   * The TTL of all values, or a function of the value: shorter for an absence, for instance. With 0, `getOrElse` returns the
+   * The TTL of all values, or a function of a value and its key: shorter for an absence, for instance. With 0, `getOrElse` returns the
    * value and does not store it. Default -1: values never expire.
    */
-  readonly ttl?: Ttl | ShortText | ((value: A) => Ttl | ShortText) | undefined
+  readonly ttl?: Ttl | ShortText | ((value: A, key: K) => Ttl | ShortText) | undefined
   /**
    * The maximum share, from 0 to 1, by which a TTL is shortened at random, so that entries stored together do not expire
    * together. Default 0.
@@ -113,7 +115,7 @@ export interface FreshnessOptions<
  * @category options
  * @since 0.1.0
  */
-export interface ExactFreshnessOptions<A, F, FI, FR> {
+export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
   /**
    * How long an expired value is still served, while one refresh runs in the background. After that, callers run the effect.
    * A refresh runs in its own scope, with the other services of the caller that started it. It ends after a minute at most,
@@ -129,12 +131,64 @@ export interface ExactFreshnessOptions<A, F, FI, FR> {
   /** Caches failures of the effect. A failure never replaces a value that may still be served. Default: none. */
   readonly failure?: FailureOptions<F, FI, FR> | undefined
   /**
-   * Tags of all values and cached failures, or a function of the value, which leaves failures without tags:
-   * `GhostDB.expireTags` invalidates all entries with a tag. Each lookup of an entry costs one more lookup for each tag.
-   * Default: none.
+   * How long `getOrElseMany` remembers that its loader has left a key out. A write of the key ends that, and so do the
+   * tags that are no function. Default: not at all.
    */
-  readonly tags?: ReadonlyArray<string> | ((value: A) => ReadonlyArray<string>) | undefined
+  readonly absenceTtl?: Ttl | ShortText | undefined
+  /**
+   * Tags of all entries, or a function of a value and its key, which leaves failures and absences without tags:
+   * `GhostDB.expireTags` invalidates all entries with a tag. Each lookup of an entry costs one more lookup for each
+   * tag. Those of a call **replace** the store's: see `extraTags`. Default: none.
+   */
+  readonly tags?: ReadonlyArray<string> | ((value: A, key: K) => ReadonlyArray<string>) | undefined
+  /** Tags besides `tags`. Those of a call are added to the store's. Default: none. */
+  readonly extraTags?: ReadonlyArray<string> | ((value: A, key: K) => ReadonlyArray<string>) | undefined
 }
+
+/**
+ * The options of a store's `put`, `add`, `putMany` and `addMany`; the store's are the defaults.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface PutOptions<A, X extends Expiry = Expiry, K = string> {
+  /** The TTL of the values. */
+  readonly ttl?: Ttl | ShortText | undefined
+  /** Tags in place of the store's. */
+  readonly tags?: IfExact<X, ExactFreshnessOptions<A, never, never, never, K>["tags"]> | undefined
+  /** Tags besides the store's. */
+  readonly extraTags?: IfExact<X, ExactFreshnessOptions<A, never, never, never, K>["tags"]> | undefined
+}
+
+/**
+ * How entries are ended before their time.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface ExpireOptions<X extends Expiry = "exact"> {
+  /**
+   * Ends only their TTL: for `staleFor` more, callers of `getOrElse` get the old value at once while one of them loads
+   * the new one. To everybody else the entries are gone. Default `false`: nobody gets the old value.
+   */
+  readonly keepStale?: IfExact<X, boolean> | undefined
+}
+
+/**
+ * The type of an option for a store with this expiry, if the option needs exact expiry.
+ *
+ * @category types
+ * @since 0.2.0
+ */
+export type IfExact<X extends Expiry, T> = X extends "exact" ? T : NeedsExactExpiry
+
+/**
+ * The error of a wrong key, unless the store has a schema for its keys; `KI` is the encoded side of that.
+ *
+ * @category types
+ * @since 0.2.0
+ */
+export type KeyErrorOf<KI> = [KI] extends [never] ? KeyError : never
 
 /**
  * The type of an option that needs exact expiry.
@@ -152,9 +206,9 @@ export interface NeedsExactExpiry {
  * @category types
  * @since 0.1.0
  */
-export type OptionsByExpiry<A, X extends Expiry, F, FI, FR> = [X] extends ["exact"]
-  ? ExactFreshnessOptions<A, F, FI, FR>
-  : { readonly [K in keyof ExactFreshnessOptions<A, F, FI, FR>]?: NeedsExactExpiry | undefined }
+export type OptionsByExpiry<A, X extends Expiry, F, FI, FR, K = string> = [X] extends ["exact"]
+  ? ExactFreshnessOptions<A, F, FI, FR, K>
+  : { readonly [Name in keyof ExactFreshnessOptions<A, F, FI, FR>]?: NeedsExactExpiry | undefined }
 
 /**
  * How a `Store` keeps its values.
@@ -170,8 +224,12 @@ export type StoreOptions<
   H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
   F = never,
   FI = never,
-  FR = never
-> = StoreKeyOptions<X> & FreshnessOptions<A, D, O, H> & OptionsByExpiry<A, X, F, FI, FR>
+  FR = never,
+  K = string,
+  KI = never
+> = StoreKeyOptions<X, K, KI> &
+  FreshnessOptions<A, D, O, H, Types.NoInfer<K>> &
+  OptionsByExpiry<A, X, F, FI, FR, Types.NoInfer<K>>
 
 /**
  * Where a store keeps its values, and how they are written.
@@ -179,9 +237,27 @@ export type StoreOptions<
  * @category options
  * @since 0.1.0
  */
-export interface StoreKeyOptions<X extends Expiry> {
+export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
   /** Put in front of each key. Default: nothing. */
   readonly prefix?: string | undefined
+  /**
+   * The store's name in metrics and events. Default: the prefix without its last colon; beyond 100 of those, `other`.
+   * Give one if the prefix holds what must not be in metrics, such as a user's id.
+   */
+  readonly name?: string | undefined
+  /**
+   * The schema of the keys, such as `Schema.Number`: methods take keys of its type, and have no `KeyError`. A number or
+   * a string is written as it is, behind the prefix. Any other key is encoded as JSON, and is a defect if it does not
+   * fit the schema. Default: keys are strings.
+   */
+  readonly key?: (Schema.Schema<K, KI> & JsonEncoded<KI>) | undefined
+  /**
+   * Keeps the values of different schemas apart, so that old and new processes of a deploy each find their own. A write
+   * or a delete by either ends both. `"auto"` follows the schema's members, types and filters, but not the code of its
+   * functions: if only that or a meaning changes, count with a number or a text of your own. A key holds up to three
+   * versions, until their TTLs end. Needs exact expiry. Default: none.
+   */
+  readonly version?: IfExact<Types.NoInfer<X>, "auto" | (string & {}) | number> | undefined
   /**
    * `"server"` stores only the value's JSON, which other SDKs can read; real servers expire it late, and every read restarts
    * its TTL.
@@ -329,8 +405,9 @@ export type GetOrElseOptions<
   H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
   F = never,
   FI = never,
-  FR = never
-> = FreshnessOptions<A, D, O, H> & OptionsByExpiry<A, X, F, FI, FR>
+  FR = never,
+  K = string
+> = FreshnessOptions<A, D, O, H, K> & OptionsByExpiry<A, X, F, FI, FR, K>
 
 /**
  * The options of `GhostDB.cached`: how it stores the value and looks it up.
@@ -349,11 +426,29 @@ export type CachedOptions<
   F,
   FI,
   FR,
-  S = unknown
-> = FreshnessOptions<A, D, O, H> &
-  OptionsByExpiry<A, X, F, FI, FR> & {
+  S = unknown,
+  K = string
+> = FreshnessOptions<A, D, O, H, K> &
+  OptionsByExpiry<A, X, F, FI, FR, K> & {
     /** The schema of the value. */
     readonly schema: Schema.Schema<A, I, R> & JsonEncoded<I> & S
     /** `"server"`, the default, or `"exact"`: see {@link StoreKeyOptions.expiry}. */
     readonly expiry?: X | undefined
+    /** See {@link StoreKeyOptions.name}. */
+    readonly name?: string | undefined
+    /** See {@link StoreKeyOptions.version}. */
+    readonly version?: StoreKeyOptions<X>["version"]
   }
+
+/**
+ * What `GhostDB.cachedFunction` needs besides the options of a store.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface FunctionOptions<P, PI> {
+  /** The schema of the arguments, a `Schema.Tuple`. Their JSON is the key. */
+  readonly args: Schema.Schema<P, PI> & JsonEncoded<PI>
+  /** Put in front of each key. No two functions may have the same. */
+  readonly prefix: string
+}

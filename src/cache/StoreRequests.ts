@@ -7,23 +7,21 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type { GhostDBService } from "../model/GhostDBService.js"
 
-interface Get<A, E> extends Request.Request<Option.Option<A>, E> {
+interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
   readonly db: GhostDBService
-  readonly key: string
+  readonly key: K
 }
 
 /** Lookups as requests: those of one traversal are sent to the cluster together, without duplicate keys. */
-export const make = <Self, A, E, R>(
+export const make = <Self, K, A, E, R>(
   tag: Context.Tag<Self, GhostDBService>,
-  getMany: (
-    keys: Iterable<string>
-  ) => Effect.Effect<ReadonlyMap<string, Either.Either<Option.Option<A>, E>>, never, Self | R>
-): ((key: string) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
-  const lookup = Request.tagged<Get<A, E>>("effect-ghostdb/Get")
-  const resolver = RequestResolver.makeBatched((lookups: ReadonlyArray<Get<A, E>>) =>
+  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, E>>, never, Self | R>
+): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
+  const lookup = Request.tagged<Get<K, A, E>>("effect-ghostdb/Get")
+  const resolver = RequestResolver.makeBatched((lookups: ReadonlyArray<Get<K, A, E>>) =>
     Effect.flatMap(getMany(lookups.map(({ key }) => key)), (results) =>
       Effect.forEach(
         lookups,

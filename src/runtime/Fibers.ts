@@ -81,9 +81,9 @@ export const inherited = <A>(name: string, initial: A): Local<A> => {
 export type Caller = Fiber.RuntimeFiber<unknown, unknown> | undefined
 
 /** Calls `f` with the current fiber, and with it as a {@link Caller}. */
-export const withCaller: <A, E>(
-  f: (fiber: Fiber.RuntimeFiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E>
-) => Effect.Effect<A, E> = (f) =>
+export const withCaller: <A, E, R = never>(
+  f: (fiber: Fiber.RuntimeFiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E, R>
+) => Effect.Effect<A, E, R> = (f) =>
   Effect.withFiberRuntime((fiber, { runtimeFlags }) =>
     f(fiber, RuntimeFlags.interruptible(runtimeFlags) ? fiber : undefined)
   )

@@ -135,6 +135,39 @@ export const cacheAsideShared = /* @__PURE__ */ counter(
 )
 
 /**
+ * The counters of one store, `ghostdb.client.store.…` with the label `store`. `StoreStats` says what each counts.
+ *
+ * @category metrics
+ * @since 0.2.0
+ */
+export type StoreMetrics = Readonly<
+  Record<
+    "hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged",
+    Metric.Metric.Counter<number>
+  >
+>
+
+/**
+ * The counters of the store with this `name`. Times are in seconds.
+ *
+ * @category metrics
+ * @since 0.2.0
+ */
+export const store = (name: string): StoreMetrics => {
+  const own = (what: string, description: string) =>
+    Instrument.counter(`ghostdb.client.store.${what}`, description, { store: name })
+  return {
+    hits: own("hits", "Keys that were answered from the cache"),
+    misses: own("misses", "Keys whose caller waited for a load"),
+    loads: own("loads", "Keys that were loaded"),
+    loadTime: own("load_time", "Seconds that loads took"),
+    timeSaved: own("time_saved", "Seconds of loading that hits have saved, by the mean time of a load"),
+    reloads: own("reloads", "Loads that replaced a value because of its age"),
+    unchanged: own("unchanged", "Reloads that found the same value")
+  }
+}
+
+/**
  * `ghostdb.client.outages`: how often the cache was bypassed because no node served a command.
  *
  * @category metrics

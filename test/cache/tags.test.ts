@@ -288,7 +288,7 @@ it.effect("events report the outcomes of lookups, and of the work behind them", 
     yield* settle
     yield* numbers.getOrElse("b", Effect.succeed(3), { ttl: 0 })
     yield* settle
-    expect(events).toEqual(
+    expect(events).toMatchObject(
       [
         ["Miss", "e:a"],
         ["Stored", "e:a"],
@@ -304,7 +304,7 @@ it.effect("events report the outcomes of lookups, and of the work behind them", 
     const taken = yield* Effect.fork(Stream.runCollect(Stream.take(GhostDB.cacheEvents, 1)))
     yield* settle
     yield* numbers.getOrElse("a", Effect.succeed(1))
-    expect([...(yield* Fiber.join(taken))]).toEqual([{ type: "Hit", key: "e:a" }])
+    expect([...(yield* Fiber.join(taken))]).toEqual([{ type: "Hit", key: "e:a", store: "e", at: 10_000, saved: 0 }])
   }).pipe(Effect.provide(inMemory()))
 )
 

@@ -107,7 +107,8 @@ describe("misuse", () => {
     it.effect(`${what} with anything but a collection is a defect; a string is not taken for a list of keys`, () =>
       Effect.gen(function* () {
         for (const [argument, shown] of [
-          ["key", '"key"'],
+          // To `expireTags` a string is one tag.
+          what === "expireTags" ? [7, "7"] : ["key", '"key"'],
           [undefined, "undefined"],
           [{ a: 1 }, "an object"]
         ]) {
@@ -198,8 +199,8 @@ describe("misuse", () => {
     ["an effect", program, "getOrElseMany takes a function that returns an effect, not an effect"],
     ["an async function", async () => new Map(), "that returns an effect, not a promise: see Effect.promise"],
     [
-      "a loader of an object",
-      () => Effect.succeed({ a: 1 }),
+      "a loader of what is no collection",
+      () => Effect.succeed(new Date(0)),
       "many values [key, value] are an array or another iterable"
     ],
     ["a loader of values", () => Effect.succeed([1, 2]), "a loader returns pairs [key, value], not 1"]

@@ -12,22 +12,20 @@ import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
 import type { GhostDBService } from "../model/GhostDBService.js"
 
-interface Get<A, E, R> extends Request.Request<Option.Option<A>, E, R> {
+interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
   readonly db: GhostDBService
-  readonly key: string
+  readonly key: K
 }
 
 /** Lookups as requests: concurrent ones are sent to the cluster together, without duplicate keys. */
-export const make = <Self, A, E, R>(
+export const make = <Self, K, A, E, R>(
   tag: Context.Service<Self, GhostDBService>,
-  getMany: (
-    keys: Iterable<string>
-  ) => Effect.Effect<ReadonlyMap<string, Result.Result<Option.Option<A>, E>>, never, Self | R>
-): ((key: string) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
-  type Lookup = Get<A, E, Self | R>
+  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>
+): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
+  type Lookup = Get<K, A, E, Self | R>
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
   const resolver = RequestResolver.makeGrouped<Lookup, GhostDBService>({
     key: ({ request }) => Equal.byReferenceUnsafe(request.db),

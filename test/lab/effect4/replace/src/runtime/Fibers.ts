@@ -82,9 +82,9 @@ export interface Caller {
 }
 
 /** Calls `f` with the current fiber, and with a new {@link Caller}. */
-export const withCaller = <A, E>(
-  f: (fiber: Fiber.Fiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E>
-): Effect.Effect<A, E> => Effect.withFiber((fiber) => f(fiber, { isWaiting: true }))
+export const withCaller = <A, E, R = never>(
+  f: (fiber: Fiber.Fiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => Effect.withFiber((fiber) => f(fiber, { isWaiting: true }))
 
 /**
  * An effect that waits until it is resumed, and continues with the effect passed to `resume`. The caller's fiber runs it once.

@@ -1,0 +1,133 @@
+/** The sources of a lookup: what the user has passed to `getOrElse` or to `getOrElseMany`. */
+import * as Arr from "effect/Array"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as misuse from "../model/misuse.js"
+import { shown } from "../model/shown.js"
+import * as SharedBatch from "../runtime/SharedBatch.js"
+import * as Calls from "./Calls.js"
+import * as Entries from "./Entries.js"
+import type { Loading, Source } from "./Lookup.js"
+import * as ManyKeys from "./ManyKeys.js"
+import type { Loader } from "./StoreOf.js"
+
+/** The effect of one key, or a function that makes it of the previous value. */
+export class One<A, E, R> implements Source<A, E, R> {
+  readonly isMany = false
+  readonly isOwnFailure = true
+
+  constructor(
+    private readonly key: string,
+    private readonly id: unknown,
+    private readonly entries: Entries.Entries<A, R>,
+    private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
+  ) {}
+
+  idOf(): unknown {
+    return this.id
+  }
+
+  load([one]: ReadonlyArray<Loading>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
+    const { effect, entries, id, key } = this
+    const value = Effect.isEffect(effect)
+      ? effect
+      : Effect.flatMap(
+          one?.previous === undefined
+            ? Effect.succeedNone
+            : Effect.orDie(Entries.recoverDecode("miss", entries.decode(one.previous.json))),
+          (previous) =>
+            misuse.effect(
+              "getOrElse takes an effect, or a function that returns one",
+              typeof effect === "function" ? effect(standingFor(id, previous)) : effect
+            )
+        )
+    return Effect.map(value, (value) => new Map([[key, value]]))
+  }
+}
+
+/**
+ * The previous value, which reads as the key where a text or a number is made of it. People take the argument for the
+ * key, and these are the uses that the compiler lets pass: all keys would get the value of one that does not exist.
+ */
+const standingFor = <A>(id: unknown, previous: Option.Option<A>): Option.Option<A> =>
+  Object.create(Object.getPrototypeOf(previous), {
+    ...Object.getOwnPropertyDescriptors(previous),
+    [Symbol.toPrimitive]: { value: () => (typeof id === "object" ? String(id) : id) }
+  })
+
+/** The loader of many keys. `keys` has each as the user gave it, and with the store's prefix. */
+export const many = <K, A, E, R>(
+  keys: ReadonlyMap<K, string>,
+  keyOf: (id: K) => string,
+  loader: Loader<K, A, E, R>
+): Source<A, E, R> => {
+  let ids: ReadonlyMap<string, K> | undefined
+  const idOf = (key: string) => {
+    ids ??= new Map(Array.from(keys, ([id, key]) => [key, id]))
+    // No other keys are looked up.
+    return ids.get(key) as K
+  }
+  /** The most keys that the loader was asked for at once: it does not say which one failed. */
+  let most = 0
+  const load = (wanted: ReadonlyArray<string>) => {
+    most = Math.max(most, wanted.length)
+    return Effect.map(pairsOf(loader, wanted.map(idOf)), (all) => new Map(all.map(([id, value]) => [keyOf(id), value])))
+  }
+  // Keys that are loaded alone at the same moment still share one run, which is part of all their calls.
+  const join = SharedBatch.make<Calls.Call, ReadonlyMap<string, A>, E, R>((asked, answer) => {
+    const [keys, calls] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
+    return Effect.map(Calls.within(calls, load(keys)), (values) => {
+      for (const key of keys) answer(key, Exit.succeed(values))
+    })
+  }, Exit.succeed(new Map()))
+  return {
+    isMany: true,
+    get isOwnFailure() {
+      return most === 1
+    },
+    idOf,
+    load: (missing, isAlone) => {
+      const [one] = missing
+      return isAlone && one !== undefined ? join((ask) => ask(one.key, one.call)) : load(missing.map(({ key }) => key))
+    }
+  }
+}
+
+const expected = "getOrElseMany takes a function that returns an effect"
+
+/** What a loader of any form has for keys. What untyped code gives in its place is a defect that says so. */
+const pairsOf = <K, A, E, R>(
+  loader: Loader<K, A, E, R>,
+  ids: ReadonlyArray<K>
+): Effect.Effect<ReadonlyArray<readonly [K, A]>, E, R> => {
+  if (Effect.isEffect(loader)) throw new Cause.IllegalArgumentException(`${expected}, not an effect`)
+  if (typeof loader !== "function" && Predicate.hasProperty(loader, "rows")) {
+    const { key, rows } = loader
+    if (typeof key !== "function" || typeof rows !== "function") {
+      throw new Cause.IllegalArgumentException("a loader of rows is { rows: (keys) => effect, key: (row) => key }")
+    }
+    return Effect.map(misuse.effect(expected, rows(ids)), (all) =>
+      Array.from(ManyKeys.iterable("rows", all), (row) => [key(row), row] as const)
+    )
+  }
+  return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
+    // A key that is a number has the same entry as its text.
+    if (isRecord<A>(values)) return Object.entries(values) as Array<[K, A]>
+    const pairs = Arr.fromIterable(ManyKeys.iterable("values [key, value]", values))
+    for (const pair of pairs) {
+      if (Array.isArray(pair)) continue
+      throw new Cause.IllegalArgumentException(
+        `a loader returns pairs [key, value], not ${shown(pair)}; for rows, pass { rows: loader, key: (row) => row.id }`
+      )
+    }
+    return pairs
+  })
+}
+
+const isRecord = <A>(values: unknown): values is { readonly [key: string]: A } =>
+  Predicate.isRecord(values) &&
+  !Predicate.isIterable(values) &&
+  [Object.prototype, null].includes(Object.getPrototypeOf(values))
