@@ -44,6 +44,8 @@ export interface Shared {
    * server may keep an old one until the load is over.
    */
   fences?: (keys: ReadonlyArray<string>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
+  /** The server of a key, and for how many milliseconds it keeps the entry, if it has one and says so. */
+  locate?: (key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>
 }
 
 /** A cache layer, as the client and other copies see it. */

@@ -36,6 +36,7 @@ import { LastWrites } from "./LastWrites.js"
 import { OpenCalls } from "./OpenCalls.js"
 import * as Recheck from "./Recheck.js"
 import { type RedisOptions, warnings } from "./RedisOptions.js"
+import { locate } from "./ServerCall.js"
 import { serverCommands } from "./ServerCommands.js"
 import * as Topology from "./Topology.js"
 import * as Tracking from "./Tracking.js"
@@ -135,6 +136,7 @@ export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never
       isTraced
     }
     state.shared.fences = fences(env)
+    state.shared.locate = (key) => locate(env, `${env.prefix}${key}`)
     const recheck = Recheck.make(env)
     const commands = (startedAt?: number) => {
       const from = startedAt === undefined ? env : { ...env, startedAt }

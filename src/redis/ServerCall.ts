@@ -66,3 +66,14 @@ export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<str
       look()
     })
   )
+
+/** Where an entry is, and for how many milliseconds. A user may not be allowed to ask for the latter. */
+export const locate = (env: CallEnvironment, key: string) =>
+  Effect.suspend(() => ask(env, undefined, now(env) + env.settings.deadline, [["pttl", key]])).pipe(
+    Effect.orElseSucceed(() => []),
+    Effect.map(([reply]) => {
+      const left = Number(reply)
+      const keptFor = left === -1 ? Number.POSITIVE_INFINITY : left >= 0 ? left : undefined
+      return { server: env.connection.nodeOf(key), keptFor }
+    })
+  )

@@ -164,3 +164,7 @@ export const ttlOf = (of: number, dialect: Dialect): number | undefined => {
     dialect !== "raft" ? value : typeof value === "string" && decimal.test(value) ? Number(value) : undefined
   return Number.isSafeInteger(seconds) ? Number(seconds) : undefined
 }
+
+/** The reply to `locate` in all dialects. `KeptFor` is in milliseconds: null for ever, absent without an entry. */
+export const located = (keptFor?: number, server?: string): NodeReply =>
+  ok(`${JSON.stringify({ KeptFor: keptFor, Server: server })}\n`)
