@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { isInstalled } from "./redis/isInstalled.js"
+import { isInstalled } from "./redis/programs.js"
 import { share } from "./redis/shared.js"
 
 export default (): (() => Promise<void>) => {

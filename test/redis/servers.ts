@@ -7,7 +7,7 @@ import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
-import { isInstalled } from "./isInstalled.js"
+import { cliProgram, isInstalled, serverProgram } from "./programs.js"
 
 /** What a machine with `redis-server` has. */
 export const ifInstalled = <A>(items: () => ReadonlyArray<A>): ReadonlyArray<A> => (isInstalled ? items() : [])
@@ -38,11 +38,11 @@ export interface Server {
 /** A folder for a server's files. */
 export const folder = Effect.sync(() => mkdtempSync(join(tmpdir(), "redis-")))
 
-/** Runs `redis-server` until the scope closes. Fails if it ends at once: somebody may have taken its port meanwhile. */
+/** Runs a server until the scope closes. Fails if it ends at once: somebody may have taken its port meanwhile. */
 const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, Error, Scope.Scope> =>
   Effect.gen(function* () {
     const child = yield* Effect.acquireRelease(
-      Effect.sync(() => spawn("redis-server", args, { stdio: "ignore" })),
+      Effect.sync(() => spawn(serverProgram, args, { stdio: "ignore" })),
       (child) => Effect.sync(() => void child.kill("SIGKILL"))
     )
     const client = yield* Effect.acquireRelease(
@@ -51,7 +51,7 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, E
     )
     client.on("error", () => {})
     const ended = Effect.async<never, Error>((resume) => {
-      child.once("exit", () => resume(Effect.fail(new Error(`redis-server has ended: ${args.join(" ")}`))))
+      child.once("exit", () => resume(Effect.fail(new Error(`${serverProgram} has ended: ${args.join(" ")}`))))
     })
     yield* Effect.raceFirst(
       Effect.promise(() => client.ping()),
@@ -114,7 +114,7 @@ const ready = (servers: ReadonlyArray<Server>) =>
 export const cluster = Effect.fnUntraced(function* (timeout: number) {
   const servers = yield* Effect.forEach(Array.from({ length: 6 }), () => member(timeout, []))
   const nodes = servers.map(({ port }) => `127.0.0.1:${port}`)
-  const created = spawnSync("redis-cli", ["--cluster", "create", ...nodes, "--cluster-replicas", "1", "--cluster-yes"])
+  const created = spawnSync(cliProgram, ["--cluster", "create", ...nodes, "--cluster-replicas", "1", "--cluster-yes"])
   if (created.status !== 0) return yield* Effect.dieMessage(`${created.stdout}${created.stderr}`)
   yield* ready(servers)
   return { servers, options: { url: servers.map(urlOf), cluster: true } } satisfies Group

@@ -4,7 +4,7 @@
  */
 import process from "node:process"
 import { Cause, Effect, Exit, Logger, LogLevel } from "effect"
-import { isInstalled } from "../redis/isInstalled.js"
+import { isInstalled } from "../redis/programs.js"
 import { freePort, start } from "../redis/servers.js"
 import { program } from "./0.1.0-61ab8d7/program.js"
 import * as later from "./0.1.0-450521b/program.js"
