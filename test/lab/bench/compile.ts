@@ -6,9 +6,10 @@ import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
 import ts from "typescript"
-import { entries } from "../../support/entries.js"
+import type * as Entries from "../../support/entries.js"
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
+/** This project. */
+export const root = fileURLToPath(new URL("../../..", import.meta.url))
 
 /** Builds the package, and returns the URL of the file that Node.js loads for it. */
 export const built = async (): Promise<string> => {
@@ -18,31 +19,37 @@ export const built = async (): Promise<string> => {
 }
 
 /**
- * A directory with the compiled package and benchmark, where "effect-ghostdb" resolves to that package. Removed with the scope.
+ * A directory with the compiled package and benchmark of a checkout, where "effect-ghostdb" resolves to that package,
+ * and all other packages to those of this project. Removed with the scope.
  */
-export const compiled: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
-  Effect.promise(async () => {
-    const caches = join(root, "node_modules", ".cache")
-    await mkdir(caches, { recursive: true })
-    const directory = await mkdtemp(join(caches, "effect-ghostdb-bench-"))
-    const { config } = ts.readConfigFile(join(root, "tsconfig.json"), ts.sys.readFile)
-    const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, root)
-    const compilerOptions = { ...options, module: ts.ModuleKind.ES2022 }
-    for (const folder of ["src", "test/lab/bench", "test/support"]) {
-      for (const name of await readdir(join(root, folder), { recursive: true })) {
-        if (!name.endsWith(".ts") || name.endsWith(".d.ts")) continue
-        const source = await readFile(join(root, folder, name), "utf8")
-        const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
-        await mkdir(dirname(target), { recursive: true })
-        await writeFile(target, ts.transpileModule(source, { compilerOptions, fileName: name }).outputText)
+export const compiled = (checkout: string): Effect.Effect<string, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.promise(async () => {
+      const caches = join(root, "node_modules", ".cache")
+      await mkdir(caches, { recursive: true })
+      const directory = await mkdtemp(join(caches, "effect-ghostdb-bench-"))
+      const { config } = ts.readConfigFile(join(checkout, "tsconfig.json"), ts.sys.readFile)
+      const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, checkout)
+      const compilerOptions = { ...options, module: ts.ModuleKind.ES2022 }
+      for (const folder of ["src", "test/lab/bench", "test/support"]) {
+        for (const name of await readdir(join(checkout, folder), { recursive: true })) {
+          if (!name.endsWith(".ts") || name.endsWith(".d.ts")) continue
+          const source = await readFile(join(checkout, folder, name), "utf8")
+          const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
+          await mkdir(dirname(target), { recursive: true })
+          await writeFile(target, ts.transpileModule(source, { compilerOptions, fileName: name }).outputText)
+        }
       }
-    }
-    const exports = entries.map(({ name, source }) => [name, `./${source.replace(/\.ts$/, ".js")}`])
-    await writeFile(
-      join(directory, "package.json"),
-      JSON.stringify({ name: "effect-ghostdb", type: "module", exports: Object.fromEntries(exports) })
-    )
-    return directory
-  }),
-  (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))
-)
+      const { entries }: typeof Entries = await import(pathToFileURL(join(checkout, "test/support/entries.ts")).href)
+      const exports = entries.map(({ name, source }) => [name, `./${source.replace(/\.ts$/, ".js")}`])
+      await writeFile(
+        join(directory, "package.json"),
+        JSON.stringify({ name: "effect-ghostdb", type: "module", exports: Object.fromEntries(exports) })
+      )
+      return directory
+    }),
+    (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))
+  )
+
+/** A script of the benchmark in a {@link compiled} directory. */
+export const scriptIn = (directory: string, name: string): string => join(directory, "test/lab/bench", `${name}.js`)

@@ -28,6 +28,10 @@ export const Sample = Schema.Struct({
 })
 export type Sample = typeof Sample.Type
 
+/** A {@link Sample} with the number of all operations that the server got, the unmeasured ones included. */
+export const Round = Schema.Struct({ ...Sample.fields, operations: Schema.Number })
+export type Round = typeof Round.Type
+
 /** A value of five fields. */
 export const Person = Schema.Struct({
   id: Schema.Number,

@@ -6,6 +6,8 @@
  *                 `stalled`; can be given several times
  *   --rounds N    rounds of each generation of processes, default 5
  *   --millis N    length of a round, default 300
+ *   --generations N   how often the processes are started anew, default as the scenario says
+ *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
  *   --page        writes the results into README.md beside this file, and the headline figures into the project's
  *
@@ -14,15 +16,15 @@
  * The code that runs is the JavaScript that `tsc` emits.
  */
 import { mkdtemp, open, rm, writeFile } from "node:fs/promises"
-import { createRequire } from "node:module"
 import { cpus, loadavg, tmpdir, type } from "node:os"
-import { join } from "node:path"
+import { basename, join } from "node:path"
+import { pathToFileURL } from "node:url"
 import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Array as Arr, Console, Duration, Effect, Option, Schema, Scope } from "effect"
-import { built, compiled } from "./compile.js"
+import { built, compiled, root, scriptIn } from "./compile.js"
 import { type Contender, type ContenderName, contenders } from "./contenders.js"
-import { type Load, Sample } from "./load.js"
+import { type Load, Round, Sample } from "./load.js"
 import * as Micro from "./micro.js"
 import * as Page from "./page.js"
 import { type ProcessError, type Script, script, version } from "./processes.js"
@@ -36,12 +38,15 @@ const { values: args } = parseArgs({
     only: { type: "string", multiple: true, default: [] },
     rounds: { type: "string" },
     millis: { type: "string" },
+    generations: { type: "string" },
+    against: { type: "string" },
     json: { type: "boolean", default: false },
     page: { type: "boolean", default: false }
   }
 })
 const rounds = Number(args.rounds ?? (args.quick ? 1 : 5))
 const millis = Number(args.millis ?? (args.quick ? 100 : 300))
+const generations = (usual = 1) => Number(args.generations ?? (args.quick ? 1 : args.against === undefined ? usual : 6))
 /** CPU time that each contender uses to warm up before its rounds. */
 const warmUpMillis = args.quick ? 50 : 1000
 
@@ -71,21 +76,23 @@ const print = (text: string) => {
   return log(text)
 }
 
-const { resolve } = createRequire(import.meta.url)
 const isInstalled = (name: string): boolean => {
   try {
-    resolve(name)
+    import.meta.resolve(name)
     return true
   } catch {
     return false
   }
 }
 
+const decodeRound = Schema.decodeUnknownSync(Round)
 const decodeSample = Schema.decodeUnknownSync(Sample)
 
 /** The measurements of one contender so far. */
 interface Row extends Report.Row {
   readonly contender: ContenderName
+  /** The compiled checkout that it runs from. */
+  readonly from: string
   readonly samples: Array<Sample>
 }
 
@@ -97,8 +104,22 @@ const program = Effect.gen(function* () {
   }
 
   const scope = yield* Effect.scope
-  const directory = yield* compiled
-  const compiledScript = (name: string) => join(directory, "test", "lab", "bench", `${name}.js`)
+  const directory = yield* compiled(root)
+  const compiledScript = (name: string) => scriptIn(directory, name)
+  const other = args.against === undefined ? undefined : yield* compiled(args.against)
+  /** With another checkout, only the rows that `isCompared`, each followed by the same row of that checkout. */
+  const withOrigin = <A extends object>(rows: ReadonlyArray<A>, isCompared: (row: A) => boolean) =>
+    (other === undefined ? rows : rows.filter(isCompared)).flatMap((row) =>
+      [directory, ...Arr.fromNullable(other)].map((from) => ({ ...row, from, samples: Arr.empty<Sample>() }))
+    )
+  const ofOther: { readonly contenders: object } =
+    other === undefined
+      ? { contenders }
+      : yield* Effect.promise(() => import(pathToFileURL(scriptIn(other, "contenders")).href))
+  const printResult = (result: Report.Result) => {
+    const table = other === undefined ? Report.resultTable(result) : Report.comparisonTable(result, rounds)
+    return Effect.as(print(`\n${result.title} (${result.name})\n\n${table}`), result)
+  }
   const temporary = yield* Effect.acquireRelease(
     Effect.promise(() => mkdtemp(join(tmpdir(), "effect-ghostdb-bench-"))),
     (path) => Effect.promise(() => rm(path, { recursive: true, force: true }))
@@ -133,8 +154,8 @@ const program = Effect.gen(function* () {
     return isInstalled(peer.package) ? undefined : peer.package
   }
 
-  const startClient = (load: Load) =>
-    Effect.tap(script(compiledScript("client"), [JSON.stringify(load), String(warmUpMillis)]), ({ receive }) => receive)
+  const startClient = (load: Load, from = directory) =>
+    Effect.tap(script(scriptIn(from, "client"), [JSON.stringify(load), String(warmUpMillis)]), ({ receive }) => receive)
 
   /** The rounds of one generation of processes, which take turns. */
   const takeTurns = <A>(contenders: ReadonlyArray<A>, turn: (contender: A) => Effect.Effect<void, ProcessError>) =>
@@ -151,11 +172,11 @@ const program = Effect.gen(function* () {
       const to = (yield* nodes[scenario.on]).take(bytes, scenario.nodes)
       const running = yield* Effect.forEach(
         rows.filter((row) => row.missing === undefined),
-        ({ contender, samples }) =>
+        ({ contender, from, samples }) =>
           Effect.gen(function* () {
             const { peer }: Contender = contenders[contender]
             const peerPort = peer === undefined ? 0 : yield* peers[peer.server]
-            const client = yield* startClient({ contender, command, batch, bytes, inFlight, nodes: to, peerPort })
+            const client = yield* startClient({ contender, command, batch, bytes, inFlight, nodes: to, peerPort }, from)
             return { samples, client }
           })
       )
@@ -166,32 +187,38 @@ const program = Effect.gen(function* () {
 
   const runScenario = (scenario: Scenario) =>
     Effect.gen(function* () {
-      const rows = scenario.contenders.map((contender): Row => {
+      const all = scenario.contenders.map((contender) => {
         const lacks = missing(contenders[contender])
         const { label } = contenders[contender]
-        return { contender, label, samples: [], ...(lacks === undefined ? {} : { missing: lacks }) }
+        return { contender, label, ...(lacks === undefined ? {} : { missing: lacks }) }
       })
-      yield* Effect.replicateEffect(runGeneration(scenario, rows), args.quick ? 1 : (scenario.generations ?? 1))
-      const result: Report.Result = { name: scenario.name, title: scenario.title, rows }
-      yield* print(`\n${result.title} (${result.name})\n\n${Report.resultTable(result)}`)
-      return result
+      const rows = withOrigin(
+        all,
+        ({ contender, label }) => label.startsWith("effect-ghostdb") && contender in ofOther.contenders
+      )
+      yield* Effect.replicateEffect(runGeneration(scenario, rows), generations(scenario.generations))
+      return yield* printResult({ name: scenario.name, title: scenario.title, rows })
     })
 
   /** Measures the servers, which take turns under the same client. The CPU time is theirs. */
   const runServers = ({ batch, contender, inFlight, name, title }: (typeof serverLoads)[number]) =>
     Effect.gen(function* () {
-      const own = (kind: "http" | "embedded" | "standalone" | "canned") => Servers.one(compiledScript("server"), kind)
-      const rows = [
+      const own = (kind: "http" | "embedded" | "standalone" | "canned") => (from: string) =>
+        Servers.one(scriptIn(from, "server"), kind)
+      const all = [
         { contender: "http", label: "a node behind node:http", start: own("http") },
         { contender: "embedded", label: "the embedded node", start: own("embedded") },
         { contender: "standalone", label: "the node for production", start: own("standalone") },
         { contender: "canned", label: "canned replies: the client's limit", start: own("canned") },
-        ...(v2Binary === undefined ? [] : [{ contender: "v2", label: "a real server of version 2", start: nodes.v2 }])
-      ].map((row) => ({ ...row, samples: Arr.empty<Sample>() }))
+        ...(v2Binary === undefined
+          ? []
+          : [{ contender: "v2", label: "a real server of version 2", start: () => nodes.v2 }])
+      ]
+      const rows = withOrigin(all, ({ contender }) => contender === "standalone")
       const generation = Effect.gen(function* () {
-        const running = yield* Effect.forEach(rows, ({ samples, start }) =>
+        const running = yield* Effect.forEach(rows, ({ from, samples, start }) =>
           Effect.gen(function* () {
-            const server = yield* start
+            const server = yield* start(from)
             const load = {
               contender,
               command: "get",
@@ -207,18 +234,14 @@ const program = Effect.gen(function* () {
         yield* takeTurns(running, ({ client, samples, server }) =>
           Effect.gen(function* () {
             const before = yield* server.cpu
-            const startedAt = performance.now()
-            const sample = decodeSample(yield* client.ask(millis))
-            const seconds = (performance.now() - startedAt) / 1000
+            const sample = decodeRound(yield* client.ask(millis))
             const used = (yield* server.cpu) - before
-            samples.push({ ...sample, cpuMicros: used / (sample.opsPerSecond * seconds) })
+            samples.push({ ...sample, cpuMicros: used / sample.operations })
           })
         )
       }).pipe(Effect.scoped)
-      yield* Effect.replicateEffect(generation, args.quick ? 1 : 3)
-      const result: Report.Result = { name, title: `servers: ${title}; the CPU time is the server's`, rows }
-      yield* print(`\n${result.title} (${result.name})\n\n${Report.resultTable(result)}`)
-      return result
+      yield* Effect.replicateEffect(generation, generations(3))
+      return yield* printResult({ name, title: `servers: ${title}; the CPU time is the server's`, rows })
     })
 
   const once = <A, I>(schema: Schema.Schema<A, I>, name: string, args: ReadonlyArray<string>, flags?: Array<string>) =>
@@ -251,9 +274,9 @@ const program = Effect.gen(function* () {
   })
 
   /** A node with a million entries, which is then started again from its snapshot. */
-  const runMillion = Effect.gen(function* () {
-    const snapshot = join(temporary, "million.snapshot")
-    const start = script(compiledScript("server"), ["million", snapshot])
+  const runMillion = Effect.fnUntraced(function* (from: string) {
+    const snapshot = join(temporary, `${basename(from)}.snapshot`)
+    const start = script(scriptIn(from, "server"), ["million", snapshot])
     const port = ({ receive }: Script) =>
       Effect.flatMap(receive, (ports) => Effect.orDie(Schema.decodeUnknown(Schema.Tuple(Schema.Number))(ports)))
     const result = yield* Effect.scoped(
@@ -302,7 +325,7 @@ const program = Effect.gen(function* () {
             return [bytes, ((yield* cpu) - before) / count] as const
           })
         )
-        return { server, cpuMicros, p99Millis: kind === "redis" ? undefined : yield* ask(client, 0) }
+        return { server, cpuMicros, p99Millis: yield* ask(client, 0) }
       }).pipe(Effect.scoped)
     )
   })
@@ -361,8 +384,11 @@ const program = Effect.gen(function* () {
   if (startup !== undefined) yield* print(`\n${Report.startupTable(startup)}`)
   const bursts = wanted("burst") ? yield* runBurst : undefined
   if (bursts !== undefined) yield* print(`\n${Report.burstTable(bursts)}`)
-  const million = wanted("million") ? yield* runMillion : undefined
+  const million = wanted("million") ? yield* runMillion(directory) : undefined
   if (million !== undefined) yield* print(`\n${Report.millionTable(million)}`)
+  if (million !== undefined && other !== undefined) {
+    yield* print(`\nthe other checkout\n\n${Report.millionTable(yield* runMillion(other))}`)
+  }
   const records = wanted("records") || wanted("server") ? yield* runRecords : undefined
   if (records !== undefined) yield* print(`\n${Report.recordsTable(records)}`)
   const stalled = wanted("stalled") ? yield* runStalled : undefined

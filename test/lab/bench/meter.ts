@@ -1,5 +1,5 @@
 /** Measures one round, inside the measured process. */
-import type { Sample } from "./load.js"
+import type { Round, Sample } from "./load.js"
 
 /** Only one operation in `stride` is timed: often enough for a p99, and rarely enough to cost nothing. */
 const stride = 13
@@ -41,9 +41,8 @@ export class Meter {
 
   /** Call when an operation ends that began at `startedAt`. */
   end(startedAt: number): void {
-    if (this.done) return
     this.ops += this.weight
-    if (startedAt === 0) return
+    if (this.done || startedAt === 0) return
     const now = performance.now()
     this.latencies.push(now - startedAt)
     if (now < this.deadline) return
@@ -60,13 +59,13 @@ export class Meter {
     }
   }
 
-  get result(): Sample {
+  get result(): Round {
     if (this.sample === undefined) throw new Error("the round has not ended")
-    return this.sample
+    return { ...this.sample, operations: this.ops }
   }
 }
 
-const run = async (contestant: Contestant, millis: number): Promise<Sample> => {
+const run = async (contestant: Contestant, millis: number): Promise<Round> => {
   const meter = new Meter(millis, contestant.weight)
   await contestant.run(meter)
   return meter.result
@@ -76,9 +75,10 @@ const run = async (contestant: Contestant, millis: number): Promise<Sample> => {
  * Measures one round. A third of a round runs before it unmeasured, because a process that has waited has a small heap and cold
  * caches.
  */
-export const measure = async (contestant: Contestant, millis: number): Promise<Sample> => {
-  await run(contestant, millis / 3)
-  return run(contestant, millis)
+export const measure = async (contestant: Contestant, millis: number): Promise<Round> => {
+  const before = await run(contestant, millis / 3)
+  const round = await run(contestant, millis)
+  return { ...round, operations: before.operations + round.operations }
 }
 
 /** Runs rounds without measuring until they have used `cpuMillis` of CPU time, which takes longer on a busy machine. */

@@ -5,10 +5,10 @@
  */
 
 import { Buffer } from "node:buffer"
+import { once } from "node:events"
 import { connect } from "node:net"
-import { fill, keys, person } from "./load.js"
+import { person, textOf } from "./load.js"
 import { roundMillis } from "./micro.js"
-import { plainPost } from "./socketClients.js"
 
 const [kind = "", port = ""] = process.argv.slice(2)
 const node = `127.0.0.1:${port}`
@@ -18,50 +18,53 @@ const recordsOf = (bytes: number): string => {
   return JSON.stringify(Array.from({ length: count }, (_, id) => ({ ...person, id })))
 }
 
-/** A connection that sends a text and waits for an answer, which is shorter than a packet. */
-const sender = () => {
+/** A connection that sends a request and waits for an answer, which is shorter than a packet. */
+const sender = (expected: RegExp) => {
   const socket = connect(Number(port), "127.0.0.1").setNoDelay(true)
-  return (text: string) =>
-    new Promise<void>((resolve, reject) => {
-      socket.once("data", (reply) => {
-        if (/STORED|\+OK/.test(String(reply))) resolve()
-        else reject(new Error(`${kind} answers ${reply}`))
-      })
-      socket.write(text)
-    })
-}
-
-const textOf = (key: string, value: string): string => {
-  if (kind === "redis") {
-    return `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${Buffer.byteLength(value)}\r\n${value}\r\n`
+  return async (request: Buffer) => {
+    socket.write(request)
+    const [reply] = await once(socket, "data")
+    if (!expected.test(String(reply))) throw new Error(`${kind} answers ${reply}`)
   }
-  const body = `{"Gobj":{"Key":"${key}","Value":${value},"TTL":-1}}`
-  return `POST /put HTTP/1.1\r\nHost: ${node}\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`
 }
 
-const store = async (bytes: number, end: number): Promise<number> => {
-  const send = sender()
-  const texts = ["a", "b", "c", "d"].map((key) => textOf(`records:${key}`, recordsOf(bytes)))
-  let count = 0
-  while (performance.now() < end) await send(texts[count++ % texts.length] ?? "")
-  return count
-}
+const stored = /"STORED|\+OK/
 
-const readMeanwhile = async (end: number): Promise<number> => {
-  await fill(node)
-  const stores = Array.from({ length: 4 }, () => store(1_000_000, end))
-  const post = plainPost(node)
+const ofRedis = (...parts: ReadonlyArray<string>) =>
+  Buffer.from(`*${parts.length}\r\n${parts.map((part) => `$${part.length}\r\n${part}\r\n`).join("")}`)
+
+const ofNode = (command: string, body: string) =>
+  Buffer.from(`POST /${command} HTTP/1.1\r\nHost: ${node}\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+
+const put = (key: string, json: string) =>
+  kind === "redis" ? ofRedis("SET", key, json) : ofNode("put", `{"Gobj":{"Key":"${key}","Value":${json},"TTL":-1}}`)
+
+const get = (key: string) => (kind === "redis" ? ofRedis("GET", key) : ofNode("get", `{"Gobj":{"Key":"${key}"}}`))
+
+/** Sends a request again and again. Returns the latencies in milliseconds. */
+const repeat = async (request: Buffer, expected: RegExp, millis: number): Promise<Array<number>> => {
+  const send = sender(expected)
   const latencies: Array<number> = []
+  const end = performance.now() + millis
   for (let start = performance.now(); start < end; start = performance.now()) {
-    await post("get", `{"Gobj":{"Key":"${keys[latencies.length % keys.length]}"}}`)
+    await send(request)
     latencies.push(performance.now() - start)
   }
-  await Promise.all(stores)
+  return latencies
+}
+
+const store = async (bytes: number): Promise<number> =>
+  (await repeat(put("records", recordsOf(bytes)), stored, roundMillis)).length
+
+const readMeanwhile = async (): Promise<number> => {
+  await sender(stored)(put("small", `"${textOf(40)}"`))
+  const large = ["a", "b", "c", "d"].map((key) => put(`records:${key}`, recordsOf(1_000_000)))
+  const [latencies] = await Promise.all([
+    repeat(get("small"), new RegExp(textOf(40)), 2 * roundMillis),
+    ...large.map((request) => repeat(request, stored, 2 * roundMillis))
+  ])
   return latencies.sort((a, b) => a - b)[Math.floor(latencies.length * 0.99)] ?? Number.NaN
 }
 
-process.on("message", async (bytes: number) => {
-  const end = performance.now() + roundMillis
-  process.send?.(await (bytes === 0 ? readMeanwhile(end + roundMillis) : store(bytes, end)))
-})
+process.on("message", async (bytes: number) => process.send?.(await (bytes === 0 ? readMeanwhile() : store(bytes))))
 process.on("disconnect", () => process.exit())

@@ -1,5 +1,6 @@
 /** Turns samples into tables, and into the ratios that must hold. */
 
+import { Array as Arr, Number as Num } from "effect"
 import type { Sample } from "./load.js"
 import type { BurstResult, MemoryResult, MillionResult, RingRow, StalledResult, StartupResult } from "./micro.js"
 
@@ -44,8 +45,8 @@ export interface Records {
   readonly server: string
   /** The CPU time of a put, in microseconds, by the size of its value in bytes. */
   readonly cpuMicros: ReadonlyArray<readonly [bytes: number, micros: number]>
-  /** Of gets of 40 bytes while others store 1 MB values; undefined for Redis. */
-  readonly p99Millis: number | undefined
+  /** Of gets of 40 bytes while others store 1 MB values. */
+  readonly p99Millis: number
 }
 
 /** The result of a burst of puts, with where its nodes ran. */
@@ -132,6 +133,32 @@ export const resultTable = (result: Result): string => {
     })
   ])
 }
+
+/** The mean, and its standard error if there are several values. */
+const withError = (values: ReadonlyArray<number>): string => {
+  const { length } = values
+  const mean = Num.sumAll(values) / length
+  const variance = Num.sumAll(values.map((value) => (value - mean) ** 2)) / (length - 1)
+  return length < 2 ? shown(mean, 3) : `${shown(mean, 3)} ± ${shown(Math.sqrt(variance / length), 3)}`
+}
+
+/**
+ * The table of a scenario in which each row is followed by that of another checkout. A generation counts as one
+ * measurement, since its `rounds` share what the compiler has made of its processes.
+ */
+export const comparisonTable = ({ rows }: Result, rounds: number): string =>
+  table([
+    ["", "CPU µs/op", "of the other", "CPU ÷ the other", "ops/s ÷ the other"],
+    ...Arr.chunksOf(rows, 2).map(([own, other = own]) => {
+      if (own.missing !== undefined) return [own.label, `missing: ${own.missing}`]
+      const compared = (measure: keyof Sample) => {
+        const ratios = Arr.zipWith(own.samples, other.samples, (a, b) => a[measure] / b[measure])
+        return withError(Arr.chunksOf(ratios, rounds).map(median))
+      }
+      const micros = [own, other].map((row) => shown(summary(row).cpuMicros, 2))
+      return [own.label, ...micros, compared("cpuMicros"), compared("opsPerSecond")]
+    })
+  ])
 
 /** A ratio or a number that must meet its target. */
 export interface Check {
@@ -221,6 +248,9 @@ export const checks = ({ bursts = [], memory, million, results, ring, startup }:
       ["putMany of 1,000", "redis-put-many", "many-on-redis", "ioredis-pipeline"]
     ].map(([command, scenario = "", contender = "", to = ""]) =>
       atLeast(`${command} on Redis: throughput, of ioredis`, 0.8, ratio(find(scenario), contender, to, "opsPerSecond"))
+    ),
+    ...["bentocache", "cache-manager"].map((to) =>
+      atMost(`a cached hit on Redis: CPU, of ${to}`, 1, ratio(find("redis-hit"), "hit-on-redis", to, "cpuMicros"))
     ),
     ...bursts.map(({ nodes, ratio }) => atMost(`20,000 puts at once, ${nodes}: time, of 64 at a time`, 1.5, ratio)),
     atMost("lookup in a ring of 1,000 nodes, 40 replicas, ns", 1000, largest?.lookupNanos),

@@ -210,6 +210,14 @@ export const scenarios: ReadonlyArray<Scenario> = [
     title: "40 B, 64 in flight, all hits",
     contenders: ["full", "store", "get-or-else", "near-cache"]
   },
+  {
+    ...get40,
+    name: "redis-hit",
+    title: "a cached hit, 40 B, 64 in flight, on Redis",
+    contenders: ["hit-on-redis", "bentocache", "cache-manager"],
+    on: "redis",
+    generations: 3
+  },
   ...(["get", "put"] as const).flatMap(
     (command): ReadonlyArray<Scenario> => [
       {

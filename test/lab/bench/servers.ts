@@ -122,16 +122,15 @@ const single = (command: string, args: (port: number) => ReadonlyArray<string>) 
     ([port = 0]) => port
   )
 
+const redisArgs = (port: number) => ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]
+
 /** Starts a Redis that keeps nothing on disk. Returns its port. */
-export const redis = single("redis-server", (port) => [
-  ...["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]
-])
+export const redis = single("redis-server", redisArgs)
 
 /** A Redis whose CPU time is known. */
 export const redisServer: Effect.Effect<Server, ProcessError, Scope.Scope> = Effect.gen(function* () {
   const [port = 0] = yield* freePorts(1)
-  const args = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]
-  return { node: `127.0.0.1:${port}`, cpu: cpuOf(yield* programOn("redis-server", [port], args)) }
+  return { node: `127.0.0.1:${port}`, cpu: cpuOf(yield* programOn("redis-server", [port], redisArgs(port))) }
 })
 
 /** Starts a memcached. Returns its port. */
