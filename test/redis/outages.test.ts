@@ -130,7 +130,7 @@ for (const server of ifInstalled(() => [Effect.flatMap(freePort, (port) => start
     > = [
       [
         "a script keeps it busy",
-        /BUSY Redis is busy running a script\)/,
+        /BUSY (Redis|Valkey) is busy running a script\)/,
         async ({ client }) => {
           await client.config("SET", "busy-reply-threshold", "1")
           const other = client.duplicate()
@@ -153,7 +153,7 @@ for (const server of ifInstalled(() => [Effect.flatMap(freePort, (port) => start
       ],
       [
         "it cannot write its snapshot",
-        /MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk\)/,
+        /MISCONF (Redis|Valkey) is configured to save RDB snapshots, but it's currently unable to persist to disk\)/,
         async ({ client }, dir) => {
           await client.config("SET", "save", "3600 1")
           rmSync(dir, { recursive: true })
