@@ -9,9 +9,12 @@ const mark = "\u0001"
 const lockPrefix = `${mark}lock:`
 const tagPrefix = `${mark}tag:`
 const prefixPrefix = `${mark}prefix:`
+const limitPrefix = `${mark}RateLimiter:`
 const generationKey = new RegExp(`^${mark}\\w+-generation:`)
 const userPrefix = `${mark}key:`
-const ownKey = new RegExp(`^(?:${userPrefix})*${mark}(?:lock|tag|prefix|KeyValueStore|Persistence|\\w+-generation):`)
+const ownKey = new RegExp(
+  `^(?:${userPrefix})*${mark}(?:lock|tag|prefix|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
+)
 
 /** Whether this package gives a key of that form a meaning of its own. */
 export const isOwn = (key: string): boolean => typeof key === "string" && key.charCodeAt(0) === 1 && ownKey.test(key)
@@ -37,7 +40,10 @@ export interface Space {
 }
 
 /** The part of the key space of one adapter's store. Throws if untyped code gives no name. */
-export const space = (adapter: "KeyValueStore" | "Persistence", ...names: ReadonlyArray<string>): Space => {
+export const space = (
+  adapter: "KeyValueStore" | "Persistence" | "RateLimiter",
+  ...names: ReadonlyArray<string>
+): Space => {
   for (const name of names) {
     if (typeof name === "string") continue
     throw new Cause.IllegalArgumentException(`a ${adapter} has a string as its prefix, as "my-app", not ${shown(name)}`)
@@ -51,13 +57,15 @@ export const space = (adapter: "KeyValueStore" | "Persistence", ...names: Readon
 }
 
 /** Whether near caches must not hold the key, because only its current value matters. */
-export const isVolatile = (key: string): boolean => key.startsWith(lockPrefix) || generationKey.test(key)
+export const isVolatile = (key: string): boolean =>
+  key.startsWith(lockPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
 
 /** Whether the key is that of a stamp that usually does not exist: near caches also hold its absence. */
 export const isStamp = (key: string): boolean => key.startsWith(tagPrefix) || key.startsWith(prefixPrefix)
 
 /** Whether the key is one that this package puts again and again, whatever its user does. */
-export const isOverwritten = (key: string): boolean => isStamp(key) || generationKey.test(key)
+export const isOverwritten = (key: string): boolean =>
+  isStamp(key) || key.startsWith(limitPrefix) || generationKey.test(key)
 
 /** The tag whose stamp has this key, if it is one. */
 export const tagOf = (key: string): string | undefined =>

@@ -45,7 +45,7 @@ export const modules: Names = {
     "HttpServerResponse"
   ]),
   ...moved("@effect/platform", "effect/persistence", ["KeyValueStore"]),
-  ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache"])
+  ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"])
 }
 
 /** Modules that tests replace by their own. */

@@ -1,0 +1,16 @@
+/** Shared limits in the form of Effect's store, which differs between its versions. */
+import * as RateLimiter from "@effect/experimental/RateLimiter"
+import * as Effect from "effect/Effect"
+import type { CountError } from "./RateCounts.js"
+import * as RateLimits from "./RateLimits.js"
+
+const storeError = (cause: CountError) => new RateLimiter.RateLimitStoreError({ message: cause.message, cause })
+
+export const make = Effect.fnUntraced(function* (prefix: string) {
+  const { fixedWindow, tokenBucket } = yield* RateLimits.make({ prefix, restsWhenFull: false })
+  return RateLimiter.RateLimiterStore.of({
+    fixedWindow: (request) => Effect.mapError(fixedWindow(request), storeError),
+    tokenBucket: (request) =>
+      Effect.mapBoth(tokenBucket(request), { onFailure: storeError, onSuccess: ([left]) => left })
+  })
+})
