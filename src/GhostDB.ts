@@ -593,9 +593,9 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * Expires all entries with one of the tags, for all processes and stores: see the option `tags` of stores. The value
    * of an effect that is running already goes to its current callers, and to nobody else. A string is one tag.
    *
-   * Nothing is deleted. Each tag has a small entry in the cluster, the time at which it was expired, and readers ignore what
-   * was loaded before. So it is as exact as the clocks of the processes agree, and behind a near cache it takes up to its
-   * `ttl`. If the node with that entry is lost, and no running process has seen it, expired values can come back.
+   * Nothing is deleted. Each tag has a small entry in the cluster, which this changes, and readers ignore what was
+   * loaded before the change, whatever their clocks say. If Redis or one of GhostDB's own servers loses that entry,
+   * and no running process has seen it, expired values can come back.
    *
    * @category caching
    * @since 0.1.0

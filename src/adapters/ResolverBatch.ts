@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import * as Calls from "../cache/Calls.js"
 import * as Fences from "../cache/Fences.js"
+import * as Marks from "../cache/Marks.js"
 import * as Outage from "../cache/Outage.js"
 import * as PerClient from "../cache/PerClient.js"
 import * as StoreKeys from "../cache/StoreKeys.js"
@@ -69,6 +70,10 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
     })
     yield* Effect.gen(function* () {
       const fences = ttl === 0 ? [] : yield* Fences.of(db, begun, false)
+      const start = yield* Marks.begin(
+        db,
+        ttl === 0 || missing.length === unserved.size ? [] : StoreKeys.stampsOf(store)
+      )
       const results = new Map(yield* ask(missing))
       const found = begun.flatMap((one, at) => {
         const result = results.get(one.request)
@@ -82,7 +87,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
           { ttl }
         )
       )
-      yield* Effect.catchAllCause(stored, (cause) =>
+      yield* Effect.catchAllCause(Marks.since(start, stored), (cause) =>
         Cause.isInterruptedOnly(cause)
           ? Effect.failCause(cause)
           : Outage.recordNotStored(db, found[0]?.request ?? "", cause)

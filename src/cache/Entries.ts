@@ -1,4 +1,5 @@
 /** The entries of a schema: what is made of values, and what is read back, for any number of keys. */
+import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -20,11 +21,11 @@ import * as ExactJson from "./ExactJson.js"
 import * as Freshness from "./Freshness.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
+import * as Marks from "./Marks.js"
 import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SafeDecode from "./SafeDecode.js"
 import * as SchemaKey from "./SchemaKey.js"
-import * as Stamps from "./Stamps.js"
 import type { OnDecodeError } from "./StoreOptions.js"
 import type { Name } from "./StoreStats.js"
 
@@ -138,31 +139,20 @@ export const examine = <A, R>(
   const { format, stampKeys } = entries
   const found = read.map((one) => Either.map(one, (found) => Fence.map(found, (json) => entryOf(entries, json))))
   if (!format.isExact) return Effect.succeed(found)
-  const stampsOf = (one: FindResult): ReadonlyArray<string> =>
-    Either.isRight(one) && Option.isSome(one.right) && Either.isRight(one.right.value.entry)
-      ? stampKeys(one.right.value.entry.right.tags)
-      : []
-  const wanted = new Set(found.flatMap(stampsOf))
-  if (wanted.size === 0) return Effect.succeed(found)
-  return Effect.map(Stamps.readKeptMany(db, [...wanted]), (stamps) =>
-    found.map((one) => {
-      const keys = stampsOf(one)
-      if (keys.length === 0) return one
-      const own = Either.all(keys.map((key) => stamps.get(key) ?? Either.right(Option.none())))
-      return Either.flatMap(own, (own) =>
-        Either.map(
-          one,
-          Option.map((found) => {
-            const loadedAt = Either.match(found.entry, {
-              onLeft: () => Number.POSITIVE_INFINITY,
-              onRight: ({ loadedAt }) => loadedAt
-            })
-            return { ...found, isEnded: own.some((stamp) => Stamps.hasEnded(stamp, loadedAt)) }
-          })
-        )
-      )
-    })
-  )
+  const marks = found.flatMap((one, at) => {
+    const own = Either.isRight(one) ? Option.getOrUndefined(one.right) : undefined
+    if (own?.entry._tag !== "Right") return []
+    const { loadedAt, seen, tags } = own.entry.right
+    const stamps = stampKeys(tags)
+    return stamps.length === 0 ? [] : [{ at, own, loadedAt, seen, stamps }]
+  })
+  if (marks.length === 0) return Effect.succeed(found)
+  return Effect.map(Marks.judge(db, marks), (verdicts) => {
+    for (const [{ at, own }, verdict] of Arr.zip(marks, verdicts)) {
+      found[at] = Either.map(verdict, (verdict) => Option.some({ ...own, ...verdict }))
+    }
+    return found
+  })
 }
 
 /** The entry of a key. */
@@ -294,17 +284,15 @@ const valuesOf = <A, R>(
 
 /** When values were loaded, and how long that took, in milliseconds. */
 export interface LoadTime {
-  readonly start: Stamps.LoadStart
+  /** Undefined for plain values, and for those of a `put`. */
+  readonly start: Marks.LoadStart | undefined
   readonly took: number
 }
 
 /** A value's JSON, and the entry to write. */
-export interface Prepared {
+export interface Prepared extends Marks.Marked {
   readonly json: Json
   readonly entry: ManyKeys.Entry & { readonly value: Json }
-  /** The keys of the stamps that can invalidate the entry, and the time that they are compared with. */
-  readonly stamps: ReadonlyArray<string>
-  readonly loadedAt: number
 }
 
 /** A value with its key: in the cluster, and as the user gave it. */
@@ -323,19 +311,18 @@ export interface Content extends Pick<EntryFormat.StoredEntry, "_tag" | "tags" |
 
 /** The entry of what is encoded. */
 export const wrap = <A, R>(
-  db: GhostDBService,
   { format, stampKeys }: Entries<A, R>,
   key: string,
   { _tag, json, lifetime, staleFor, tags, took }: Content,
-  start: Stamps.LoadStart,
+  start: Marks.LoadStart | undefined,
   now: number
 ): Prepared => {
   const stamps = stampKeys(tags)
-  const loadedAt = Stamps.loadedAt(db, start, stamps)
+  const { loadedAt, seen } = start === undefined || stamps.length === 0 ? Marks.none : Marks.of(start, stamps)
   // Untyped code may cache a failure in any store: as plain JSON it would pass for a value.
   const { write } = _tag === "Value" || format.isExact ? format : EntryFormat.exact
-  const value = write({ _tag, json, expiresAt: now + lifetime, loadedAt, tags, took })
-  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, stamps, loadedAt }
+  const value = write({ _tag, json, expiresAt: now + lifetime, loadedAt, seen, tags, took })
+  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, stamps, loadedAt, seen }
 }
 
 /**
@@ -352,7 +339,8 @@ export const prepare = <A, R>(
   Effect.flatMap(Effect.clock, (clock) => {
     const { lifetimeOf, refreshAhead, staleFor, tagsOf } = freshness
     const took = refreshAhead > 0 ? Math.max(Math.round(time.took), 1) : 0
-    type Made = Exit.Exit<Prepared | undefined, ParseResult.ParseError>
+    type Made = Exit.Exit<(Content & { readonly key: string }) | undefined, ParseResult.ParseError>
+    const stamps: Array<string> = []
     const make = ({ id, key, value }: Keyed<A>): Effect.Effect<Made, ParseResult.ParseError, R> => {
       let lifetime: number
       let tags: ReadonlyArray<string>
@@ -363,17 +351,27 @@ export const prepare = <A, R>(
       } catch (defect) {
         return Fibers.succeed(Exit.die(defect))
       }
-      const entry = (json: Json, lifetime: number): Made => {
-        const content = { _tag: "Value", json, lifetime, staleFor, tags, took } as const
-        return Exit.succeed(wrap(db, entries, key, content, time.start, clock.unsafeCurrentTimeMillis()))
-      }
+      stamps.push(...entries.stampKeys(tags))
+      const entry = (json: Json, lifetime: number): Made =>
+        Exit.succeed({ _tag: "Value", key, json, lifetime, staleFor, tags, took })
       const json = entries.encode(key, value)
       const known = freshness.jitter === 0 ? Fibers.resultOf(json) : undefined
       return known?._tag === "Right"
         ? Fibers.succeed(entry(known.right, lifetime))
         : Effect.zipWith(json, Freshness.jittered(lifetime, freshness), entry)
     }
-    return Effect.map(ManyKeys.eithers(values.map(make)), (all) =>
-      all.map((one): Made => (Either.isLeft(one) ? Exit.fail(one.left) : one.right))
+    const made = ManyKeys.eithers(values.map(make))
+    const wrapped = (start: LoadTime["start"]) =>
+      Effect.map(made, (all) => {
+        const now = clock.unsafeCurrentTimeMillis()
+        return all.map((one) =>
+          Either.isLeft(one)
+            ? Exit.fail(one.left)
+            : Exit.map(one.right, (made) => made && wrap(entries, made.key, made, start, now))
+        )
+      })
+    if (stamps.length === 0 || !entries.format.isExact) return wrapped(undefined)
+    return Effect.flatMap(time.start === undefined ? Marks.given : Effect.succeed(time.start), (start) =>
+      Effect.zipRight(Marks.complete(db, start, stamps), wrapped(start))
     )
   })

@@ -3,7 +3,7 @@
  *
  * With `expiry: "server"` an entry is only the value's encoded JSON. With `expiry: "exact"` it is `{ "value": <JSON>,
  * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
- * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"`, the time when the effect started,
+ * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `Marks`),
  * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
  * `{ "failure": null, "expiresAt": 1, "absentUntil": … }`, which every release can take for a miss. For the member
  * `"versions"`, see `Versions`.
@@ -16,29 +16,24 @@ import * as Schema from "effect/Schema"
 import type { Json } from "../model/Json.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Withheld from "../telemetry/Withheld.js"
+import type { Mark, Verdict } from "./Marks.js"
 
 /** An entry as stored; its value or failure is still encoded. */
-export interface StoredEntry {
+export interface StoredEntry extends Mark {
   readonly _tag: "Value" | "Failure" | "Absence"
   readonly json: unknown
   /** `Infinity` for never. */
   readonly expiresAt: number
-  /** Comparable with stamps; `-Infinity` if the entry has no such time. */
-  readonly loadedAt: number
   readonly tags: ReadonlyArray<string>
   /** The duration of the effect, in milliseconds; 0 if the entry does not have it. */
   readonly took: number
 }
 
 /** What a node stored under a key. */
-export interface Found {
+export interface Found extends Verdict {
   readonly json: Json
   /** The entry, or why it is not valid. */
   readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
-  /** Whether a stamp has invalidated the entry: one of its tags was expired, or the store was cleared. */
-  readonly isEnded: boolean
-  /** When a stamp has made it stale, in milliseconds since the epoch; `Infinity` if none has. */
-  readonly staleSince: number
 }
 
 /** Writes and reads entries of one format. */
@@ -69,6 +64,7 @@ const value = <J>(json: J, expiresAt: number): StoredEntry & { readonly json: J 
   json,
   expiresAt,
   loadedAt: Number.NEGATIVE_INFINITY,
+  seen: noTags,
   tags: noTags,
   took: 0
 })
@@ -82,6 +78,7 @@ interface Envelope {
   readonly expiresAt: number | null
   readonly absentUntil?: number | null
   readonly loadedAt?: number
+  readonly seen?: unknown
   readonly tags?: ReadonlyArray<string>
   readonly took?: number
 }
@@ -134,14 +131,16 @@ export const exact: Format = {
       json: isValue ? json.value : json.failure,
       expiresAt: (isAbsence ? json.absentUntil : json.expiresAt) ?? Number.POSITIVE_INFINITY,
       loadedAt: json.loadedAt ?? Number.NEGATIVE_INFINITY,
+      seen: Array.isArray(json.seen) && isTags(json.seen) ? json.seen : noTags,
       tags: json.tags ?? noTags,
       took: json.took ?? 0
     })
   },
-  write: ({ _tag, expiresAt, json, loadedAt, tags, took }) => ({
+  write: ({ _tag, expiresAt, json, loadedAt, seen, tags, took }) => ({
     ...(_tag === "Value" ? { value: json } : { failure: json }),
     ...(_tag === "Absence" ? { ...nothing, absentUntil: endOf(expiresAt) } : { expiresAt: endOf(expiresAt) }),
     ...(Number.isFinite(loadedAt) ? { loadedAt } : {}),
+    ...(seen.length > 0 ? { seen } : {}),
     ...(tags.length > 0 ? { tags } : {}),
     ...(took > 0 ? { took } : {})
   }),

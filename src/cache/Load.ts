@@ -14,8 +14,8 @@ import * as Freshness from "./Freshness.js"
 import * as LoadedValues from "./LoadedValues.js"
 import * as Lock from "./Lock.js"
 import type { Loading, Lookup, LookupError, Missing, Outcome } from "./Lookup.js"
+import * as Marks from "./Marks.js"
 import * as Outage from "./Outage.js"
-import * as Stamps from "./Stamps.js"
 
 /** The time limit of background work, in milliseconds. */
 const backgroundLimit = 60_000
@@ -100,7 +100,7 @@ const failed = <A, E>(error: LookupError): Outcome<A, E> => ({ _tag: "Failed", c
 
 /** Loads a key when it is this process's turn, unless another process has stored an answer meanwhile. */
 const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<Outcome<A, E>, never, R> => {
-  const { clock, db, entries, freshness, source } = lookup
+  const { calls, clock, db, entries, freshness, source } = lookup
   const { lock, onOutage } = freshness
   if (lock === undefined || one.outage !== undefined) return runOne(lookup, one)
   // What was read before the turn came may have changed.
@@ -118,7 +118,14 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
     db,
     key: one.key,
     options: lock,
-    lookup: answered,
+    // Callers may have joined after the answer was read.
+    lookup: Effect.tap(answered, (answer) =>
+      Effect.sync(() => {
+        if (Option.isNone(answer)) return
+        calls.loaded([one])
+        calls.refuse(one.call)
+      })
+    ),
     compute: (isReachable) => runOne(lookup, latest, isReachable || onOutage === "fail"),
     onOutage: (error) => (onOutage === "fail" ? Effect.fail(error) : Outage.record(db, error))
   })
@@ -150,7 +157,9 @@ const run = <A, E, R>(
     // What tells afterwards whether a key was written, or a tag expired, while the source was asked.
     const isStored = freshness.longest > 0 || freshness.absenceLifetime > 0 || freshness.failures !== undefined
     const fences = isStored ? yield* Fences.of(db, served, entries.format.isExact) : []
-    const start = yield* Stamps.begin(db)
+    const known = served.map(({ found }) => found?.known)
+    const isMarked = isStored && entries.format.isExact && served.length > 0
+    const start = isMarked ? yield* Marks.begin(db, entries.stampKeys(freshness.fixedTags), known) : undefined
 
     const isRefresh = led[0]?.call.kind === "refresh"
     const isAlone = isRefresh || freshness.lock !== undefined || Number.isFinite(freshness.hard)

@@ -1,7 +1,6 @@
 /** Stores what a load has brought: values, the absence of values, or a failure. Its callers get that in any case. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type { StoreResult } from "../model/GhostDBService.js"
@@ -10,9 +9,9 @@ import * as Entries from "./Entries.js"
 import * as ExactJson from "./ExactJson.js"
 import type { Loading, Lookup, Outcome } from "./Lookup.js"
 import * as ManyKeys from "./ManyKeys.js"
+import * as Marks from "./Marks.js"
 import * as Outage from "./Outage.js"
 import * as PerClient from "./PerClient.js"
-import * as Stamps from "./Stamps.js"
 import * as Versions from "./Versions.js"
 
 /** A run of the source that has ended. */
@@ -121,13 +120,13 @@ const storeFailure = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, caus
 
 /** The entries of keys that have no value, with the tags that need none. */
 const withoutValues = <A, E, R>(
-  { clock, db, entries, freshness }: Lookup<A, E, R>,
+  { clock, entries, freshness }: Lookup<A, E, R>,
   { keys, start }: Loaded<A, E>,
   content: Pick<Entries.Content, "_tag" | "json" | "lifetime">
 ): ReadonlyArray<Write> => {
   const whole = { ...content, tags: freshness.fixedTags, staleFor: 0, took: 0 }
   const now = clock.unsafeCurrentTimeMillis()
-  return keys.map((one) => ({ ...one, ...Entries.wrap(db, entries, one.key, whole, start, now) }))
+  return keys.map((one) => ({ ...one, ...Entries.wrap(entries, one.key, whole, start, now) }))
 }
 
 const outageOf = (answer: ManyKeys.KeyResult<StoreResult> | undefined) =>
@@ -162,9 +161,9 @@ const put = <A, E, R>(
 
 /** Refuses calls whose tag may have expired during the load: callers that joined it may have begun after that. */
 const checkStamps = <A, E, R>({ calls, db }: Lookup<A, E, R>, joined: ReadonlyArray<Write>): Effect.Effect<void> =>
-  Effect.map(Stamps.readKeptMany(db, [...new Set(joined.flatMap(({ stamps }) => stamps))]), (found) => {
-    for (const { call, loadedAt, stamps } of joined) {
-      const own = Either.all(stamps.flatMap((key) => found.get(key) ?? []))
-      if (Either.isLeft(own) || own.right.some((stamp) => Stamps.hasEnded(stamp, loadedAt))) calls.refuse(call)
+  Effect.map(Marks.judge(db, joined), (verdicts) => {
+    for (const [at, { call }] of joined.entries()) {
+      const verdict = verdicts[at]
+      if (verdict?._tag !== "Right" || verdict.right.isEnded) calls.refuse(call)
     }
   })

@@ -118,7 +118,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
       // Whoever clears the namespace later makes another one. In an outage nobody does, since that would end all values.
       const current = Option.isSome(stamp)
         ? stamp
-        : Option.flatten(yield* Effect.option(Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation))))
+        : yield* Effect.option(Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation)))
       const generation = Option.getOrUndefined(current)?.id
       const missed = Array.from(missing, ([key, found]) => ({
         key,
@@ -171,14 +171,12 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
         return { key: space.entry(key), value: json, ttl, refill: refills?.end(fiber, space.entry(key), now) }
       })
       const isLoaded = checked.every(({ refill }) => refill !== undefined)
-      const stamp = isLoaded ? Option.none() : yield* Stamps.readOrMake(db, space.generation)
-      if (Option.isNone(stamp) && !isLoaded) return "NOT_STORED"
-      const current = Option.getOrUndefined(stamp)?.id
+      const current = isLoaded ? "" : (yield* Stamps.readOrMake(db, space.generation)).id
       const answers = yield* many.put(
         checked.map(({ key, refill, ttl, value }) => ({
           key,
           value: {
-            generation: refill?.generation ?? current ?? "",
+            generation: refill?.generation ?? current,
             value,
             expiresAt: Number.isFinite(ttl) ? now + ttl : null
           },

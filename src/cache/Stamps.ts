@@ -1,12 +1,10 @@
 /**
- * Stamps: entries of this package that invalidate older entries. GhostDB cannot list keys, so a reader compares each entry
- * with the stamps that apply to it.
+ * Stamps: entries of this package that end other entries. GhostDB cannot list keys, so a reader compares each entry
+ * with the stamps that apply to it: see `Marks`.
  *
- * A stamp is `{ "at": <milliseconds since the epoch>, "id": <random> }`, and the latest one is valid. A node that was down
- * may return with an older stamp. A process that has seen the later one ignores the older one, and writes the later one again
- * when it reads the older one or a node returns. A node of this package says since when it knows of all writes: where it has no stamp,
- * entries from before count as ended. One gap remains with other servers: if the node of a stamp is lost for good or evicts it, and no
- * process that has seen it still runs, invalidated entries become valid again.
+ * A stamp is `{ "at": <milliseconds since the epoch>, "id": <random> }`, and later than the one that it replaces. A
+ * process that finds an earlier one than it remembers, or none, writes a new one: the server has lost at least one. A
+ * node of this package needs no such help, since it gives the lack of a stamp another name when it may have lost one.
  */
 
 import * as Clock from "effect/Clock"
@@ -24,11 +22,12 @@ import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { Lru } from "../runtime/Lru.js"
 import * as Calls from "./Calls.js"
+import * as Fences from "./Fences.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as PerClient from "./PerClient.js"
 
-/** The time at which entries were invalidated. */
+/** The `id` of one that keeps stale values begins with that of the last one that did not, and a `~`. */
 export interface Stamp {
   readonly at: number
   readonly id: string
@@ -39,82 +38,128 @@ const decode = Schema.decodeUnknownOption(Schema.Struct({ at: Schema.Finite, id:
 /** The maximum number of stamps that a process remembers; the least recently used are dropped. */
 const capacity = 10_000
 
-/** When loading started: the time, and which stamps this process knew then. */
-export interface LoadStart {
-  readonly at: number
-  readonly known: number
+/** Stands for a stamp that is not there. One from until `at` may have been lost. */
+const lackOf = (fence: Fence.Fence | undefined): Stamp => {
+  const since = fence?.since ?? Number.NaN
+  return Number.isNaN(since) ? unnamedLack : { at: since - 1, id: `?${fence?.lack}` }
 }
+
+/** On servers that do not tell whether they have lost one. */
+export const unnamedLack: Stamp = { at: Number.NEGATIVE_INFINITY, id: "?" }
+
+export const isLack = (id: string): boolean => id.startsWith("?") && !id.includes("~")
+
+/** The id of the last stamp that kept no stale values. */
+export const hardOf = (id: string): string => id.split("~", 1)[0] ?? id
 
 /** The stamps that this process knows, for one client. */
 class Memory {
   readonly #latest = new Lru<string, { readonly stamp: Stamp; readonly order: number }>(capacity)
-  #order = 0
-  /** The latest `loadedAt` that this process has given to an entry. It is later than the current time if the clock was set back. */
-  #newest = Number.NEGATIVE_INFINITY
+  /** How many stamps it has learned of. */
+  order = 0
   isHealing = false
 
   latest(key: string): Stamp | undefined {
     return this.#latest.get(key)?.stamp
   }
 
-  entries(): ReadonlyArray<readonly [key: string, stamp: Stamp]> {
-    return Array.from(this.#latest, ([key, { stamp }]) => [key, stamp])
+  keys(): ReadonlyArray<string> {
+    return Array.from(this.#latest, ([key]) => key)
   }
 
   remember(key: string, stamp: Stamp): void {
-    this.#latest.set(key, { stamp, order: this.#order++ })
+    this.#latest.set(key, { stamp, order: this.order++ })
   }
 
-  begin(now: number): LoadStart {
-    return { at: now, known: this.#order }
+  /** Whether it knew the latest stamp of a key when {@link order} had this value. */
+  knew(key: string, order: number): boolean {
+    return (this.#latest.get(key)?.order ?? order) < order
   }
 
-  /** The `loadedAt` of an entry: later than all its stamps that were known at the start, even if their times are equal. */
-  loadedAt({ at, known }: LoadStart, keys: ReadonlyArray<string>): number {
-    let loadedAt = at
-    let endsAt = Number.POSITIVE_INFINITY
-    for (const key of keys) {
-      const latest = this.#latest.get(key)
-      if (latest === undefined) continue
-      if (latest.order < known) loadedAt = Math.max(loadedAt, latest.stamp.at + 1)
-      // A stamp that arrived since the start invalidates the entry, even if an older one has the same time.
-      else if (latest.stamp.at >= at) endsAt = Math.min(endsAt, latest.stamp.at)
-    }
-    const own = Math.min(loadedAt, endsAt)
-    this.#newest = Math.max(this.#newest, own)
-    return own
-  }
-
-  /** A stamp with the current time, but later than the known one, and not earlier than any entry that this process has written. */
-  next(key: string, now: number): Stamp {
-    return { at: Math.max(now, this.#newest, (this.latest(key)?.at ?? now - 1) + 1), id: crypto.randomUUID() }
+  /** A stamp with the current time, but later than the known one. It keeps what `kept` has not ended, as stale. */
+  next(key: string, now: number, kept?: Stamp): Stamp {
+    const id = `${kept === undefined ? "" : `${hardOf(kept.id)}~`}${crypto.randomUUID()}`
+    return { at: Math.max(now, (this.latest(key)?.at ?? now - 1) + 1), id }
   }
 }
 
 const memories = /* @__PURE__ */ PerClient.slot(() => new Memory())
 
-const memoryOf = (db: GhostDBService) => memories(PerClient.of(db))
+export const memoryOf = (db: GhostDBService): Memory => memories(PerClient.of(db))
 
 const isLater = (one: Stamp, other: Stamp) => one.at > other.at || (one.at === other.at && one.id > other.id)
 
-/** Must be called before loading anything that stamps can invalidate. */
-export const begin = (db: GhostDBService): Effect.Effect<LoadStart> =>
-  Effect.map(Clock.currentTimeMillis, (now) => memoryOf(db).begin(now))
+type Read = ManyKeys.KeyResult<Stamp>
 
-/** The `loadedAt` of an entry that the stamps with these keys can invalidate. */
-export const loadedAt = (db: GhostDBService, start: LoadStart, keys: ReadonlyArray<string>): number =>
-  keys.length === 0 ? Number.NEGATIVE_INFINITY : memoryOf(db).loadedAt(start, keys)
+/** The stamp that a server holds. It is remembered if it is later than the known one. */
+const see = (memory: Memory, key: string, found: Option.Option<Json>): Stamp => {
+  const stamp = Option.getOrUndefined(Option.flatMap(found, decode))
+  if (stamp === undefined) return lackOf(Fence.of(found))
+  if (isLater(stamp, memory.latest(key) ?? unnamedLack)) memory.remember(key, stamp)
+  return stamp
+}
 
-/** The `id` of a stamp that a node may have lost. */
-const lost = ""
+const isBehind = (memory: Memory, key: string, stamp: Stamp) => isLater(memory.latest(key) ?? stamp, stamp)
 
-/** Whether a stamp has ended what was loaded at a time. One that may be lost ends no entry without that time. */
-export const hasEnded = (stamp: Option.Option<Stamp>, loadedAt: number): boolean =>
-  Option.exists(stamp, ({ at, id }) => at >= loadedAt && (id !== lost || Number.isFinite(loadedAt)))
+/** What the servers hold, by key. An outage is never taken for the lack of a stamp. */
+const fetchMany = (db: GhostDBService, keys: ReadonlyArray<string>, fresh: boolean) => {
+  const read = ManyKeys.of(db).get(keys)
+  const isPlain = !fresh && !PerClient.of(db).failsOpen
+  return Effect.map(isPlain ? read : Intent.run({ fresh, strict: true }, read), (results) => {
+    const memory = memoryOf(db)
+    const stamps = new Map<string, Read>()
+    for (const [at, key] of keys.entries()) {
+      const result = results[at] ?? Either.right(Option.none())
+      stamps.set(
+        key,
+        Either.map(result, (found) => see(memory, key, found))
+      )
+    }
+    return stamps
+  })
+}
 
-const rewrite = (db: GhostDBService, key: string, { at, id }: Stamp) => Effect.ignore(db.put(key, { at, id }))
+/** The latest stamps, by key. With `fresh`, not those of a near cache or of a raft follower. */
+export const readMany = (
+  db: GhostDBService,
+  keys: ReadonlyArray<string>,
+  fresh: boolean
+): Effect.Effect<ReadonlyMap<string, Read>> =>
+  Effect.suspend(() => {
+    const memory = memoryOf(db)
+    const { order } = memory
+    return Effect.flatMap(fetchMany(db, keys, fresh), (stamps) => {
+      const behind = keys.filter((key) => {
+        const read = stamps.get(key)
+        return read?._tag === "Right" && isBehind(memory, key, read.right)
+      })
+      if (behind.length === 0) return Effect.succeed(stamps)
+      const later = fresh ? repair(db, behind, order) : readMany(db, behind, true)
+      return Effect.map(later, (later) => new Map([...stamps, ...later]))
+    })
+  })
 
-/** Writes the remembered stamps again whenever a node returns: it may have kept older ones. */
+/**
+ * Replaces the stamps that a server has lost: those that were known before they were read. Not by the remembered ones,
+ * which would bring back what a later stamp has ended.
+ */
+const repair = Effect.fnUntraced(function* (db: GhostDBService, keys: ReadonlyArray<string>, order: number) {
+  const memory = memoryOf(db)
+  const lost = keys.filter((key) => memory.knew(key, order))
+  // As early as can be: entries of release 0.1.0 go by the time.
+  const entries = lost.map((key) => declare(memory, key, memory.next(key, 0)))
+  const stamps = keys.map((key): Read => Either.right(memory.latest(key) ?? unnamedLack))
+  if (entries.length > 0) yield* ManyKeys.of(db).put(entries)
+  return ManyKeys.zip(keys, stamps)
+})
+
+/** The entry of a new stamp, which takes effect in this process even if it is not stored. */
+const declare = (memory: Memory, key: string, value: Stamp) => {
+  memory.remember(key, value)
+  return { key, value, ttl: Ttl.forever }
+}
+
+/** Reads the remembered stamps whenever a node returns: it may have kept older ones. */
 const heal = (db: GhostDBService): Effect.Effect<void> =>
   Effect.suspend(() => {
     const memory = memoryOf(db)
@@ -128,147 +173,84 @@ const heal = (db: GhostDBService): Effect.Effect<void> =>
         const before = live
         live = new Set(topology.live.map(({ node }) => node))
         const hasReturned = before.size > 0 && [...live].some((node) => !before.has(node))
-        return hasReturned
-          ? Effect.forEach(memory.entries(), ([key, stamp]) => rewrite(db, key, stamp), {
-              concurrency: 16,
-              discard: true
-            })
-          : Effect.void
+        return hasReturned ? readMany(db, memory.keys(), true) : Effect.void
       }),
       (healing) => PerClient.fork(state, healing),
       Effect.asVoid
     )
   })
 
-/** The stamp that a node holds. It is remembered if it is later than the known one. */
-const see = (db: GhostDBService, key: string, found: Option.Option<Json>): Option.Option<Stamp> => {
-  const memory = memoryOf(db)
-  const stamp = Option.flatMap(found, decode)
-  const remembered = memory.latest(key)
-  if (Option.isSome(stamp) && (remembered === undefined || isLater(stamp.value, remembered))) {
-    memory.remember(key, stamp.value)
-  }
-  return stamp
-}
-
-/** A node that has no stamp may have lost one from before the time since when it knows of all writes. */
-const lostStamp = (found: Option.Option<Json>): Option.Option<Stamp> => {
-  const since = Fence.of(found)?.since ?? Number.NaN
-  return Number.isFinite(since) ? Option.some({ at: since - 1, id: lost }) : Option.none()
-}
-
-/** The latest stamp for a key; none if there never was one, or it was lost. */
-export const read = (db: GhostDBService, key: string): Effect.Effect<Option.Option<Stamp>, NoMoreServers | KeyError> =>
-  Effect.flatMap(db.get(key), (found) => settle(db, key, found))
-
-/** The latest stamp for a key whose value has already been read: {@link read} without the request. */
-export const settle = (
-  db: GhostDBService,
-  key: string,
-  found: Option.Option<Json>
-): Effect.Effect<Option.Option<Stamp>> => Effect.suspend(() => latest(db, key, found, false))
-
 /**
- * The later one of the stamp that a node holds and the remembered one, which is written again if the node's is older; with
- * `isKept`, also if the node has lost it. Usually there is nothing to write, and the result needs no fiber.
- */
-const latest = (
-  db: GhostDBService,
-  key: string,
-  found: Option.Option<Json>,
-  isKept: boolean
-): Effect.Effect<Option.Option<Stamp>> => {
-  const stamp = see(db, key, found)
-  const remembered = memoryOf(db).latest(key)
-  const held = isKept && Option.isNone(stamp) ? lostStamp(found) : stamp
-  const isValid = Option.match(held, {
-    onNone: () => !isKept,
-    onSome: (stamp) => remembered === undefined || !isLater(remembered, stamp)
-  })
-  return remembered === undefined || isValid
-    ? Fibers.succeed(held)
-    : Effect.as(rewrite(db, key, remembered), Option.some(remembered))
-}
-
-/** {@link read} for many keys, but lost stamps are restored from memory and written again. */
-export const readKeptMany = (
-  db: GhostDBService,
-  keys: ReadonlyArray<string>
-): Effect.Effect<ReadonlyMap<string, Either.Either<Option.Option<Stamp>, NoMoreServers | KeyError>>> =>
-  Effect.flatMap(ManyKeys.of(db).get(keys), (results) =>
-    Effect.map(
-      ManyKeys.eithers<Option.Option<Stamp>, NoMoreServers | KeyError, never>(
-        keys.map((key, index) => {
-          const result = results[index]
-          return result !== undefined && Either.isLeft(result)
-            ? Fibers.fail(result.left)
-            : latest(db, key, result?.right ?? Option.none(), true)
-        })
-      ),
-      (stamps) => ManyKeys.zip(keys, stamps)
-    )
-  )
-
-/** Makes a stamp later than any that this process knows. It takes effect in this process even if it is not stored. */
-const declare = (db: GhostDBService, key: string): Effect.Effect<Stamp> =>
-  Effect.flatMap(Clock.currentTimeMillis, (now) => {
-    const memory = memoryOf(db)
-    const stamp = memory.next(key, now)
-    memory.remember(key, stamp)
-    // Later callers must not get a value whose loading started before the stamp.
-    Calls.of(PerClient.of(db)).retire()
-    return Effect.as(heal(db), stamp)
-  })
-
-/**
- * Makes stamps later than the stored ones, which it reads first because clocks may differ. Reading and writing share one
- * deadline: if reading has used it up, nothing is written.
+ * Makes stamps later than the stored ones, which it reads first because clocks may differ. Reading and writing share
+ * one deadline: if reading has used it up, nothing is written. `keepStale` is given up for a stamp that others write
+ * during all `attempts`, or that was lost: that one may have kept nothing.
  */
 export const renew = (
   db: GhostDBService,
   keys: ReadonlyArray<string>,
-  _keepStale = false
+  keepStale = false,
+  attempts = 3
 ): Effect.Effect<void, NoMoreServers | KeyError> =>
   Effect.gen(function* () {
-    const many = ManyKeys.of(db)
-    const clock = yield* Effect.clock
+    const [door, memory, clock] = [PerClient.of(db), memoryOf(db), yield* Effect.clock]
     const startedAt = Fibers.now(clock)
-    const found = yield* many.get(keys)
-    const stamps = yield* Effect.forEach(keys, (key, index) => {
-      const current = found[index]
-      if (current !== undefined && Either.isRight(current)) see(db, key, current.right)
-      return Effect.map(declare(db, key), (value) => ({ key, value, ttl: Ttl.forever }))
+    const fences = keepStale
+      ? yield* Fences.of(
+          db,
+          keys.map((key) => ({ key })),
+          false
+        )
+      : []
+    const found = yield* fetchMany(db, keys, true)
+    const now = yield* Clock.currentTimeMillis
+    const entries = keys.map((key, at) => {
+      const read = found.get(key)
+      const kept = keepStale && read?._tag === "Right" && !isBehind(memory, key, read.right) ? read.right : undefined
+      const stamp = memory.next(key, now, kept)
+      if (kept === undefined) return { ...declare(memory, key, stamp), fence: undefined }
+      const fence = fences[at]
+      return { key, value: stamp, ttl: Ttl.forever, fence: fence && Fence.forWrite(fence) }
     })
-    const isLate = Fibers.now(clock) >= startedAt + PerClient.of(db).shared.deadline
-    yield* fromEither(Either.all(isLate ? found : yield* Intent.run({ startedAt }, many.put(stamps))))
+    // Later callers must not get a value whose loading started before the stamp.
+    Calls.of(door).retire()
+    yield* heal(db)
+    if (Fibers.now(clock) >= startedAt + door.shared.deadline)
+      yield* fromEither(Either.all(door.failsOpen ? [] : [...found.values()]))
+    yield* fromEither(Either.all(yield* Intent.run({ startedAt }, ManyKeys.of(db).put(entries))))
+    const refused = entries.flatMap(({ fence, key }) => (fence?.isOutdated === true ? key : []))
+    if (refused.length > 0) yield* renew(db, refused, keepStale && attempts > 1, attempts - 1)
   })
 
-/**
- * The latest stamp for a key, or a new one if there is none. None if neither is possible. If several processes make one at
- * the same time, one of them wins.
- */
-export const readOrMake = (
+/** The latest stamp for a key whose value has been read; none if there never was one, or it was lost. */
+export const settle = (
   db: GhostDBService,
-  key: string
-): Effect.Effect<Option.Option<Stamp>, NoMoreServers | KeyError> =>
-  Effect.flatMap(read(db, key), (current) => {
-    if (Option.isSome(current)) return Effect.succeed(current)
-    return Effect.flatMap(Clock.currentTimeMillis, (now) => {
-      const memory = memoryOf(db)
-      const stamp = memory.next(key, now)
-      return Effect.flatMap(db.add(key, { at: stamp.at, id: stamp.id }), (added) => {
-        if (added === "STORED") {
-          memory.remember(key, stamp)
-          return Effect.succeedSome(stamp)
-        }
-        // Another process has just made one, or the reply was lost; otherwise the stored value is not a stamp.
-        return Effect.flatMap(read(db, key), (other) =>
-          Option.isSome(other)
-            ? Effect.succeed(other)
-            : Effect.flatMap(declare(db, key), ({ at, id }) =>
-                Effect.as(db.put(key, { at, id }), Option.some({ at, id }))
-              )
-        )
-      })
+  key: string,
+  found: Option.Option<Json>
+): Effect.Effect<Option.Option<Stamp>> =>
+  Effect.suspend(() => {
+    const memory = memoryOf(db)
+    const stamp = see(memory, key, found)
+    if (isLack(stamp.id)) return Effect.succeedNone
+    if (!isBehind(memory, key, stamp)) return Effect.succeedSome(stamp)
+    return Effect.map(readMany(db, [key], true), (stamps) => {
+      const read = stamps.get(key)
+      return read?._tag === "Right" && !isLack(read.right.id) ? Option.some(read.right) : Option.none()
     })
+  })
+
+/** The latest stamp for a key, or a new one if there is none. Of several that are made at the same time, one wins. */
+export const readOrMake = (db: GhostDBService, key: string): Effect.Effect<Stamp, NoMoreServers | KeyError> =>
+  Effect.gen(function* () {
+    const read = Effect.flatMap(db.get(key), (found) => settle(db, key, found))
+    const current = yield* read
+    if (Option.isSome(current)) return current.value
+    const memory = memoryOf(db)
+    const { at, id } = memory.next(key, yield* Clock.currentTimeMillis)
+    if ((yield* db.add(key, { at, id })) !== "STORED") {
+      // Another process has just made one, or the reply was lost; otherwise the stored value is not a stamp.
+      const other = yield* read
+      if (Option.isSome(other)) return other.value
+      yield* db.put(key, { at, id })
+    }
+    return see(memory, key, Option.some({ at, id }))
   })

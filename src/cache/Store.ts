@@ -82,7 +82,12 @@ type Methods = Readonly<Record<keyof StoreOf<never, never>, unknown>>
 
 const methods = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>): Methods => {
   const bound = withClient(parts, (client) => Effect.succeed(methods({ ...parts, client })))
-  return StoreKeys.carry({ ...reads(parts), ...writes(parts), ...loads(parts), ...ends(parts), bound }, parts.keyOf)
+  const stamps = () => parts.entries.stampKeys(parts.entries.freshness.fixedTags)
+  return StoreKeys.carry(
+    { ...reads(parts), ...writes(parts), ...loads(parts), ...ends(parts), bound },
+    parts.keyOf,
+    stamps
+  )
 }
 
 const withClient = <Self, B, E, R>(

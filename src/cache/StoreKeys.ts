@@ -48,8 +48,19 @@ const canonical = (part: unknown): string => {
 /** Where a store has the function that makes its keys, for the adapters of any copy of the package. */
 const id: unique symbol = Symbol.for("effect-ghostdb/StoreKeys")
 
-export const carry = <S extends object, K>(store: S, keyOf: (id: K) => string): S =>
-  Object.assign(store, { [id]: keyOf })
+const stampsId: unique symbol = Symbol.for("effect-ghostdb/StoreKeys/stamps")
+
+export const carry = <S extends object, K>(
+  store: S,
+  keyOf: (id: K) => string,
+  stamps: () => ReadonlyArray<string>
+): S => Object.assign(store, { [id]: keyOf, [stampsId]: stamps })
+
+/** The keys of the stamps that can end all entries of a store. */
+export const stampsOf = (store: object): ReadonlyArray<string> => {
+  const own: unknown = Reflect.get(store, stampsId)
+  return typeof own === "function" ? own() : []
+}
 
 /** The key of an entry in the cluster; a hand-written store has no prefix. */
 export const keyOf = (store: object, key: unknown): string => {

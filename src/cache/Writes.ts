@@ -19,6 +19,7 @@ import * as Fences from "./Fences.js"
 import * as Freshness from "./Freshness.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
+import * as Marks from "./Marks.js"
 import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as Stamps from "./Stamps.js"
@@ -33,35 +34,33 @@ const write = <A, R>(
   values: ReadonlyArray<Keyed<A>>,
   freshness: Freshness.Freshness<A>
 ): Effect.Effect<Array<Either.Either<StoreResult, Errors>>, never, R> =>
-  Effect.flatMap(Stamps.begin(db), (start) => {
-    return Effect.flatMap(prepare(db, entries, values, freshness, { start, took: 0 }), (prepared) => {
-      const results: Array<Either.Either<StoreResult, Errors>> = []
-      const writes: Array<Prepared["entry"]> = []
-      const places: Array<number> = []
-      for (const [at, exit] of prepared.entries()) {
-        if (Exit.isFailure(exit)) {
-          const error = Cause.failureOrCause(exit.cause)
-          if (Either.isRight(error)) return Effect.failCause(error.right)
-          results.push(Either.left(error.left))
-        } else {
-          results.push(Either.right("NOT_STORED"))
-          if (exit.value === undefined) continue
-          writes.push(exit.value.entry)
-          places.push(at)
-        }
+  Effect.flatMap(prepare(db, entries, values, freshness, { start: undefined, took: 0 }), (prepared) => {
+    const results: Array<Either.Either<StoreResult, Errors>> = []
+    const writes: Array<Prepared["entry"]> = []
+    const places: Array<number> = []
+    for (const [at, exit] of prepared.entries()) {
+      if (Exit.isFailure(exit)) {
+        const error = Cause.failureOrCause(exit.cause)
+        if (Either.isRight(error)) return Effect.failCause(error.right)
+        results.push(Either.left(error.left))
+      } else {
+        results.push(Either.right("NOT_STORED"))
+        if (exit.value === undefined) continue
+        writes.push(exit.value.entry)
+        places.push(at)
       }
-      const { version } = entries.format
-      const written = reporting(
-        db,
-        writes.map(({ key }) => key),
-        version === undefined
-          ? commands[command](writes)
-          : Effect.flatMap(keepingOthers(db, version, writes, freshness.staleFor), commands[command])
-      )
-      return Effect.map(written, (answers) => {
-        for (const [i, answer] of answers.entries()) results[places[i] ?? 0] = answer
-        return results
-      })
+    }
+    const { version } = entries.format
+    const written = reporting(
+      db,
+      writes.map(({ key }) => key),
+      version === undefined
+        ? commands[command](writes)
+        : Effect.flatMap(keepingOthers(db, version, writes, freshness.staleFor), commands[command])
+    )
+    return Effect.map(written, (answers) => {
+      for (const [i, answer] of answers.entries()) results[places[i] ?? 0] = answer
+      return results
     })
   })
 
@@ -189,7 +188,7 @@ export const refresh = <A, E, R>(
   if (typeof key !== "string") return Effect.fail(new KeyError({ key, reason: "NotAString" }))
   const load = Effect.gen(function* () {
     const clock = yield* Effect.clock
-    const start = yield* Stamps.begin(db)
+    const start = yield* Marks.begin(db, entries.stampKeys(freshness.fixedTags))
     const startedAt = Fibers.now(clock)
     const value = yield* misuse.effect("refresh takes an effect", effect)
     const took = Fibers.now(clock) - startedAt

@@ -101,7 +101,7 @@ it.effect("a write waits while a run's value is being stored", () =>
 it.effect("no caller after a write joins a lookup that began while the write waited", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
-    const [stored, checked] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
+    const [stored, checked] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(true)]
     const slow = {
       ...db,
       put: ((key, value, ttl) => Effect.zipLeft(db.put(key, value, ttl), stored.await)) as typeof db.put,
@@ -112,6 +112,7 @@ it.effect("no caller after a write joins a lookup that began while the write wai
     const get = (value: number) => Effect.fork(inProcess(slow)(store.getOrElse("key", Effect.succeed(value))))
     const run = yield* get(1)
     yield* settle
+    yield* checked.close
     const write = yield* Effect.fork(inProcess(slow)(store.delete("key")))
     yield* settle
     const during = yield* get(2)
@@ -150,9 +151,10 @@ it.effect("nor one that has read the entry before the write reached the node", (
         if (isRetried) yield* cluster.inject("node", busy, { command: ["put", "delete"], times: 1 })
         const latency = isRetried ? "500 millis" : "1 second"
         yield* cluster.inject("node", { latency }, { command: ["put", "delete"] })
+        const writing = yield* Effect.fork(through(write))
+        yield* settle
         // A lookup reads the entry, and then whether its store was cleared.
         yield* cluster.inject("node", { latency: "600 millis" }, { command: "get" })
-        const writing = yield* Effect.fork(through(write))
         const during = yield* Effect.fork(through(store.getOrElse("key", Effect.die("there is a value"))))
         for (const _ of ["first attempt", "second attempt"]) {
           yield* settle

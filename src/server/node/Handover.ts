@@ -8,7 +8,7 @@ import type { Dialect } from "../../model/Dialect.js"
 import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
 import { Absences, keptForOthers } from "./Absences.js"
 import type { Fences } from "./Fences.js"
-import type { Keyspace } from "./Keyspace.js"
+import type { Keyspace, Write } from "./Keyspace.js"
 import type { RecentWrites } from "./RecentWrites.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
@@ -57,13 +57,6 @@ const atOf = (json: JsonText | undefined): number | undefined => {
   if (typeof stamp === "string") stamp = parse(stamp)
   return isRecord(stamp) && typeof stamp.at === "number" ? stamp.at : undefined
 }
-
-/**
- * Whether a stored stamp stays in place of one that a client remembers and writes again. One that keeps stale values,
- * as a `~` in its id says, gives way to any.
- */
-export const outlasts = (stored: JsonText | undefined, at: number): boolean =>
-  stored !== undefined && (atOf(stored) ?? at) > at && !stringOf(stored).includes("~")
 
 export class Handover {
   absences = new Absences()
@@ -141,19 +134,23 @@ export class Handover {
     this.settledAt = now
   }
 
-  /** A key was written elsewhere. Nobody can tell which of two stamps is the later one, so a third ends what both did. */
+  /** A stamp in place of two, of which nobody can tell the later one: it ends what both did. */
+  nextStamp(key: string, now: number): Write {
+    const at = Math.max(now, (atOf(this.entries.use(key, now)?.value) ?? 0) + 1)
+    const stamp = JSON.stringify({ at, id: crypto.randomUUID() })
+    const value = this.dialect === "v1" ? JSON.stringify(stamp) : stamp
+    return { _tag: "Put", key, entry: { value, expiresAt: Number.POSITIVE_INFINITY } }
+  }
+
+  /** A key was written elsewhere. */
   private forget(key: string, now: number): void {
-    const { entries } = this
     this.fences.written(key, isStamp(key))
-    if (key === keptForOthers) this.writes.allWritten()
-    else this.writes.written(key, now)
-    if (key === keptForOthers) this.absences.wasAway(now)
-    else if (!isStamp(key)) entries.apply({ _tag: "Delete", key }, now)
-    else {
-      const at = Math.max(now, (atOf(entries.use(key, now)?.value) ?? 0) + 1)
-      const stamp = JSON.stringify({ at, id: crypto.randomUUID() })
-      const value = this.dialect === "v1" ? JSON.stringify(stamp) : stamp
-      entries.apply({ _tag: "Put", key, entry: { value, expiresAt: Number.POSITIVE_INFINITY } }, now)
+    if (key === keptForOthers) {
+      this.absences.wasAway(now)
+      this.writes.allWritten()
+    } else {
+      this.entries.apply(isStamp(key) ? this.nextStamp(key, now) : { _tag: "Delete", key }, now)
+      this.writes.written(key, now)
     }
   }
 
