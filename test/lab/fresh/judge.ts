@@ -1,7 +1,7 @@
 /** Judges reads: none may get what a finished write had replaced. */
 
-/** A version that was read or written, in which way, and when the read began or the write had answered, in milliseconds. */
-export type Seen = readonly [key: number, version: number, way: string, at: number]
+/** A version that a process has read or written, and when the read began or the write had answered, in milliseconds. */
+export type Seen = readonly [key: number, version: number, way: string, at: number, by: string]
 
 /** What a process has seen. */
 export interface History {
@@ -45,6 +45,10 @@ class Writes {
     return this.all[from]?.first
   }
 }
+
+export const describe = ({ age, read: [key, version, way, at, by], write }: Old): string =>
+  `${by} got version ${version} of ${key} by ${way} at ${at.toFixed(1)}, ` +
+  `${age.toFixed(1)} ms after ${write[4]}'s ${write[2]} of version ${write[1]}`
 
 export class Judge {
   private readonly writes = new Map<number, Writes>()

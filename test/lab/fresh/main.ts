@@ -3,9 +3,11 @@
  *
  *   --seconds N     how long, default 40
  *   --seed N        of what the processes do, default 1
+ *   --pace N        the share of the usual reads and writes in a second, default 1
  *   --beside ROOT   every second process uses the sources of another release, in this folder
+ *   --instead ROOT  all of them do, to compare the loads
  *
- * Exits with 1 if a read was too old, and shows the ways of such reads.
+ * Exits with 1 if a read was too old, unless that release read or loaded it, or if a command failed without a fault.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
@@ -20,9 +22,9 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
 import { build } from "esbuild"
 import * as Random from "../simulation/Random.js"
-import { type History, Judge, type Old } from "./judge.js"
+import { describe, Judge, type Old } from "./judge.js"
 import { type Place, places } from "./places.js"
-import type { Work } from "./user.js"
+import type { Report, Work } from "./user.js"
 import { keyCount } from "./ways.js"
 
 const { positionals, values } = parseArgs({
@@ -30,16 +32,19 @@ const { positionals, values } = parseArgs({
   options: {
     seconds: { type: "string", default: "40" },
     seed: { type: "string", default: "1" },
+    pace: { type: "string", default: "1" },
+    instead: { type: "string" },
     beside: { type: "string" }
   }
 })
 const [mode = ""] = positionals
-const [seconds, seed] = [Number(values.seconds), Number(values.seed)]
+const [seconds, seed, pace] = [Number(values.seconds), Number(values.seed), Number(values.pace)]
+const release = values.instead ?? values.beside
 
 const processes = 5
 
 /** The longest life of a process, in seconds: one that begins knows nothing of what others have written. */
-const lifetime = 60
+const lifetime = 60 / pace
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 
@@ -100,30 +105,61 @@ const children = Effect.acquireRelease(
   (children) => Effect.sync(() => children.forEach((child) => void child.kill("SIGKILL")))
 )
 
-/** Counts, and the old reads by their way and that of the write. */
-class Verdict {
-  reads = 0
-  writes = 0
-  private readonly old = new Map<string, Array<number>>()
+/** Old reads of one kind. */
+class Tally {
+  count = 0
+  private oldest = 0
 
-  constructor(private readonly late: number) {}
+  add({ age }: Old): void {
+    this.count++
+    this.oldest = Math.max(this.oldest, age)
+  }
+
+  toString(): string {
+    return this.count === 0 ? "0" : `${this.count} (by up to ${Math.ceil(this.oldest)} ms)`
+  }
+}
+
+/** How many findings of a kind are printed. */
+const shown = 100
+
+class Verdict {
+  readonly old = new Tally()
+  errors = 0
+  private readonly withinBound = new Tally()
+  private readonly ofOthers = new Tally()
+  private reads = 0
+  private writes = 0
+
+  constructor(private readonly place: Place) {}
+
+  count({ errors, reads, writes }: Report): void {
+    this.reads += reads.length
+    this.writes += writes.length
+    for (const error of errors)
+      if (++this.errors <= shown && this.place.trouble === undefined) console.log(`  ${error}`)
+  }
 
   add(all: ReadonlyArray<Old>): void {
-    for (const { age, read, write } of all) {
-      if (age <= this.late) continue
-      const name = `${read[2]}, after ${write[2]}`
-      this.old.set(name, [...(this.old.get(name) ?? []), age])
+    for (const one of all) {
+      if (!Number.isInteger(one.read[1])) this.ofOthers.add(one)
+      else if (this.place.excuses?.(one) === true) this.withinBound.add(one)
+      else {
+        this.old.add(one)
+        if (this.old.count <= shown) console.log(`  ${describe(one)}`)
+      }
     }
   }
 
-  get count(): number {
-    return [...this.old.values()].reduce((sum, ages) => sum + ages.length, 0)
-  }
-
-  get lines(): ReadonlyArray<string> {
-    return [...this.old]
-      .sort(([, a], [, b]) => b.length - a.length)
-      .map(([name, ages]) => `  ${name}: ${ages.length}, by up to ${Math.ceil(Math.max(...ages))} ms`)
+  summary(loads: number): string {
+    return [
+      `${this.old} of ${this.reads} reads were old`,
+      ...(this.place.excuses === undefined ? [] : [`${this.withinBound} within the bound`]),
+      ...(release === undefined ? [] : [`${this.ofOthers} by the other release`]),
+      `${this.writes} writes`,
+      `${this.errors} errors`,
+      `${Math.round((1000 * loads) / this.reads)} loads for 1,000 reads`
+    ].join("; ")
   }
 }
 
@@ -132,13 +168,12 @@ const run = (start: (typeof places)[string][1]) =>
     const random = Random.make(seed, "main")
     const dir = yield* folder
     const own = yield* Effect.promise(() => bundle(dir, root, "user"))
-    const other =
-      values.beside === undefined ? own : yield* Effect.promise(() => bundle(dir, resolve(values.beside!), "other"))
+    const other = release === undefined ? own : yield* Effect.promise(() => bundle(dir, resolve(release), "other"))
     const { counts, url } = yield* source(random)
     const place: Place = yield* start(dir, random)
     const all = yield* children
     const judge = new Judge()
-    const verdict = new Verdict(place.late ?? 0)
+    const verdict = new Verdict(place)
     const end = performance.now() + seconds * 1000
     const live = (me: number) =>
       Effect.gen(function* () {
@@ -149,14 +184,18 @@ const run = (start: (typeof places)[string][1]) =>
           seed: random.int(0, 2 ** 31),
           me,
           processes,
+          pace,
+          isOther: values.instead !== undefined || (release !== undefined && me % 2 === 1),
           seconds: Math.min(left, random.between(lifetime / 6, lifetime))
         }
-        const child = fork(me % 2 === 0 ? own : other, [JSON.stringify(work)], { serialization: "advanced" })
+        const child = fork(work.isOther ? other : own, [JSON.stringify(work)], {
+          serialization: "advanced",
+          execArgv: []
+        })
         all.add(child)
-        child.on("message", (history: History) => {
-          verdict.reads += history.reads.length
-          verdict.writes += history.writes.length
-          judge.add(history)
+        child.on("message", (report: Report) => {
+          verdict.count(report)
+          judge.add(report)
         })
         const [code] = yield* Effect.promise(() => once(child, "exit"))
         all.delete(child)
@@ -167,7 +206,14 @@ const run = (start: (typeof places)[string][1]) =>
       (me) => Effect.repeat(live(me), { while: () => end - performance.now() > 1000 }),
       { concurrency: "unbounded", discard: true }
     )
-    const troubles = yield* Effect.fork(Effect.forever(place.trouble ?? Effect.never))
+    let faults = 0
+    const trouble = Effect.delay(
+      Effect.map(place.trouble ?? Effect.never, () => faults++),
+      1000 / pace
+    )
+    const troubles = yield* Effect.forkScoped(Effect.forever(trouble))
+    const print = Effect.suspend(() => Console.log(`${mode}: ${verdict.summary(counts.loads)}; ${faults} faults`))
+    yield* Effect.forkScoped(Effect.forever(Effect.delay(print, "5 minutes")))
     // What was written a while ago is known by now.
     const judging = yield* Effect.fork(
       Effect.forever(
@@ -180,12 +226,8 @@ const run = (start: (typeof places)[string][1]) =>
     yield* Effect.raceFirst(lives, Fiber.join(troubles))
     yield* Fiber.interrupt(judging)
     verdict.add(judge.old())
-    const rate = Math.round((1000 * counts.loads) / verdict.reads)
-    yield* Console.log(
-      `${mode}: ${verdict.count} of ${verdict.reads} reads were old; ${verdict.writes} writes, ${rate} loads for 1,000 reads`
-    )
-    for (const line of verdict.lines) yield* Console.log(line)
-    if (verdict.count > 0) process.exitCode = 1
+    yield* print
+    if (verdict.old.count > 0 || (verdict.errors > 0 && place.trouble === undefined)) process.exitCode = 1
   }).pipe(Effect.scoped)
 
 const place = places[mode]

@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url"
 import { Effect, type Scope } from "effect"
 import * as Servers from "../../redis/servers.js"
 import type { Random } from "../simulation/Random.js"
+import type { Old } from "./judge.js"
 import type { Cache } from "./user.js"
 
 /** A running cache. */
@@ -15,8 +16,8 @@ export interface Place {
   readonly cache: Cache
   /** One trouble, from its beginning to its end. */
   readonly trouble?: Effect.Effect<unknown>
-  /** How late a read may be, in milliseconds. */
-  readonly late?: number
+  /** Whether an old read is within a bound that `src/cache/README.md` states. */
+  readonly excuses?: (old: Old) => boolean
 }
 
 type Start = (folder: string, random: Random) => Effect.Effect<Place, unknown, Scope.Scope>
@@ -97,7 +98,7 @@ const redis =
         Effect.promise(() => client.client("KILL", "TYPE", "pubsub")),
         "3 seconds"
       )
-      return { cache, trouble, late: 1000 }
+      return { cache, trouble, excuses: ({ age }: Old) => age <= 1000 }
     })
 
 /** A group in which replicas take over: a master is killed, and comes back as a replica. */

@@ -1,6 +1,7 @@
 /** A process that reads and changes values through the cache, and tells what it has seen. Its argument is a {@link Work}. */
-import { Effect, Layer, Logger, LogLevel, Schedule, Stream } from "effect"
-import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
+import { request } from "node:http"
+import { Effect, Layer, Logger, LogLevel, Predicate, Schedule } from "effect"
+import { Client, Gateway, type GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.js"
 import type { History, Seen } from "./judge.js"
@@ -21,6 +22,15 @@ export interface Work {
   readonly me: number
   readonly processes: number
   readonly seconds: number
+  /** The share of the usual reads and writes in a second. */
+  readonly pace: number
+  /** Whether it runs another release, which promises nothing: a half is added to the versions that it loads or reads. */
+  readonly isOther: boolean
+}
+
+/** What a process sends every second. */
+export interface Report extends History {
+  readonly errors: ReadonlyArray<string>
 }
 
 const readers = 8
@@ -45,49 +55,52 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
 }
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
-const { me, processes, seconds, seed, source } = work
+const { isOther, me, pace, processes, seconds, seed, source } = work
 const random = Random.make(seed, `user ${me}`)
 
 const ask = (key: number, method: "GET" | "POST") =>
-  // A busy machine may not answer in time.
-  Effect.tryPromise(async () => Number(await (await fetch(`${source}/${key}`, { method })).text())).pipe(
-    Effect.eventually
-  )
-const load = (key: number) => ask(key, "GET")
+  Effect.async<number, Error>((resume) => {
+    request(`${source}/${key}`, { method }, (reply) => reply.on("data", (text) => resume(Effect.succeed(Number(text)))))
+      .on("error", (error) => resume(Effect.fail(error)))
+      .end()
+  }).pipe(Effect.retry({ times: 5 }), Effect.orDie)
+const marked = (version: number) => (isOther ? Math.floor(version) + 0.5 : version)
+const load = (key: number) => Effect.map(ask(key, "GET"), marked)
 
-const nothing = () => ({ reads: Array.of<Seen>(), writes: Array.of<Seen>(), failed: Array.of<Seen>() })
+const nothing = () => ({
+  reads: Array.of<Seen>(),
+  writes: Array.of<Seen>(),
+  failed: Array.of<Seen>(),
+  errors: Array.of<string>()
+})
 let history = nothing()
 
 /** Sends what was seen since the last time. */
-const tell = Effect.sync(() => {
-  process.send?.(history satisfies History)
+const tell = Effect.async<void>((resume) => {
+  process.send?.(history satisfies Report, () => resume(Effect.void))
   history = nothing()
 })
 
-/** Whether this process finds a server dead. */
-let isDivided = false
-const watching = Stream.runForEach(Stream.unwrap(Effect.map(GhostDB, (db) => db.topology)), ({ dead }) =>
-  Effect.sync(() => {
-    isDivided = dead.length > 0
-  })
-)
+/** One way to read asks for a timeout. */
+const note = (error: unknown) =>
+  Effect.sync(() => Predicate.isTagged(error, "LoadTimeout") || history.errors.push(String(error)))
 
 const reading = Effect.gen(function* () {
-  yield* Effect.sleep(random.between(0, 50))
+  yield* Effect.sleep(random.between(0, 50 / pace))
   const key = random.int(0, keyCount - 1)
   const [way, read] = random.pick(Object.entries(familyOf(key).reads))
   const isImpatient = random.chance(0.02)
   const begun = now()
   const found = yield* Effect.timeoutOption(
-    Effect.option(read(key, load)),
+    Effect.option(Effect.tapError(read(key, load), note)),
     isImpatient ? random.between(0, 50) : "1 minute"
   )
   const version = found._tag === "Some" && found.value._tag === "Some" ? found.value.value : undefined
-  if (version !== undefined) history.reads.push([key, version, isDivided ? `${way} without a node` : way, begun])
+  if (version !== undefined) history.reads.push([key, marked(version), way, begun, `process ${me}`])
 })
 
 const writing = Effect.gen(function* () {
-  yield* Effect.sleep(random.between(0, 200))
+  yield* Effect.sleep(random.between(0, 200 / pace))
   const own = Array.from({ length: keyCount }, (_, key) => key).filter((key) => key % processes === me)
   const key = random.pick(own)
   // It empties the cache, and then there is nothing old for a while.
@@ -97,9 +110,9 @@ const writing = Effect.gen(function* () {
     yield* Effect.sleep(random.between(0, 100))
     const version = yield* ask(key, "POST")
     const [way, write] = random.pick(Object.entries(familyOf(key).writes))
-    const written = yield* Effect.either(write(key, version))
+    const written = yield* Effect.either(Effect.tapError(write(key, version), note))
     const seen = written._tag === "Right" ? history.writes : history.failed
-    seen.push([key, version, way, now()])
+    seen.push([key, version, way, now(), `process ${me}`])
   }
 })
 
@@ -109,7 +122,7 @@ const program = Effect.suspend(() => {
   return Effect.forEach(all, Effect.repeat({ while: () => now() < until }), { concurrency: "unbounded" })
 })
 
-await Effect.raceFirst(program, Effect.zipRight(watching, Effect.never)).pipe(
+await program.pipe(
   Effect.zipRight(tell),
   Effect.provide(layerOf(work.cache)),
   Logger.withMinimumLogLevel(LogLevel.Error),

@@ -53,6 +53,17 @@ const tagged = GhostDB.forSchema(version, { prefix: "tagged:", ttl: long, expiry
 const clearable = (key: number) =>
   GhostDB.forSchema(version, { prefix: `clearable-${key}:`, ttl: long, expiry: "exact", clearable: true })
 
+/** Release 0.1.0, which processes beside this one may run, lacks some ways. */
+const ifRecent = <A extends object>(ways: A): A | Record<string, never> => ("refresh" in exact ? ways : {})
+
+const versioned = (name: string) =>
+  GhostDB.forSchema(version, { prefix: "versioned:", ttl: long, expiry: "exact", ...ifRecent({ version: name }) })
+const [first, second] = [versioned("1"), versioned("2")]
+
+/** A write that keeps stale values must not undo one that keeps none. */
+const together = (...writes: ReadonlyArray<ReturnType<Write>>) => Effect.all(writes, { concurrency: "unbounded" })
+const keepStale = { keepStale: true } as const
+
 /** What the source answers for some versions. */
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version }) {}
 
@@ -62,19 +73,17 @@ class VersionOf extends Request.TaggedClass("VersionOf")<
   { readonly key: number; readonly load: Load }
 > {}
 
-const resolver = Resolver.cached(
-  RequestResolver.makeBatched((requests: ReadonlyArray<VersionOf>) =>
-    Effect.forEach(
-      requests,
-      (request) => Effect.flatMap(request.load(request.key), (found) => Request.succeed(request, found)),
-      {
-        concurrency: "unbounded",
-        discard: true
-      }
-    )
-  ),
-  { store: plain, key: ({ key }) => `${key}` }
+const source = RequestResolver.makeBatched((requests: ReadonlyArray<VersionOf>) =>
+  Effect.forEach(
+    requests,
+    (request) => Effect.flatMap(request.load(request.key), (found) => Request.succeed(request, found)),
+    {
+      concurrency: "unbounded",
+      discard: true
+    }
+  )
 )
+const resolver = Resolver.cached(source, { store: plain, key: ({ key }) => `${key}` })
 
 const keyValueStore = (key: number) => KeyValueStore.make({ prefix: `${key}` })
 const persistence = (key: number) =>
@@ -107,7 +116,14 @@ const families = {
         brief.getOrElse(`${key}`, load(key), { staleFor: "1 minute", timeout: { soft: "20ms" } }),
       refreshAhead: (key, load) => brief.getOrElse(`${key}`, load(key), { refreshAhead: true })
     },
-    writes: { put: (key, version) => brief.put(`${key}`, version), delete: (key) => brief.delete(`${key}`) }
+    writes: {
+      put: (key, version) => brief.put(`${key}`, version),
+      delete: (key) => brief.delete(`${key}`),
+      ...ifRecent<Family["writes"]>({
+        refresh: (key, version) => brief.refresh(`${key}`, Effect.succeed(version)),
+        "expire beside keepStale": (key) => together(brief.expire(`${key}`, keepStale), brief.expire(`${key}`))
+      })
+    }
   },
   plain: {
     reads: {
@@ -119,13 +135,36 @@ const families = {
   },
   tagged: {
     reads: {
-      "getOrElse with a tag": (key, load) => tagged.getOrElse(`${key}`, load(key), { tags: [`tag-${key}`] })
+      "getOrElse with a tag": (key, load) => tagged.getOrElse(`${key}`, load(key), { tags: [`tag-${key}`] }),
+      "staleFor with a tag and a lock": (key, load) =>
+        tagged.getOrElse(`${key}`, load(key), { tags: [`tag-${key}`], staleFor: "1 minute", lock: true })
     },
-    writes: { expireTags: (key) => GhostDB.expireTags([`tag-${key}`]), delete: (key) => tagged.delete(`${key}`) }
+    writes: {
+      expireTags: (key) => GhostDB.expireTags([`tag-${key}`]),
+      delete: (key) => tagged.delete(`${key}`),
+      ...ifRecent<Family["writes"]>({
+        "expireTags beside keepStale": (key) =>
+          together(GhostDB.expireTags([`tag-${key}`], keepStale), GhostDB.expireTags([`tag-${key}`]))
+      })
+    }
   },
   clearable: {
-    reads: { "getOrElse of a clearable store": (key, load) => clearable(key).getOrElse("it", load(key)) },
-    writes: { clear: (key) => clearable(key).clear }
+    reads: {
+      "getOrElse of a clearable store": (key, load) => clearable(key).getOrElse("it", load(key)),
+      "a resolver on a clearable store": (key, load) =>
+        Effect.request(
+          new VersionOf({ key, load }),
+          Resolver.cached(source, { store: clearable(key), key: () => "it" })
+        )
+    },
+    writes: { clear: (key) => clearable(key).clear, put: (key, version) => clearable(key).put("it", version) }
+  },
+  versioned: {
+    reads: {
+      "getOrElse of one version": (key, load) => first.getOrElse(`${key}`, load(key)),
+      "getOrElse of another version": (key, load) => second.getOrElse(`${key}`, load(key))
+    },
+    writes: { put: (key, version) => first.put(`${key}`, version), delete: (key) => second.delete(`${key}`) }
   },
   failing: {
     reads: {

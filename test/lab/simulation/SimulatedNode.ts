@@ -251,6 +251,8 @@ export class SimulatedNode {
     this.stop()
     this.run(this.cache.leave)
     this.cache = this.run(CacheNode.make({ dialect, raftGroup: this.raftGroup, raftHost: hostOf(this.address) }))
+    // As any process that starts, it does not know what was written for it.
+    this.run(this.cache.reset)
     this.lostMemoryAt.push(this.time.now)
     this.up = true
   }

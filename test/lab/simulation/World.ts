@@ -151,8 +151,6 @@ class Member {
   /** Signals that the nodes file has changed. */
   readonly fileEvents: Queue.Queue<void>
   readonly views: Array<View> = []
-  /** The keys whose versions it asks the source for. */
-  readonly loading: Array<number> = []
   /** The number of attempts that the spans report, by {@link attemptOf}. Only for traced clients. */
   readonly attempts = new Map<string, number>()
   endedAt: number | undefined
@@ -506,39 +504,34 @@ class World {
       case "read":
         return Effect.provideService(this.read(member, command), GhostDB, db)
       case "change":
-        return Effect.provideService(this.change(command), GhostDB, db)
+        return Effect.provideService(this.change(member, command), GhostDB, db)
       default:
         return db[command._tag]
     }
   }
 
   /** Reads a version; a failure is none of its promises. */
-  private read({ loading, views }: Member, { of, takes, way }: Extract<Command, { readonly _tag: "read" }>) {
+  private read({ plan }: Member, { of, takes, way }: Extract<Command, { readonly _tag: "read" }>) {
     const { now } = this.time
     const load = (key: number) =>
       Effect.suspend(() => {
-        loading.push(key)
         // Each load reads the source at some moment of it.
         const before = takes * this.random.next()
         return Effect.sleep(before).pipe(
           Effect.zipRight(Effect.sync(() => this.versions[key] ?? 0)),
-          Effect.zipLeft(Effect.sleep(takes - before)),
-          Effect.ensuring(Effect.sync(() => loading.splice(loading.indexOf(key), 1)))
+          Effect.zipLeft(Effect.sleep(takes - before))
         )
       })
-    const isShared = loading.includes(of)
     const read = familyOf(of).reads[way]?.(of, load) ?? Effect.dieMessage(`no way ${way}`)
     return Effect.map(Effect.option(read), (found) => {
       const version = Option.getOrUndefined(found)
-      // While a node is away, nobody says whether a value that callers share is outdated.
-      const isUnknown = isShared && views.at(-1)?.topology.dead.length !== 0
-      if (version !== undefined && !isUnknown) this.seen.reads.push([of, version, way, now])
+      if (version !== undefined) this.seen.reads.push([of, version, way, now, plan.name])
       return version
     })
   }
 
   /** Changes the source, then the cache, unless somebody does so already. */
-  private change({ of, way }: Extract<Command, { readonly _tag: "change" }>) {
+  private change({ plan }: Member, { of, way }: Extract<Command, { readonly _tag: "change" }>) {
     if (this.changing.has(of)) return Effect.succeed(undefined)
     this.changing.add(of)
     const version = (this.versions[of] ?? 0) + 1
@@ -548,7 +541,7 @@ class World {
       Effect.sync(() => {
         const isDone = Exit.isSuccess(exit) && Option.isSome(exit.value)
         const seen = isDone ? this.seen.writes : this.seen.failed
-        seen.push([of, version, way, this.time.now])
+        seen.push([of, version, way, this.time.now, plan.name])
         this.changing.delete(of)
       })
     )

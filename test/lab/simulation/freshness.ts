@@ -4,6 +4,7 @@ import * as Random from "./Random.js"
 import {
   type ClientPlan,
   clientPlans,
+  type Fault,
   faultsOf,
   healedOperations,
   type Operation,
@@ -12,17 +13,37 @@ import {
   type Scenario
 } from "./Scenario.js"
 
-const span = 1000
+/** Besides faults of all kinds: nodes that end and return, clocks that differ, a client that is cut off or ends. */
+const troublesOf = (seed: number, { clients, nodes }: Pick<Scenario, "clients" | "nodes">, span: number) => {
+  const random = Random.make(seed, "troubles")
+  const time = () => {
+    const at = random.between(0, 0.7 * span)
+    return { at, until: Math.min(at + random.between(0, 0.6 * span), span) }
+  }
+  const faults = Array.from(
+    { length: random.int(0, 3) },
+    (): Fault => ({ ...time(), _tag: "down", node: random.pick(nodes).address, keep: random.chance(0.6) })
+  )
+  for (const { name: client } of clients) {
+    const step = random.pick([0, 0, -3_600_000, -200, 200, 3_600_000])
+    if (step !== 0) faults.push({ at: 0, until: 0, _tag: "wall clock", client, step })
+  }
+  const [{ name: client }, { address: node }, { at, until }] = [random.pick(clients), random.pick(nodes), time()]
+  if (random.chance(0.2)) faults.push({ at, until, _tag: "cut", client, node, directions: ["request", "reply"] })
+  if (random.chance(0.3)) faults.push({ at: until, until, _tag: "killed", client })
+  return faults
+}
 
 const operationsOf = (
   seed: number,
   { name, startsAt }: ClientPlan,
   keys: ReadonlyArray<number>,
+  span: number,
   firstId: number
 ): ReadonlyArray<Operation> => {
   const random = Random.make(seed, `reads of ${name}`)
   const operations: Array<Operation> = []
-  for (let at = startsAt; at < span; at += random.between(0, 60)) {
+  for (let at = startsAt; at < span; at += random.between(0, span / 14)) {
     const of = random.pick(keys)
     const { reads, writes } = familyOf(of)
     const isRead = random.chance(isSweeping(of) ? 0.98 : 0.8)
@@ -68,6 +89,7 @@ export const generate = (seed: number): Scenario => {
   const random = Random.make(seed, "fresh world")
   // Raft clusters exist only as published servers, whose followers lag behind.
   const dialect = random.pick(["v1", "v2"] as const)
+  const span = random.pick([1000, 3000])
   const nodes = places(random).map(({ address }) => ({ address, dialect }))
   const clients = [...clientPlans(seed, random), ...clientPlans(seed, random)].slice(0, 4).map((plan, at) => ({
     ...plan,
@@ -77,12 +99,26 @@ export const generate = (seed: number): Scenario => {
     traced: false
   }))
   // Few keys, so that clients meet.
-  const keys = Array.from({ length: 3 }, () => random.int(0, keyCount - 1))
+  const keys = Array.from({ length: random.int(1, 3) }, () => random.int(0, keyCount - 1))
   const operations: Array<Operation> = []
-  for (const client of clients) operations.push(...operationsOf(seed, client, keys, operations.length))
+  for (const client of clients) operations.push(...operationsOf(seed, client, keys, span, operations.length))
   const healedAt = span + 500
   const worksAt = healedAt + Math.max(...clients.map((client) => revivalTakes(client) + client.deadline)) + 1000
   operations.push(...healedOperations(clients, worksAt, operations.length))
+  // Any reads let a node remind a client of what it has written for one that has ended.
+  const others = Array.from({ length: 6 * nodes.length }, (_, i) => `other-${i}`)
+  for (const [at, { name: client }] of clients.entries()) {
+    const command = { _tag: "getMany", keys: others } as const
+    operations.push({
+      id: operations.length,
+      client,
+      at: worksAt - 300 * (at + 1),
+      command,
+      region: "plain",
+      interruptAfter: undefined,
+      healed: false
+    })
+  }
   operations.push(...lastReads(clients, [...new Set(keys)], worksAt, operations.length))
   return {
     seed,
@@ -91,7 +127,10 @@ export const generate = (seed: number): Scenario => {
     nodes,
     clients,
     operations,
-    faults: faultsOf(seed, nodes, clients, healedAt),
+    faults: [
+      ...troublesOf(seed, { clients, nodes }, span),
+      ...(random.chance(0.5) ? faultsOf(seed, nodes, clients, healedAt) : [])
+    ],
     healedAt,
     worksAt,
     closedAt: worksAt + 10_000

@@ -43,7 +43,7 @@ const check = (seed: number): boolean => {
   const broken = violations(World.run(scenario))
   const [first] = broken
   if (first === undefined) return true
-  console.log(`seed ${seed} breaks ${broken.map(({ invariant }) => invariant).join(", ")}`)
+  console.log(`seed ${seed} breaks ${broken.map(({ invariant }) => invariant).join(", ")}: ${first.details[0]}`)
   if (!values.brief) console.log(story(shrink(scenario, first.invariant), first.invariant))
   return false
 }
@@ -68,7 +68,7 @@ const many = (from: number, count: number): boolean => {
   for (let seed = from; seed < from + count && (failed === 0 || values["keep-going"]); seed++) {
     if (!check(seed)) failed++
     done++
-    if (done % 100 === 0)
+    if (done % 100 === 0 || done === count)
       console.log(`${done} seeds, ${failed} failed, ${((performance.now() - began) / 1000).toFixed(0)} s`)
   }
   return failed === 0

@@ -1,6 +1,6 @@
 /**
  * Simulates a thousand clients and two hundred nodes in virtual time: the peak load on a node, which commands fail, and how long
- * keys go to the wrong node. The clients are real. The network is only a delay, so that all clients fit into one process.
+ * keys go to the wrong node. Clients and nodes are real. The network is only a delay, so that all clients fit into one process.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -10,8 +10,18 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import { Client, type Fault, GhostDB, GhostDBConfig, type GhostDBService, Ring, Transport } from "effect-ghostdb"
-import { Process } from "./Process.js"
+import {
+  CacheNode,
+  Client,
+  type Fault,
+  GhostDB,
+  GhostDBConfig,
+  type GhostDBService,
+  Ring,
+  Transport
+} from "effect-ghostdb"
+import * as Clocks from "../../support/Clocks.js"
+import { epoch, Process } from "./Process.js"
 import * as Random from "./Random.js"
 import { phase, VirtualTime, within } from "./VirtualTime.js"
 
@@ -19,6 +29,7 @@ import { phase, VirtualTime, within } from "./VirtualTime.js"
 interface Peak {
   connections: number
   pings: number
+  handovers: number
   commands: number
 }
 
@@ -51,11 +62,6 @@ class Counter {
 }
 
 const refused: Fault = { reason: "Refused", detail: "the node is stopped" }
-const pong = { status: 200, body: '{"Gobj":{"Key":"","Value":null,"TTL":-1},"Status":1,"Message":"Pong!","Error":""}' }
-const miss = {
-  status: 200,
-  body: '{"Gobj":{"Key":"","Value":null,"TTL":-1},"Status":0,"Message":"CACHE_MISS","Error":""}'
-}
 
 /** The dimensions of a simulation. */
 export interface Size {
@@ -70,6 +76,7 @@ class Scale {
   readonly random = Random.make(1, "scale")
   readonly connections = new Counter()
   readonly pings = new Counter()
+  readonly handovers = new Counter()
   readonly commands = new Counter()
   readonly failures: Array<{ readonly time: number }> = []
   readonly astray: Array<{ readonly time: number }> = []
@@ -84,6 +91,12 @@ class Scale {
     readonly connected: Map<string, number>
   }> = []
   private ring: Ring.Ring
+  private readonly caches = new Map<string, CacheNode.CacheNode>()
+  private readonly clock = Clocks.make({
+    wall: () => Math.floor(epoch + this.time.now),
+    monotonic: () => BigInt(Math.floor(this.time.now * 1e6)),
+    sleep: () => Effect.dieMessage("a node that sleeps")
+  })
 
   constructor(private readonly size: Size) {
     this.nodes = Array.from({ length: size.nodes }, (_, i) => address(i))
@@ -129,12 +142,16 @@ class Scale {
   stop(nodes: ReadonlyArray<string>): void {
     for (const node of nodes) {
       this.down.add(node)
+      this.onNode(this.cacheOf(node).stop)
       for (const { connected } of this.members) connected.delete(node)
     }
   }
 
   restart(nodes: ReadonlyArray<string>): void {
-    for (const node of nodes) this.down.delete(node)
+    for (const node of nodes) {
+      this.down.delete(node)
+      this.onNode(this.cacheOf(node).start({ keep: true }))
+    }
   }
 
   /** Each client reads the new nodes file within a second. */
@@ -163,6 +180,16 @@ class Scale {
     this.current = process
   }
 
+  private onNode<A>(effect: Effect.Effect<A>): A {
+    return Effect.runSync(Effect.withClock(effect, this.clock))
+  }
+
+  private cacheOf(node: string): CacheNode.CacheNode {
+    const cache = this.caches.get(node) ?? this.onNode(CacheNode.make())
+    this.caches.set(node, cache)
+    return cache
+  }
+
   private work(process: Process, db: GhostDBService, until: number): void {
     const next = () => {
       if (this.time.now >= until - 10 * second) return
@@ -177,7 +204,7 @@ class Scale {
 
   private transport(process: Process, connected: Map<string, number>): Context.Tag.Service<Transport.Transport> {
     const post = (node: string, command: string, body: string) =>
-      Effect.async<typeof pong, Fault>((resume) => {
+      Effect.async<Transport.Reply, Fault>((resume) => {
         const now = this.time.now
         const usedAt = connected.get(node) ?? Number.NEGATIVE_INFINITY
         if (now - usedAt >= GhostDBConfig.defaults.idleTimeout) this.connections.add(node, now)
@@ -187,10 +214,10 @@ class Scale {
         }
         connected.set(node, now)
         if (command === "ping") this.pings.add(node, now)
+        else if (command === "handover") this.handovers.add(node, now)
         else this.count(node, body, now)
-        process.after(1, phase.io, () =>
-          resume(this.down.has(node) ? Effect.fail(refused) : Effect.succeed(command === "ping" ? pong : miss))
-        )
+        const reply = this.cacheOf(node).unsafeHandle(command, body, Math.floor(epoch + now))
+        process.after(1, phase.io, () => resume(this.down.has(node) ? Effect.fail(refused) : Effect.succeed(reply)))
       })
     return {
       connect: () =>
@@ -246,6 +273,7 @@ export const table = (size: Size): string => {
     const peak: Peak = {
       connections: scale.connections.peak(from, until),
       pings: scale.pings.peak(from, until),
+      handovers: scale.handovers.peak(from, until),
       commands: scale.commands.peak(from, until)
     }
     const sent = scale.sent.filter((when) => when >= from && when < until).length
@@ -255,6 +283,7 @@ export const table = (size: Size): string => {
       name,
       peak.connections,
       peak.pings,
+      peak.handovers,
       peak.commands,
       sent,
       within(scale.failures, one).length,
@@ -263,8 +292,8 @@ export const table = (size: Size): string => {
     ].join(" | ")
   })
   return [
-    "| | connections/s | pings/s | commands/s | commands sent | failed | astray | the last of them after |",
-    "| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |",
+    "| | connections/s | pings/s | handovers/s | commands/s | commands sent | failed | astray | the last of them after |",
+    "| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |",
     ...rows.map((row) => `| ${row} |`)
   ].join("\n")
 }

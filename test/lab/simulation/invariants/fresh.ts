@@ -1,22 +1,43 @@
 /** The promise about old values, of all processes together. */
-import { Judge, type Old } from "../../fresh/judge.js"
+import { describe, Judge, type Old } from "../../fresh/judge.js"
 import type { Fault } from "../Scenario.js"
 import type { History } from "../World.js"
 import type { Invariant } from "./common.js"
 
-/** Faults in which some clients use other nodes for a key than others do. */
-const dividing: ReadonlySet<Fault["_tag"]> = new Set(["cut", "lossy", "no files", "nodes file", "half a nodes file"])
+/** Faults for which a client may find a node dead that still serves others. */
+const hiding: ReadonlySet<Fault["_tag"]> = new Set(["cut", "lossy", "frozen", "slow", "garbage", "closing", "reset"])
+
+/** The times in which a client used other nodes in place of one that ran. */
+const divisionsOf = ({ scenario: { clients, faults }, views }: History, client: string) => {
+  const all = views.get(client) ?? []
+  if (clients.some(({ failover, name }) => name === client && failover === "none")) return []
+  return all.flatMap(({ time, topology }, at) =>
+    topology.dead.flatMap(({ node }) => {
+      const until = all[at + 1]?.time ?? Number.POSITIVE_INFINITY
+      const back = all.slice(at).find(({ topology }) => topology.live.some((live) => live.node === node))?.time
+      const isHidden = faults.some(
+        (fault) =>
+          fault.at <= until &&
+          (!("client" in fault) || fault.client === client) &&
+          ("node" in fault ? fault.node === node && hiding.has(fault._tag) : fault._tag === "no files")
+      )
+      return isHidden ? [{ from: time, until, back }] : []
+    })
+  )
+}
 
 /** Whether an old value is within the bounds of the promise, which `src/cache/README.md` lists. */
-const isExcused = ({ scenario }: History, { age, read, write }: Old): boolean => {
-  const late = Math.max(0, ...scenario.clients.map(({ nearCache }) => nearCache?.ttl ?? 0))
-  if (age <= late) return true
-  return scenario.faults.some(
-    ({ _tag, at }) =>
-      at <= read[3] &&
-      ((dividing.has(_tag) && read[3] < scenario.worksAt) ||
-        // Tags and stores are ended by the clocks of the processes.
-        (_tag === "wall clock" && ["expireTags", "clear"].includes(write[2])))
+const isExcused = (history: History, { age, read: [, , , readAt, reader], write: [, , , writtenAt, writer] }: Old) => {
+  const { clients, faults, worksAt } = history.scenario
+  const plan = clients.find(({ name }) => name === reader)
+  const late = plan?.nearCache?.ttl ?? 0
+  const [from, until] = [readAt - late, readAt + (plan?.deadline ?? 0)]
+  return (
+    age <= late ||
+    faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until) ||
+    divisionsOf(history, reader).some((one) => one.from <= until && from <= one.until) ||
+    // If the writer has ended, others tell the node.
+    divisionsOf(history, writer).some((one) => one.from <= writtenAt && from < (one.back ?? worksAt))
   )
 }
 
@@ -27,8 +48,5 @@ export const noReadGetsWhatAWriteReplaced: Invariant = (history) => {
   return judge
     .old()
     .filter((old) => !isExcused(history, old))
-    .map(
-      ({ age, read, write }) =>
-        `version ${read[1]} of ${read[0]} by ${read[2]} at ${read[3].toFixed(1)}, ${age.toFixed(1)} ms after ${write[2]} of version ${write[1]}`
-    )
+    .map(describe)
 }
