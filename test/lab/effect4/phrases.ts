@@ -25,7 +25,10 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     ["install-effect@3", "install-effect@4"],
     ["if Effect 3 is", "if Effect 4 is"]
   ],
-  "src/adapters/README.md": [["`layerResult`", "`layerGhostDB`"]],
+  "src/adapters/README.md": [
+    [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."],
+    ["`layerResult`", "`layerGhostDB`"]
+  ],
   "src/transport/README.md": [
     [" This needs Effect 3.20.", ""],
     [
