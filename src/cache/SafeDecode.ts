@@ -5,8 +5,7 @@ import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Withheld from "../telemetry/Withheld.js"
-
-const maxDepth = 512
+import { maxDepth } from "./ExactJson.js"
 
 const isPlain = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true

@@ -2,7 +2,7 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type { Losses } from "../cache/Losses.js"
+import type { Losses } from "../cache/ExactJson.js"
 import * as ReservedKeys from "../cache/ReservedKeys.js"
 import type * as Cluster from "../cluster/Cluster.js"
 import type * as ClusterState from "../cluster/ClusterState.js"

@@ -2,7 +2,7 @@
 import type * as Clock from "effect/Clock"
 import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
-import type { Losses } from "../cache/Losses.js"
+import type { Losses } from "../cache/ExactJson.js"
 import { noMoreServers } from "../client/Command.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
