@@ -1,6 +1,6 @@
 /** The cache in front of a `RequestResolver`. */
 
-import type { NonEmptyArray } from "effect/Array"
+import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -9,7 +9,8 @@ import { dual } from "effect/Function"
 import type { ParseError } from "effect/ParseResult"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
-import type { Expiry } from "../cache/StoreOptions.js"
+import type * as Types from "effect/Types"
+import type { Expiry, Written } from "../cache/StoreOptions.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -28,11 +29,12 @@ export interface CachedOptions<
   E extends ParseError,
   R,
   X extends Expiry,
-  G = never
+  G = never,
+  K = string
 > {
-  readonly store: Store<Request.Request.Success<Req>, E, R, X, G>
+  readonly store: Store<Request.Request.Success<Req>, E, R, X, G, Written, K>
   /** The key of a request in the store. Requests with the same key count as equal. */
-  readonly key: (request: Req) => string
+  readonly key: (request: Req) => Types.NoInfer<K>
   /** 0: do not store successes. Default: the store's. */
   readonly ttl?: Ttl | ShortText | undefined
 }
@@ -65,25 +67,25 @@ export interface CachedOptions<
  * @since 0.1.0
  */
 export const cached: {
-  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never>(
-    options: CachedOptions<Req, E, R, X, G>
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never, K = string>(
+    options: CachedOptions<Req, E, R, X, G, K>
   ): (
     self: RequestResolver.RequestResolver<Req>
   ) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
-  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never>(
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G = never, K = string>(
     self: RequestResolver.RequestResolver<Req>,
-    options: CachedOptions<Req, E, R, X, G>
+    options: CachedOptions<Req, E, R, X, G, K>
   ): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
 } = /* @__PURE__ */ dual(
   2,
-  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G>(
+  <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G, K>(
     self: RequestResolver.RequestResolver<Req>,
-    options: CachedOptions<Req, E, R, X, G>
+    options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R>>()
+    const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
 
-    const resolver = RequestResolver.makeBatched((requests: NonEmptyArray<Req>) =>
+    const resolver = RequestResolver.makeBatched((requests: Arr.NonEmptyArray<Req>) =>
       Effect.flatMap(GhostDB, (db) => {
         const join = batches.get(db) ?? batched(db, self, options)
         batches.set(db, join)
@@ -98,11 +100,12 @@ export const cached: {
   }
 )
 
-type JoinRequests<Req extends Request.Request<unknown, unknown>, R> = SharedBatch.Join<
+type JoinRequests<Req extends Request.Request<unknown, unknown>, R, K> = SharedBatch.Join<
   Req,
   Request.Request.Success<Req>,
   Request.Request.Error<Req>,
-  R
+  R,
+  K
 >
 
 /** Completes requests with their results. If `ask` throws, that request dies. */
@@ -125,14 +128,14 @@ const complete = <Req extends Request.Request<unknown, unknown>>(
   )
 
 /** Answers the requests of one moment together, from the store or the resolver behind it. */
-const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G>(
+const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G, K>(
   db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
-  { store, ttl }: CachedOptions<Req, E, R, X, G>
-): JoinRequests<Req, GhostDB | R> =>
-  SharedBatch.make<Req, Request.Request.Success<Req>, Request.Request.Error<Req>, GhostDB | R>(
+  { store, ttl }: CachedOptions<Req, E, R, X, G, K>
+): JoinRequests<Req, GhostDB | R, K> =>
+  SharedBatch.make<Req, Request.Request.Success<Req>, Request.Request.Error<Req>, GhostDB | R, K>(
     (requests, answer) =>
-      ResolverBatch.resolve<Request.Request.Success<Req>, Request.Request.Error<Req>, E, R, X, G>({
+      ResolverBatch.resolve<Request.Request.Success<Req>, Request.Request.Error<Req>, E, R, X, G, K>({
         db,
         store,
         ttl: Ttl.known(ttl),
@@ -145,7 +148,7 @@ const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseE
             { batching: missing.length > 1 }
           ).pipe(
             Effect.withRequestCaching(false),
-            Effect.map((results) => results.map((result, index) => [missing[index] ?? "", result] as const))
+            Effect.map((results) => Arr.zip(missing, results))
           ),
         finish: answer
       }),

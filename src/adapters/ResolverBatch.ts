@@ -11,45 +11,44 @@ import * as Marks from "../cache/Marks.js"
 import * as Outage from "../cache/Outage.js"
 import * as PerClient from "../cache/PerClient.js"
 import * as StoreKeys from "../cache/StoreKeys.js"
-import type { Expiry } from "../cache/StoreOptions.js"
+import type { Expiry, Written } from "../cache/StoreOptions.js"
 import type { GhostDB, Store } from "../GhostDB.js"
 import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
 
 /** A batch whose requests succeed with `A` and fail with `F`. */
-export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, G> {
+export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, G, K> {
   readonly db: GhostDBService
-  readonly store: Store<A, E, R, X, G>
+  readonly store: Store<A, E, R, X, G, Written, K>
   /** 0: do not store successes. Undefined: the store's. */
   readonly ttl: Ttl | undefined
-  readonly keys: Iterable<string>
+  readonly keys: Iterable<K>
   /** Resolves the requests that are not in the store. */
-  readonly ask: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<readonly [key: string, Exit.Exit<A, F>]>>
+  readonly ask: (keys: ReadonlyArray<K>) => Effect.Effect<ReadonlyArray<readonly [key: K, Exit.Exit<A, F>]>>
   /** Receives the result of a key. */
-  readonly finish: (key: string, result: Exit.Exit<A, F>) => void
+  readonly finish: (key: K, result: Exit.Exit<A, F>) => void
 }
-
-const noLookups: ReadonlyMap<string, never> = new Map<string, never>()
 
 /**
  * Looks a batch up, resolves the missing requests, and stores the successes. Requests whose lookup fails are resolved too.
  */
-export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
+export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
   ask,
-  db,
+  db: provided,
   finish,
   keys,
   store,
   ttl
-}: ResolverBatch<A, F, E, R, X, G>): Effect.Effect<void, never, GhostDB | R> =>
+}: ResolverBatch<A, F, E, R, X, G, K>): Effect.Effect<void, never, GhostDB | R> =>
   Effect.gen(function* () {
+    const { client: db = provided, stamps } = StoreKeys.factsOf(store)
     const calls = Calls.of(PerClient.of(db))
     const lookups = yield* Effect.catchAllDefect(store.getMany(keys), (defect) =>
-      Effect.as(Outage.recordNotRead(db, defect), noLookups)
+      Effect.as(Outage.recordNotRead(db, defect), new Map<K, never>())
     )
-    const missing: Array<string> = []
-    const unserved = new Set<string>()
+    const missing: Array<K> = []
+    const unserved = new Set<K>()
     for (const key of keys) {
       const lookup = lookups.get(key)
       if (lookup !== undefined && Either.isRight(lookup) && Option.isSome(lookup.right)) {
@@ -70,10 +69,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
     })
     yield* Effect.gen(function* () {
       const fences = ttl === 0 ? [] : yield* Fences.of(db, begun, false)
-      const start = yield* Marks.begin(
-        db,
-        ttl === 0 || missing.length === unserved.size ? [] : StoreKeys.stampsOf(store)
-      )
+      const start = yield* Marks.begin(db, ttl === 0 || missing.length === unserved.size ? [] : stamps)
       const results = new Map(yield* ask(missing))
       const found = begun.flatMap((one, at) => {
         const result = results.get(one.request)
@@ -90,7 +86,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G>({
       yield* Effect.catchAllCause(Marks.since(start, stored), (cause) =>
         Cause.isInterruptedOnly(cause)
           ? Effect.failCause(cause)
-          : Outage.recordNotStored(db, found[0]?.request ?? "", cause)
+          : Outage.recordNotStored(db, found[0]?.key ?? "", cause)
       )
       for (const [key, result] of results) finish(key, result)
     }).pipe(

@@ -85,10 +85,9 @@ export const make = <A, I, R>(
         const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${ExactJson.showPath(wrong.path)}`
         return Fibers.fail(ParseResult.parseError(new ParseResult.Type(schema.ast, json, message)))
       }
-      const encoded = SafeDecode.withoutValue(encode(value))
+      const encoded = encode(value)
       const result = Fibers.resultOf(encoded)
-      if (result === undefined) return Effect.flatMap(encoded, check)
-      return Either.isRight(result) ? check(result.right) : Fibers.fail(result.left)
+      return result?._tag === "Right" ? check(result.right) : Effect.flatMap(SafeDecode.withoutValue(encoded), check)
     },
     decode: SafeDecode.decoder(schema),
     // An entry that the server expires does not contain its expiry.

@@ -5,7 +5,7 @@
  * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
  * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `Marks`),
  * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
- * `{ "failure": null, "expiresAt": 1, "absentUntil": … }`, which every release can take for a miss. For the member
+ * `{ "failure": null, "expiresAt": 0, "absentUntil": … }`, which every release can take for a miss. For the member
  * `"versions"`, see `Versions`.
  */
 
@@ -105,7 +105,7 @@ const EntrySchema = Schema.declare(isEnvelope, {
 })
 
 /** An entry that is a miss for every release: a failure that has long expired. */
-export const nothing = { failure: null, expiresAt: 1 } as const
+export const nothing = { failure: null, expiresAt: 0 } as const
 
 const isEnd = (value: unknown) => value === null || Number.isFinite(value)
 

@@ -10,6 +10,7 @@ import * as Predicate from "effect/Predicate"
 import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import type { Json } from "../model/Json.js"
+import { named } from "../model/misuse.js"
 import { shown } from "../model/shown.js"
 import { DurationLike, type ShortText, Ttl } from "../model/Ttl.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
@@ -72,10 +73,9 @@ const checkObject = (expected: string, given: unknown): void => {
   if (given !== undefined && !Predicate.isRecord(given)) throw refuse(`${expected}: not ${shown(given)}`)
 }
 
-/** The tags of a value, which a function has returned. */
-const checkedTags = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
+const checkedTags = (name: string, tags: ReadonlyArray<string>): ReadonlyArray<string> => {
   if (Array.isArray(tags)) return tags
-  throw refuse(`the tags of a value must be an array, not ${shown(tags)}`)
+  throw refuse(`${name} must be an array, not ${shown(tags)}`)
 }
 
 type Tags<A> = Pick<Freshness<A>, "tagsOf" | "fixedTags">
@@ -84,13 +84,13 @@ const noTags: Tags<unknown> = { tagsOf: () => noTags.fixedTags, fixedTags: [] }
 
 /** The tags of options: `tags` take the place of the `usual` ones, and `extraTags` join them. */
 const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exact", unknown>, "ttl">): Tags<A> => {
-  const of = (tags: NonNullable<typeof extraTags>): Tags<A> =>
+  const of = (name: string, tags: NonNullable<typeof extraTags>): Tags<A> =>
     typeof tags === "function"
-      ? { tagsOf: (value, key) => checkedTags(tags(value, key)), fixedTags: [] }
-      : { tagsOf: () => tags, fixedTags: checkedTags(tags) }
-  const own = tags === undefined ? usual : of(tags)
+      ? { tagsOf: (value, key) => checkedTags(`the ${name} of a value`, tags(value, key)), fixedTags: [] }
+      : { tagsOf: () => tags, fixedTags: checkedTags(name, tags) }
+  const own = tags === undefined ? usual : of("tags", tags)
   if (extraTags === undefined) return own
-  const extra = of(extraTags)
+  const extra = of("extraTags", extraTags)
   return {
     tagsOf: (value, key) => [...new Set([...own.tagsOf(value, key), ...extra.tagsOf(value, key)])],
     fixedTags: [...new Set([...own.fixedTags, ...extra.fixedTags])]
@@ -136,7 +136,7 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Freshness<A, F, 
     soft: millis("timeout.soft", timeout?.soft, 0),
     hard: millis("timeout.hard", timeout?.hard, Number.POSITIVE_INFINITY),
     failures: failure && failuresOf(failure),
-    absenceLifetime: lifetime(absenceTtl),
+    absenceLifetime: absenceTtl === 0 ? 0 : named("absenceTtl", undefined, () => lifetime(absenceTtl)),
     lock: lock === undefined || lock === false ? undefined : Lock.resolve(lock === true ? {} : lock),
     tagsOf,
     fixedTags,

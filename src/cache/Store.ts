@@ -82,12 +82,9 @@ type Methods = Readonly<Record<keyof StoreOf<never, never>, unknown>>
 
 const methods = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>): Methods => {
   const bound = withClient(parts, (client) => Effect.succeed(methods({ ...parts, client })))
-  const stamps = () => parts.entries.stampKeys(parts.entries.freshness.fixedTags)
-  return StoreKeys.carry(
-    { ...reads(parts), ...writes(parts), ...loads(parts), ...ends(parts), bound },
-    parts.keyOf,
-    stamps
-  )
+  const all = { ...reads(parts), ...writes(parts), ...loads(parts), ...ends(parts), bound }
+  const { client, entries, freshness, keyOf } = parts
+  return StoreKeys.carry(all, keyOf, { client, stamps: entries.stampKeys(freshness.fixedTags) })
 }
 
 const withClient = <Self, B, E, R>(

@@ -3,6 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SafeDecode from "./SafeDecode.js"
@@ -48,19 +49,20 @@ const canonical = (part: unknown): string => {
 /** Where a store has the function that makes its keys, for the adapters of any copy of the package. */
 const id: unique symbol = Symbol.for("effect-ghostdb/StoreKeys")
 
-const stampsId: unique symbol = Symbol.for("effect-ghostdb/StoreKeys/stamps")
+const factsId: unique symbol = Symbol.for("effect-ghostdb/StoreKeys/facts")
 
-export const carry = <S extends object, K>(
-  store: S,
-  keyOf: (id: K) => string,
-  stamps: () => ReadonlyArray<string>
-): S => Object.assign(store, { [id]: keyOf, [stampsId]: stamps })
-
-/** The keys of the stamps that can end all entries of a store. */
-export const stampsOf = (store: object): ReadonlyArray<string> => {
-  const own: unknown = Reflect.get(store, stampsId)
-  return typeof own === "function" ? own() : []
+/** What else an adapter must know to store what it has loaded. */
+export interface Facts {
+  /** The keys of the stamps that can end all entries of the store. */
+  readonly stamps: ReadonlyArray<string>
+  /** The client of a bound store. */
+  readonly client?: GhostDBService | undefined
 }
+
+export const carry = <S extends object, K>(store: S, keyOf: (id: K) => string, facts: Facts): S =>
+  Object.assign(store, { [id]: keyOf, [factsId]: facts })
+
+export const factsOf = (store: object): Facts => Reflect.get(store, factsId) ?? { stamps: [] }
 
 /** The key of an entry in the cluster; a hand-written store has no prefix. */
 export const keyOf = (store: object, key: unknown): string => {

@@ -4,6 +4,7 @@ import type * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import type * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
+import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../model/GhostDBService.js"
 import type { DurationLike, ShortText, Ttl } from "../model/Ttl.js"
@@ -166,7 +167,11 @@ export interface StoreOf<
     key: K,
     effect: (Effect.Effect<V, E2, R2> | ((previous: Option.Option<A>) => Effect.Effect<V, E2, R2>)) & Instance<A, V, W>,
     options?: GetOrElseOptions<A, X, D, O, H, F, FI, FR, K>
-  ) => Effect.Effect<A, E2 | F | G | CallDecodeError<E, D> | KE | OutageError<O> | TimeoutError<H>, Self | R | R2 | FR>
+  ) => Effect.Effect<
+    A,
+    E2 | Types.NoInfer<F> | G | CallDecodeError<E, D> | KE | OutageError<O> | TimeoutError<H>,
+    Self | R | R2 | Types.NoInfer<FR>
+  >
   /**
    * {@link StoreOf.getOrElse} for many keys with one loader. The loader gets the missing keys and returns the values that it
    * has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has the values by key, in the order of the keys. Concurrent callers of
@@ -189,8 +194,8 @@ export interface StoreOf<
     options?: GetOrElseOptions<A, X, D, O, H, F, FI, FR, K>
   ) => Effect.Effect<
     ReadonlyMap<K, A>,
-    E2 | F | G | CallDecodeError<E, D> | KE | OutageError<O> | TimeoutError<H>,
-    Self | R | R2 | FR
+    E2 | Types.NoInfer<F> | G | CallDecodeError<E, D> | KE | OutageError<O> | TimeoutError<H>,
+    Self | R | R2 | Types.NoInfer<FR>
   >
   /**
    * Runs the effect at once, and stores its value in place of the cached one, which readers get until then. If the

@@ -28,7 +28,7 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   extraTags: { ofCall: true, isExact: true }
 }
 
-export const known = /* @__PURE__ */ new Map(/* @__PURE__ */ Object.entries(table))
+const known = /* @__PURE__ */ new Map(/* @__PURE__ */ Object.entries(table))
 
 const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
 

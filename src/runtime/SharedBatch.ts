@@ -6,8 +6,8 @@ import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as Fibers from "./Fibers.js"
 
-interface SharedBatch<I, A, E> {
-  readonly entries: Map<string, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
+interface SharedBatch<I, A, E, K> {
+  readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
   callers: number
   /** Undefined when the run has ended. */
   fiber: Fiber.Fiber<void> | undefined
@@ -17,28 +17,28 @@ interface SharedBatch<I, A, E> {
  * Lets a caller join the batch of this moment. `use` asks for items at once, each with its key, and waits for their results in
  * its effect. Of several items with one key, the first counts.
  */
-export type Join<I, A, E, R> = <B, F>(
-  use: (ask: (key: string, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>
+export type Join<I, A, E, R, K> = <B, F>(
+  use: (ask: (key: K, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>
 ) => Effect.Effect<B, F, R>
 
 /**
  * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of the run.
  */
-export const make = <I, A, E, R>(
+export const make = <I, A, E, R, K = string>(
   run: (
-    items: ReadonlyMap<string, { readonly item: I }>,
-    answer: (key: string, result: Exit.Exit<A, E>) => void
+    items: ReadonlyMap<K, { readonly item: I }>,
+    answer: (key: K, result: Exit.Exit<A, E>) => void
   ) => Effect.Effect<void, E, R>,
   otherwise: Exit.Exit<A, E>
-): Join<I, A, E, R> => {
+): Join<I, A, E, R, K> => {
   /** The batch that callers can still join. */
-  let open: SharedBatch<I, A, E> | undefined
-  const close = (batch: SharedBatch<I, A, E>) => {
+  let open: SharedBatch<I, A, E, K> | undefined
+  const close = (batch: SharedBatch<I, A, E, K>) => {
     if (open === batch) open = undefined
   }
 
-  const start = (batch: SharedBatch<I, A, E>) => {
-    const answer = (key: string, result: Exit.Exit<A, E>) => {
+  const start = (batch: SharedBatch<I, A, E, K>) => {
+    const answer = (key: K, result: Exit.Exit<A, E>) => {
       const entry = batch.entries.get(key)
       if (entry !== undefined) Deferred.unsafeDone(entry.result, result)
     }
@@ -58,7 +58,7 @@ export const make = <I, A, E, R>(
   return (use) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
-        const batch: SharedBatch<I, A, E> = open ?? { entries: new Map(), callers: 0, fiber: undefined }
+        const batch: SharedBatch<I, A, E, K> = open ?? { entries: new Map(), callers: 0, fiber: undefined }
         const used = use((key, item) => {
           const entry = batch.entries.get(key) ?? { item, result: Deferred.unsafeMake<A, E>(FiberId.none) }
           batch.entries.set(key, entry)

@@ -42,6 +42,21 @@ describe("Resolver.cached", () => {
     }).pipe(Effect.provide(inMemory()))
   )
 
+  it.effect("takes a bound store with keys of its own type, and leaves other versions alone", () =>
+    Effect.gen(function* () {
+      const own = yield* Layer.build(Layer.fresh(inMemory()))
+      const { batches, resolver } = database()
+      for (const version of [1, 2, 1, 2]) {
+        const unbound = GhostDB.forSchema(Schema.Number, { key: Schema.Number, expiry: "exact", version })
+        const store = yield* Effect.provide(unbound.bound, own)
+        const cached = Resolver.cached(resolver, { store, key: ({ of }) => of })
+        expect(yield* Effect.request(new Double({ of: 4 }), cached)).toBe(8)
+      }
+      expect(batches).toEqual([[4], [4]])
+      expect(yield* GhostDB.get("4")).toEqual(Option.none())
+    }).pipe(Effect.scoped, Effect.provide(inMemory()))
+  )
+
   it.effect("works in a pipe, and keeps its client for callers with another one or with none", () =>
     Effect.gen(function* () {
       const own = Context.get(yield* Layer.build(Layer.fresh(inMemory())), GhostDB)

@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
+import type { GhostDB } from "effect-ghostdb"
 import { all, settle } from "../support/cache.js"
 import { load, type Release, sources } from "./releases.js"
 
@@ -58,5 +59,34 @@ it.effect("a load of the sources, on their client, replaces nothing that the rel
     const [one, other] = [storeOf(released), storeOf(sources)]
     yield* other.getOrElse("a", Effect.as(one.put("a", 200), 100))
     expect([yield* one.get("a"), yield* other.get("a")]).toEqual([Option.some(200), Option.some(200)])
+  }).pipe(Effect.provide(sources.GhostDBTest))
+)
+
+it.effect("the release takes absences, versions and stale entries for misses, and its writes end them", () =>
+  Effect.gen(function* () {
+    const options = {
+      prefix: "n:",
+      ttl: 60,
+      expiry: "exact",
+      tags: ["n"],
+      failure: { schema: Schema.Null, ttl: 60 }
+    } as const
+    const old = released.GhostDB.forSchema(Schema.Number, options)
+    const own = sources.GhostDB.forSchema(Schema.Number, { ...options, absenceTtl: 60 })
+    const versioned = sources.GhostDB.forSchema(Schema.String, { ...options, version: "auto" })
+    const writes: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
+      own.getOrElseMany(["a"], () => Effect.succeed([])),
+      versioned.put("a", "new"),
+      own.expire("a", { keepStale: true }),
+      own.expireTags("n", { keepStale: true })
+    ]
+    for (const [at, write] of writes.entries()) {
+      yield* write
+      expect(yield* old.getOrElse("a", Effect.succeed(at))).toBe(at)
+    }
+    yield* versioned.getOrElse("a", Effect.succeed("new"))
+    expect([yield* old.get("a"), yield* versioned.get("a")]).toEqual([Option.some(3), Option.some("new")])
+    yield* old.put("a", 5)
+    expect(yield* versioned.get("a")).toEqual(Option.none())
   }).pipe(Effect.provide(sources.GhostDBTest))
 )

@@ -1,6 +1,7 @@
 /** Runs the contract of the service on real servers, which the embedded ones must also fulfil. */
 import { Clock, Effect, Layer } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
+import { storeContract } from "../../cache/store.contract.js"
 import { contract } from "../../client/service.contract.js"
 import * as RealCluster from "./RealCluster.js"
 
@@ -19,4 +20,5 @@ for (const { dialect, server } of RealCluster.servers) {
     size,
     servers: "real"
   })
+  storeContract(`real servers: ${server}`, layer)
 }

@@ -2,6 +2,8 @@
  * The cache in front of a `RequestResolver`.
  * Replaced because resolvers of Effect 4 complete entries, each of which has the services of its caller.
  */
+
+import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -9,7 +11,8 @@ import { dual } from "effect/Function"
 import type * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Schema from "effect/Schema"
-import type { Expiry } from "../cache/StoreOptions.js"
+import type * as Types from "effect/Types"
+import type { Expiry, Written } from "../cache/StoreOptions.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -18,10 +21,17 @@ import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as ResolverBatch from "./ResolverBatch.js"
 
 /** Where and how the successes of requests are stored. */
-export interface CachedOptions<Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never> {
-  readonly store: Store<Request.Success<Req>, E, R, X, G>
+export interface CachedOptions<
+  Req extends Request.Any,
+  E extends Schema.SchemaError,
+  R,
+  X extends Expiry,
+  G = never,
+  K = string
+> {
+  readonly store: Store<Request.Success<Req>, E, R, X, G, Written, K>
   /** The key of a request in the store. Requests with the same key count as equal. */
-  readonly key: (request: Req) => string
+  readonly key: (request: Req) => Types.NoInfer<K>
   /** 0: do not store successes. Default: the store's. */
   readonly ttl?: Ttl | ShortText | undefined
 }
@@ -36,23 +46,23 @@ export interface CachedOptions<Req extends Request.Any, E extends Schema.SchemaE
  * The resolver keeps the client and the services that it was made with, so its callers need none.
  */
 export const cached: {
-  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never>(
-    options: CachedOptions<Req, E, R, X, G>
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never, K = string>(
+    options: CachedOptions<Req, E, R, X, G, K>
   ): (
     self: RequestResolver.RequestResolver<Req>
   ) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
-  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never>(
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never, K = string>(
     self: RequestResolver.RequestResolver<Req>,
-    options: CachedOptions<Req, E, R, X, G>
+    options: CachedOptions<Req, E, R, X, G, K>
   ): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
 } = /* @__PURE__ */ dual(
   2,
-  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G>(
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
     self: RequestResolver.RequestResolver<Req>,
-    options: CachedOptions<Req, E, R, X, G>
+    options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R>>()
+    const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
     // One resolver for all requests of a traversal, so that they form a batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
 
@@ -74,11 +84,12 @@ export const cached: {
 
 type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>
 
-type JoinEntries<Req extends Request.Any, R> = SharedBatch.Join<
+type JoinEntries<Req extends Request.Any, R, K> = SharedBatch.Join<
   Request.Entry<Req>,
   Request.Success<Req>,
   Request.Error<Req>,
-  R
+  R,
+  K
 >
 
 /** Completes entries with their results. If `ask` throws, that request dies. */
@@ -101,14 +112,14 @@ const complete = <Req extends Request.Any>(
   )
 
 /** Answers the requests of one moment together, from the store or the resolver behind it. */
-const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G>(
+const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
   db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
-  { store, ttl }: CachedOptions<Req, E, R, X, G>
-): JoinEntries<Req, GhostDB | R> =>
-  SharedBatch.make<Request.Entry<Req>, Request.Success<Req>, Request.Error<Req>, GhostDB | R>(
+  { store, ttl }: CachedOptions<Req, E, R, X, G, K>
+): JoinEntries<Req, GhostDB | R, K> =>
+  SharedBatch.make<Request.Entry<Req>, Request.Success<Req>, Request.Error<Req>, GhostDB | R, K>(
     (entries, answer) =>
-      ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G>({
+      ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G, K>({
         db,
         store,
         ttl: Ttl.known(ttl),
@@ -120,7 +131,7 @@ const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X ext
             ({ context, request }) =>
               Effect.exit(Effect.provideContext(Effect.request(request, self), context) as Answer<Req>),
             { concurrency: "unbounded" }
-          ).pipe(Effect.map((results) => results.map((result, index) => [missing[index] ?? "", result] as const))),
+          ).pipe(Effect.map((results) => Arr.zip(missing, results))),
         finish: answer
       }),
     Exit.interrupt()

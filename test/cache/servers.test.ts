@@ -1,0 +1,11 @@
+import { Layer } from "effect"
+import { GhostDBTest, NearCache, TestCluster } from "effect-ghostdb"
+import { onRedis } from "../redis/observed.js"
+import { storeContract } from "./store.contract.js"
+
+for (const dialect of ["v1", "v2", "raft"] as const) {
+  storeContract(`${dialect} nodes`, TestCluster.layer({ dialect }))
+  storeContract(`${dialect} nodes like the published ones`, TestCluster.layer({ dialect, emulateQuirks: true }))
+}
+storeContract("a near cache", NearCache.layer({ capacity: 100, ttl: 60 }).pipe(Layer.provide(GhostDBTest)))
+for (const [name, layer] of onRedis) storeContract(name, layer)

@@ -1,0 +1,70 @@
+/** Values of several schemas under one key. */
+import { expect, it } from "@effect/vitest"
+import { Effect, Option, Schema, TestClock } from "effect"
+import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
+import * as SchemaKey from "../../src/cache/SchemaKey.js"
+import { inProcess } from "../support/clusters.js"
+
+const of = (version: string | number, ttl = -1) => GhostDB.forSchema(Schema.Number, { expiry: "exact", version, ttl })
+
+const schemas = () => {
+  const tree = <A, I>(leaf: Schema.Schema<A, I>) => {
+    const branch = Schema.Struct({ leaf: Schema.suspend(() => leaf) })
+    return Schema.Struct({ branch: Schema.suspend(() => branch) })
+  }
+  const user = <A, I>(id: Schema.Schema<A, I>) => Schema.Class<object>("User")({ id })
+  return [
+    Schema.Struct({ a: Schema.String, b: Schema.Number }),
+    Schema.Struct({ a: Schema.Number, b: Schema.String }),
+    Schema.Struct({ a: Schema.String, c: Schema.Number }),
+    Schema.Struct({ a: Schema.String, b: Schema.optional(Schema.Number) }),
+    Schema.Struct({ a: Schema.String, b: Schema.Int }),
+    Schema.Struct({ a: Schema.String, b: Schema.NumberFromString }),
+    Schema.Literal("a", "b"),
+    Schema.Literal("a", "c"),
+    tree(Schema.String),
+    tree(Schema.Number),
+    user(Schema.String),
+    user(Schema.Number)
+  ]
+}
+
+it("auto tells schemas apart, and is the same for one that is made again and has been used", () => {
+  const versions = schemas().map(({ ast }) => SchemaKey.version(ast))
+  expect(new Set(versions).size).toBe(versions.length)
+  const used = schemas()
+  for (const schema of used)
+    Schema.decodeUnknownOption(schema as Schema.Schema<unknown>)({ branch: { leaf: 1 }, id: 1 })
+  expect(used.map(({ ast }) => SchemaKey.version(ast))).toEqual(versions)
+})
+
+it.effect("a key keeps the three versions that were loaded last", () =>
+  Effect.gen(function* () {
+    const versions = [9, "__proto__", 1, "constructor", 5]
+    for (const version of versions) yield* of(version).getOrElse("a", Effect.succeed(1))
+    const found = yield* Effect.forEach(versions, (version) => of(version).get("a"))
+    expect(found.map(Option.isSome)).toEqual([false, false, true, true, true])
+  }).pipe(Effect.provide(GhostDBTest))
+)
+
+it.effect("each version lives for its own TTL, and a plain value is a miss", () =>
+  Effect.gen(function* () {
+    yield* GhostDB.put("a", "plain")
+    yield* of(1, 600).getOrElse("a", Effect.succeed(1))
+    yield* of(2, 1).getOrElse("a", Effect.succeed(2))
+    yield* TestClock.adjust("5 minutes")
+    expect([yield* of(1).get("a"), yield* of(2).get("a")]).toEqual([Option.some(1), Option.none()])
+  }).pipe(Effect.provide(GhostDBTest))
+)
+
+it.scoped("a load brings back no other version that was deleted just after its lookup", () =>
+  Effect.gen(function* () {
+    const db = yield* GhostDB
+    const other = yield* (yield* TestCluster).client()
+    yield* of(1).put("a", 1)
+    const deleteOnce = yield* Effect.cached(other.delete("a"))
+    const overtaken = inProcess({ ...db, get: (key) => Effect.zipLeft(db.get(key), deleteOnce) })
+    yield* overtaken(of(2).getOrElse("a", Effect.succeed(2)))
+    expect([yield* of(1).get("a"), yield* of(2).get("a")]).toEqual([Option.none(), Option.some(2)])
+  }).pipe(Effect.provide(TestCluster.layer()))
+)
