@@ -1,6 +1,7 @@
 import * as Effect from "effect/Effect"
 import type { Fence } from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
+import * as Calls from "./Calls.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as PerClient from "./PerClient.js"
 
@@ -28,4 +29,24 @@ export const of = (
     const asked = ManyKeys.zip(without, found)
     return missed.map(({ fence, key }) => (asked.has(key) ? asked.get(key) : fence))
   })
+}
+
+/** Stores entries, of which some may have fences. A service written by hand has no argument for those. */
+export const put = (
+  db: GhostDBService,
+  entries: ReadonlyArray<ManyKeys.Entry>
+): ReturnType<ManyKeys.ManyKeys["put"]> => {
+  const many = ManyKeys.of(db)
+  if (many.isByHand !== true) return many.put(entries)
+  const calls = Calls.of(PerClient.of(db))
+  return Effect.acquireUseRelease(
+    Effect.sync(() =>
+      entries.flatMap(({ fence, key }) => (fence === undefined ? [] : { call: calls.watch(key), fence }))
+    ),
+    (fenced) => calls.store(fenced, () => many.put(entries)),
+    (fenced) =>
+      Effect.sync(() => {
+        for (const { call } of fenced) calls.end(call)
+      })
+  )
 }

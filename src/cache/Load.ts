@@ -100,7 +100,7 @@ const failed = <A, E>(error: LookupError): Outcome<A, E> => ({ _tag: "Failed", c
 
 /** Loads a key when it is this process's turn, unless another process has stored an answer meanwhile. */
 const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<Outcome<A, E>, never, R> => {
-  const { calls, clock, db, entries, freshness, source } = lookup
+  const { clock, db, entries, freshness, source } = lookup
   const { lock, onOutage } = freshness
   if (lock === undefined || one.outage !== undefined) return runOne(lookup, one)
   // What was read before the turn came may have changed.
@@ -118,14 +118,7 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
     db,
     key: one.key,
     options: lock,
-    // Callers may have joined after the answer was read.
-    lookup: Effect.tap(answered, (answer) =>
-      Effect.sync(() => {
-        if (Option.isNone(answer)) return
-        calls.loaded([one])
-        calls.refuse(one.call)
-      })
-    ),
+    lookup: answered,
     compute: (isReachable) => runOne(lookup, latest, isReachable || onOutage === "fail"),
     onOutage: (error) => (onOutage === "fail" ? Effect.fail(error) : Outage.record(db, error))
   })

@@ -172,7 +172,8 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
       })
       const isLoaded = checked.every(({ refill }) => refill !== undefined)
       const current = isLoaded ? "" : (yield* Stamps.readOrMake(db, space.generation)).id
-      const answers = yield* many.put(
+      const answers = yield* Fences.put(
+        db,
         checked.map(({ key, refill, ttl, value }) => ({
           key,
           value: {

@@ -216,7 +216,7 @@ export const renew = (
     yield* heal(db)
     if (Fibers.now(clock) >= startedAt + door.shared.deadline)
       yield* fromEither(Either.all(door.failsOpen ? [] : [...found.values()]))
-    yield* fromEither(Either.all(yield* Intent.run({ startedAt }, ManyKeys.of(db).put(entries))))
+    yield* fromEither(Either.all(yield* Intent.run({ startedAt }, Fences.put(db, entries))))
     const refused = entries.flatMap(({ fence, key }) => (fence?.isOutdated === true ? key : []))
     if (refused.length > 0) yield* renew(db, refused, keepStale && attempts > 1, attempts - 1)
   })

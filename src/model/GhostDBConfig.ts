@@ -89,7 +89,7 @@ export interface GhostDBOptions {
   readonly pipelining?: number | undefined
   /**
    * What happens to the entries of a node that is back: `"keep"` leaves them, as the other SDKs do; `"flush"` empties
-   * the node before it serves keys again. Default `"keep"`.
+   * the node before it serves keys again, which only published servers need. Default `"keep"`.
    */
   readonly onRevival?: "keep" | "flush" | undefined
   /**
@@ -109,6 +109,7 @@ export interface GhostDBOptions {
   readonly maxReplyBytes?: number | undefined
   /**
    * The dialect of the nodes; `"auto"` finds it by a ping at a node's first use and at each revival. Default `"auto"`.
+   * Leave it so for nodes of this package: without that ping, one that returns may serve what was replaced meanwhile.
    */
   readonly dialect?: Dialect | "auto" | undefined
   /**

@@ -1,7 +1,7 @@
 /** What a load leaves on Redis under its key, so that the loaded value replaces no newer one. */
 import { describe, expect, it, layer } from "@effect/vitest"
 import { Effect, Either, Layer, Logger, Option, Redacted, Schema } from "effect"
-import { GhostDB, type GhostDBService } from "effect-ghostdb"
+import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
 import * as ManyKeys from "../../src/cache/ManyKeys.js"
@@ -34,6 +34,19 @@ for (const [name, service] of onRedis) {
         expect(yield* fill(db, other)).toEqual(["NOT_STORED", "NOT_STORED"])
         expect([one, other].map(([fence]) => fence?.isOutdated)).toEqual([false, true])
         expect(yield* GhostDB.get(first)).toEqual(Option.some("loaded"))
+      })
+    )
+
+    it.scoped("a gateway hands them on to its clients", () =>
+      Effect.gen(function* () {
+        const { address } = yield* Gateway.make()
+        const client = yield* Effect.provide(NodeClient.make({ nodes: [address] }), SocketTransport.layer)
+        const store = GhostDB.forSchema(Schema.String, { prefix: "gateway:", ttl: 60 })
+        const db = yield* GhostDB
+        const overtaken = Effect.as(db.put(`gateway:${first}`, "new"), "old")
+        const loads = [store.getOrElse(first, overtaken), store.getOrElse(second, Effect.succeed("loaded"))] as const
+        yield* Effect.provideService(Effect.all(loads), GhostDB, client)
+        expect([yield* store.get(first), yield* store.get(second)]).toEqual([Option.some("new"), Option.some("loaded")])
       })
     )
 

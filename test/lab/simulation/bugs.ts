@@ -15,6 +15,13 @@ export interface Bug {
   readonly changes: ReadonlyArray<Change>
 }
 
+/** A part of what keeps old values away does nothing. */
+const switchedOff = (name: string, file: string, find: string, put: string): Bug => ({
+  name,
+  isFresh: true,
+  changes: [{ file, find, put }]
+})
+
 /** All bugs. Their texts must match the current sources. */
 export const bugs: ReadonlyArray<Bug> = [
   {
@@ -137,7 +144,58 @@ export const bugs: ReadonlyArray<Bug> = [
         put: "if (run !== '') return true"
       }
     ]
-  }
+  },
+  switchedOff("a node takes a fence that another one gave", "src/server/node/Fences.ts", "run !== this.#run || ", ""),
+  switchedOff(
+    "a node that lost its stamps does not say so",
+    "src/server/node/Fences.ts",
+    "this.#era = randomName()",
+    ""
+  ),
+  switchedOff(
+    "a node serves before it was told what it missed",
+    "src/server/CacheNode.ts",
+    "if (!handover.isSettled) return returned()",
+    ""
+  ),
+  switchedOff(
+    "a stand-in does not record writes",
+    "src/server/CacheNode.ts",
+    "handover.absences.wrote(absent, key, now)",
+    "void 0"
+  ),
+  switchedOff(
+    "a stand-in goes on after the owner's return",
+    "src/server/node/Absences.ts",
+    "owner.term !== term",
+    "false"
+  ),
+  switchedOff(
+    "a client takes up a new term without looking for the owner",
+    "src/cluster/Handover.ts",
+    "const mayBeBack = ",
+    "const mayBeBack = false && "
+  ),
+  switchedOff("tags go by the clocks", "src/cache/Marks.ts", "seen[place]", "undefined"),
+  switchedOff(
+    "callers share a load whose tag has expired",
+    "src/cache/LoadedValues.ts",
+    " || verdict.right.isEnded",
+    ""
+  ),
+  switchedOff("callers share a value that was refused", "src/cache/CacheAside.ts", "state.isOutdated && ", "false && "),
+  switchedOff(
+    "a resolver looks at the stamps after its load",
+    "src/adapters/ResolverBatch.ts",
+    "Marks.since(start, stored)",
+    "stored"
+  ),
+  switchedOff(
+    "a persisted cache stores without a fence",
+    "src/cache/Namespace.ts",
+    "fence: refill?.fence\n",
+    "fence: undefined\n"
+  )
 ]
 
 /**

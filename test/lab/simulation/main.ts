@@ -75,7 +75,7 @@ const many = (from: number, count: number): boolean => {
 }
 
 const run = (): boolean => {
-  if (values.plant) return plant(Number(values.seeds))
+  if (values.plant) return plant(Number(values.seeds), values.fresh)
   if (values.scale) {
     console.log(Scale.table({ clients: 1000, nodes: 200, rate: 0.5 }))
     return true

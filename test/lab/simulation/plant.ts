@@ -37,7 +37,7 @@ const find = (
       { cwd: folder, encoding: "utf8" }
     )
     if (stderr !== "") throw new Error(`${name}: ${stderr}`)
-    return /^seed .*$/m.exec(stdout)?.[0]
+    return /^seed [^:]*/m.exec(stdout)?.[0]
   } finally {
     rmSync(folder, { recursive: true })
   }
@@ -48,9 +48,11 @@ export const sourcesWith = (bug: Bug): ReadonlyMap<string, string> =>
   planted(bug, (file) => readFileSync(join(root, file), "utf8"))
 
 /** Plants each bug and prints which seed finds it. Returns true if all were found. */
-export const plant = (seeds: number): boolean => {
+export const plant = (seeds: number, onlyFresh: boolean): boolean => {
   // Prepare all copies first, so that a bug that does not fit fails at once.
-  const copies = bugs.map((bug) => ({ bug, sources: sourcesWith(bug) }))
+  const copies = bugs
+    .filter(({ isFresh }) => isFresh === true || !onlyFresh)
+    .map((bug) => ({ bug, sources: sourcesWith(bug) }))
   let missed = 0
   for (const { bug, sources } of copies) {
     const found = find(bug, sources, seeds)

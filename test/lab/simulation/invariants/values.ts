@@ -236,6 +236,8 @@ const asked = (attempt: string): ReadonlyArray<string> =>
 /** The key of the entry that a flush of a v1 server adds and removes first. */
 const flushKey = "\u0001flush"
 
+const stampKeys = ["\u0001tag:tag", "\u0001prefix:clearable:"]
+
 /**
  * Every request that a node executes is an attempt in the command's span: there are no silent retries. Not checked: commands that
  * the client also sends as part of a command on many keys, which has one span for all of them; the parts of a flush; and deletes on
@@ -257,6 +259,11 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
           return (_tag === "getOrElse" ? ["get", "put"] : [_tag]).map((name) => attemptOf(name, keyOf(entry) ?? ""))
         })
     )
+    // When a node returns, a client reads all stamps that it knows by one such command.
+    const sizes = (history.views.get(client) ?? []).map(({ topology }) => topology.live.length)
+    if (sizes.some((size, at) => size > (sizes[at - 1] ?? size))) {
+      for (const key of stampKeys) for (const name of ["get", "put"]) ofMany.add(attemptOf(name, key))
+    }
     const sent = new Map<string, number>()
     for (const done of history.executions) {
       const { command, key } = done
