@@ -1,6 +1,7 @@
 /** Stores what a load has brought: values, the absence of values, or a failure. Its callers get that in any case. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type { StoreResult } from "../model/GhostDBService.js"
@@ -130,7 +131,7 @@ const withoutValues = <A, E, R>(
 }
 
 const outageOf = (answer: ManyKeys.KeyResult<StoreResult> | undefined) =>
-  answer?._tag === "Left" && Outage.isOutage(answer.left) ? answer.left : undefined
+  answer !== undefined && Either.isLeft(answer) && Outage.isOutage(answer.left) ? answer.left : undefined
 
 /** Writes the entries of keys that were not written meanwhile, in one operation. The answers are by key. */
 const put = <A, E, R>(
