@@ -276,6 +276,25 @@ describe("long values that clients do not read", () => {
     }).pipe(Effect.scoped)
   )
 
+  it.live("are not looked up for a connection that is broken", () =>
+    Effect.gen(function* () {
+      let lookups = 0
+      const server: Listener = yield* listener({
+        limits,
+        answer: (command, body) => {
+          if (++lookups === 1) Effect.runCallback(server.close)
+          return answer(command, body)
+        }
+      })
+      yield* Effect.promise(async () => {
+        const client = await Client.to(server.port)
+        client.socket.write(request("get", String(value.length)).repeat(50))
+        await client.closed
+      })
+      expect(lookups).toBe(1)
+    }).pipe(Effect.scoped)
+  )
+
   it.live("leave nothing of the requests behind them when the client goes", () =>
     Effect.gen(function* () {
       const server = yield* listener({ answer, limits: { ...limits, unfinishedBytes: 400_000 } })

@@ -210,7 +210,8 @@ export class Pipeline {
     const text = bytes.toString("latin1")
     const plain = isAscii(bytes)
     let at = 0
-    while (at < bytes.length) {
+    // A broken socket is never full: it takes any write, and keeps an error for each.
+    while (at < bytes.length && !this.socket.destroyed) {
       const head = this.headAt(text, at)
       if (head === undefined) {
         this.handOver(bytes.subarray(at))
