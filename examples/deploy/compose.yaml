@@ -17,8 +17,8 @@ x-node: &node
   restart: unless-stopped
   # The last snapshot takes up to 100 seconds.
   stop_grace_period: 2m
-  # A quarter more than --memory.
-  mem_limit: 1280m
+  # 256 MiB and an eighth more than --memory.
+  mem_limit: 1408m
 
 services:
   node1:

@@ -118,12 +118,12 @@ spec:
               port: http
             timeoutSeconds: 5
           resources:
-            # A quarter more than --memory.
+            # 256 MiB and an eighth more than --memory.
             requests:
               cpu: "1"
-              memory: 1280Mi
+              memory: 1408Mi
             limits:
-              memory: 1280Mi
+              memory: 1408Mi
           volumeMounts:
             - name: data
               mountPath: /data

@@ -20,6 +20,18 @@ describe("the files in examples/deploy", () => {
     }
   })
 
+  it.each([
+    ["ghostdb.service", /MemoryMax=(\d+)(\w)/],
+    ["compose.yaml", /mem_limit: (\d+)(\w)/],
+    ["kubernetes.yaml", /limits:\s+memory: (\d+)(\w)/]
+  ])("allow a node what it takes at worst: %s", (file, limit) => {
+    const mebibytes = (pattern: RegExp) => {
+      const [, size, unit] = pattern.exec(read(`examples/deploy/${file}`)) ?? []
+      return Number(size) * (unit?.toLowerCase() === "g" ? 1024 : 1)
+    }
+    expect(mebibytes(limit)).toBeGreaterThanOrEqual(256 + (9 / 8) * mebibytes(/--memory[", ]+(\d+)(\w)/))
+  })
+
   it.effect("spell the nodes as the page does", () =>
     Effect.gen(function* () {
       const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S+\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
