@@ -9,6 +9,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
+import type { Line } from "./cache/Door.js"
 import * as Client from "./client/Client.js"
 import { GhostDB, tag } from "./GhostDB.js"
 import type { Dialect } from "./model/Dialect.js"
@@ -204,6 +205,13 @@ const postThrough = (
 /** Members by their addresses; any other address is a defect. */
 type Members = (address: string) => Effect.Effect<TestNode>
 
+/** Holds a near cache's request without a timer, which would run thousands of times when a test skips an hour. */
+const writesOf = ({ ended, node }: TestNode, body: string): Effect.Effect<Reply, Fault> =>
+  Effect.raceFirst(node.writes.news(body), Deferred.await(ended)).pipe(
+    Effect.zipRight(Effect.clock),
+    Effect.map((clock) => node.unsafeHandle("writes", body, clock.unsafeCurrentTimeMillis()))
+  )
+
 /** One client's connections to nodes in memory. A request without a fault is answered at once. */
 const connect = (
   member: Members,
@@ -222,7 +230,8 @@ const connect = (
       () => Effect.sync(() => listeners.delete(onDisconnect))
     )
     const timedOut = (): Fault => ({ reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` })
-    const connections: Connections = {
+    const connections: Connections & Line = {
+      isInProcess: true,
       post: (address, command, body, deadline) =>
         Effect.flatMap(member(address), (found) => {
           if (!found.running) return Effect.fail(refused)
@@ -230,7 +239,7 @@ const connect = (
           if (text === undefined) return Effect.succeed(withheld)
           const request = Effect.suspend(() => found.node.handle(command, stringOf(text)))
           const encounter = faults.meet(address, command)
-          if (encounter === undefined) return request
+          if (encounter === undefined) return command === "writes" ? writesOf(found, stringOf(text)) : request
           const reply = Effect.timeoutFail(postThrough(encounter, found, request, cluster), {
             duration: attemptTimeout,
             onTimeout: timedOut
@@ -326,7 +335,9 @@ const makeCluster = Effect.fnUntraced(function* (
     )
 
   const inject: TestClusterService["inject"] = (address, fault, options) =>
-    Effect.map(member(address), () => {
+    Effect.map(member(address), ({ node }) => {
+      // The next request of a near cache meets the fault.
+      node.writes.release()
       const heal = faults.inject(address, fault, options)
       return { heal: Effect.sync(heal) }
     })

@@ -2,7 +2,7 @@
 
 export type { Invalidation } from "./adapters/Invalidations.js"
 export * as Invalidations from "./adapters/Invalidations.js"
-export type { NearCacheOptions, NearCacheService, NearCacheStats } from "./adapters/NearCache.js"
+export type { NearCacheLayerOptions, NearCacheOptions, NearCacheService, NearCacheStats } from "./adapters/NearCache.js"
 export { NearCache } from "./adapters/NearCache.js"
 export * as Resolver from "./adapters/Resolver.js"
 export type { CachedFunction } from "./cache/CachedFunction.js"

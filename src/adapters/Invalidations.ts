@@ -1,37 +1,46 @@
 /**
- * Tells other processes which keys were written, so that their near caches drop them. GhostDB has no channel for that:
- * provide your own, such as a message broker or a Redis subscription, as {@link Invalidations}.
+ * Channels that tell near caches which keys other processes have written: {@link throughNodes}, or one of your own,
+ * such as a message broker.
  */
 
 import * as Effect from "effect/Effect"
 import * as PubSub from "effect/PubSub"
+import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { type GhostDB, tag } from "../GhostDB.js"
+import type { Invalidation, Invalidations } from "./Channel.js"
+import * as ThroughNodes from "./ThroughNodes.js"
+
+export type { Invalidation, Invalidations } from "./Channel.js"
 
 /**
- * The entries that other processes must drop, as JSON.
+ * A channel that needs nothing but the nodes of the `GhostDB` provided.
  *
- * @category models
+ * - Nodes of this package tell of each write of any client as it happens, on one more connection to each. A near cache
+ *   is a few milliseconds late, and never more than a second: it holds nothing while a live node is silent, and drops
+ *   everything when a node dies, returns, is added or removed.
+ * - GhostDB's own servers, older nodes, gateways and Redis cannot tell. There, near caches with this channel tell each
+ *   other of their writes, in one entry that each reads ten times a second. They see other writes when their `ttl` ends:
+ *   those of other programs, and the last ones of a process that is killed or cannot reach that entry's node. On Redis,
+ *   `Redis.invalidations` is better.
+ *
+ * Making it waits for the first replies, for a second at most.
+ *
+ * @example
+ * import { Layer } from "effect"
+ * import { GhostDBLive, Invalidations, NearCache } from "effect-ghostdb"
+ *
+ * const layer = NearCache.layer({ capacity: 10_000, ttl: "1 hour", invalidations: Invalidations.throughNodes }).pipe(
+ *   Layer.provide(GhostDBLive("gdb.conf"))
+ * )
+ *
+ * @category constructors
  * @since 0.1.0
  */
-export type Invalidation =
-  | { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined }
-  /** The entries with these tags were invalidated. */
-  | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined }
-  /** All entries. If it is `silent`, nothing is told from then on until the next `All`, and a near cache holds nothing. */
-  | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined }
-
-/**
- * A channel between processes.
- *
- * @category models
- * @since 0.1.0
- */
-export interface Invalidations {
-  /** Runs in the background after each write. If it fails or is slow, no caller is affected. */
-  readonly publish: (invalidation: Invalidation) => Effect.Effect<void>
-  /** All messages from now on. They may include those of this process. */
-  readonly stream: Stream.Stream<Invalidation>
-}
+export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> = /* @__PURE__ */ Effect.flatMap(
+  tag,
+  (db) => ThroughNodes.make(db)
+)
 
 /**
  * A channel within this process, for several near caches in it, and for tests.

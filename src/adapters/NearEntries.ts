@@ -14,6 +14,8 @@ export interface NearEntries {
   readonly distrust: (key: string, lifetime: number) => void
   /** Sets the lifetime of an entry that has just been written: it is not held longer than that. */
   readonly willLive: (key: string, lifetime: number) => void
+  /** Finds nothing from that time on. */
+  readonly answerUntil: (time: number) => void
   readonly clear: () => void
   readonly size: number
   readonly bytes: number
@@ -53,10 +55,14 @@ export const make = (
   const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes }) => bytes)
   const distrusted = new Lru<string, number>(10_000)
   const ends = new Lru<string, number>(Math.max(capacity, 10_000))
+  let until = Number.POSITIVE_INFINITY
   return {
+    answerUntil: (time) => {
+      until = time
+    },
     find: (key) => {
       const found = held.use(key)
-      if (found === undefined || found.expiresAt > now()) return found?.value
+      if (found === undefined || Math.min(found.expiresAt, until) > now()) return found?.value
       held.delete(key)
       return undefined
     },

@@ -10,6 +10,8 @@ import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { Fence } from "../model/Fence.js"
+import type { Fault } from "../model/GhostDBError.js"
+import type { Reply } from "../model/Wire.js"
 import type { Registry } from "../runtime/Registry.js"
 import type { CacheEvent } from "./CacheEvents.js"
 
@@ -46,6 +48,16 @@ export interface Shared {
   fences?: (keys: ReadonlyArray<string>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
   /** The server of a key, and for how many milliseconds it keeps the entry, if it has one and says so. */
   locate?: (key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>
+  /** Opens other connections to the nodes, for requests that are held: commands must not wait behind those. */
+  connect?: (limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>
+}
+
+/** Part of `Transport.Connections`. */
+export interface Line {
+  readonly post: (node: string, command: string, body: string, deadline: number) => Effect.Effect<Reply, Fault>
+  readonly release: (node: string) => Effect.Effect<void>
+  /** Whether the nodes are those of a test, which cannot fall silent unnoticed, and whose clock may stand still. */
+  readonly isInProcess?: boolean | undefined
 }
 
 /** A cache layer, as the client and other copies see it. */

@@ -13,7 +13,7 @@ const limitPrefix = `${mark}RateLimiter:`
 const generationKey = new RegExp(`^${mark}\\w+-generation:`)
 const userPrefix = `${mark}key:`
 const ownKey = new RegExp(
-  `^(?:${userPrefix})*${mark}(?:lock|tag|prefix|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
+  `^(?:${userPrefix})*${mark}(?:lock|notices|tag|prefix|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
 )
 
 /** Whether this package gives a key of that form a meaning of its own. */
@@ -24,6 +24,9 @@ export const ofUser = (key: string): string => (isOwn(key) ? `${userPrefix}${key
 
 /** The key of a key's lock. */
 export const lock = (key: string): string => `${lockPrefix}${key}`
+
+/** The key of the entry in which near caches tell each other of their writes. */
+export const notices = "\u0001notices:"
 
 /** The key of a tag's stamp. No server refuses it, whatever the tag. */
 export const tag = (tag: string): string => `${tagPrefix}${tag}`.toWellFormed()

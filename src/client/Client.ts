@@ -103,6 +103,7 @@ const start = Effect.fnUntraced(function* (options: ClientOptions, settings: Gho
     losses: new Losses(),
     isTraced
   }
+  state.shared.connect = (limits) => transport.connect({ ...settings, ...limits })
   state.shared.fences = fences(env)
   const commands = (startedAt?: number) => {
     const from = startedAt === undefined ? env : { ...env, startedAt }

@@ -51,7 +51,8 @@ export class RecentWrites {
   written(key: string, now: number): void {
     const list = this.#list
     if (list === undefined) return
-    if (now - this.#askedAt > keptFor && this.#held.size === 0) {
+    if (this.#held.size > 0) this.#askedAt = now
+    if (now - this.#askedAt > keptFor) {
       this.#list = undefined
       return
     }

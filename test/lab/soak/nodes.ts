@@ -1,6 +1,6 @@
 /**
  * The nodes of the soak test, in their own process: started and stopped by messages `[command, index]`. The argument `tls` makes
- * them use TLS.
+ * them use TLS, and `quirks` behave as the published servers.
  */
 import { NodeRuntime } from "@effect/platform-node"
 import { Effect, Queue } from "effect"
@@ -8,7 +8,11 @@ import { NodeServer } from "effect-ghostdb"
 import { serverTls } from "../../support/tls.js"
 
 const program = Effect.gen(function* () {
-  const servers = yield* NodeServer.cluster({ nodes: 5, ...(process.argv[2] === "tls" ? { tls: serverTls } : {}) })
+  const servers = yield* NodeServer.cluster({
+    nodes: 5,
+    emulateQuirks: process.argv[2] === "quirks",
+    ...(process.argv[2] === "tls" ? { tls: serverTls } : {})
+  })
   const messages = yield* Queue.unbounded<readonly ["start" | "stop", number]>()
   process.on("message", (message: readonly ["start" | "stop", number]) => messages.unsafeOffer(message))
   process.on("disconnect", () => process.exit(0))
