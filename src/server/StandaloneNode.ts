@@ -121,8 +121,6 @@ const reportCertificates = (credentials: () => Credentials): Effect.Effect<void>
     yield* Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })
   }).pipe(Effect.repeat(Schedule.spaced("1 day")), Effect.asVoid)
 
-const accessOf = ({ tokens }: Credentials): Access.Access => (tokens.length === 0 ? Access.open : Access.bearer(tokens))
-
 /**
  * Starts a node with the entries of its snapshot. When the scope closes, it answers what it has read, writes a last snapshot and
  * ends, all in bounded time.
@@ -152,7 +150,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       log: snapshot?.log
     })
     let credentials: Credentials = options
-    let access = accessOf(credentials)
+    let access = Access.bearer(credentials.tokens)
     const server = `effect-ghostdb/${version} (${dialect})`
     const moved = Garbage.keepWithin(entryBytes + unfinishedBytes + usualBytes)
     const answer = (command: string, body: JsonText): Answer => {
@@ -201,7 +199,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
           try: () => {
             listener.renew(next.tls)
             credentials = next
-            access = accessOf(next)
+            access = Access.bearer(next.tokens)
           },
           catch: (cause) => cause
         })

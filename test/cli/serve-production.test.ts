@@ -4,6 +4,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
+import { NodeServer } from "effect-ghostdb"
 import { build, type Ended, start, until } from "./support.js"
 
 let command: Awaited<ReturnType<typeof build>>
@@ -191,6 +192,21 @@ describe("ghostdb serve for production", () => {
           assert.strictEqual((yield* end(running)).code, 0)
         }
       })
+  )
+
+  it.scopedLive("reads its tokens again with --store too, even while the store is away", () =>
+    Effect.gen(function* () {
+      const file = join(folder(), "token")
+      writeFileSync(file, "old")
+      const noRedis = yield* NodeServer.make()
+      const running = yield* serve(["--store", `redis://${noRedis.address}`, "--port", "0", "--token", `@${file}`])
+      const ask = (token: string) => post(running.nodes[0] ?? "", "ping", "{}", { Authorization: `Bearer ${token}` })
+      writeFileSync(file, "new")
+      running.child.kill("SIGHUP")
+      yield* Effect.repeat(ask("new"), { until: ({ status }) => status !== 401 })
+      assert.strictEqual((yield* ask("old")).status, 401)
+      assert.strictEqual((yield* end(running)).code, 0)
+    })
   )
 
   it.scopedLive("takes its token from a file or the environment", () =>

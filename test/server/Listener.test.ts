@@ -395,7 +395,7 @@ describe("a client that closes its side gets all answers", () => {
   it.live("from a gateway", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
-      const port = yield* serve({
+      const { port } = yield* serve({
         host: "127.0.0.1",
         port: 0,
         tls: undefined,

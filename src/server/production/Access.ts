@@ -14,8 +14,9 @@ const digest = (text: string): Buffer => createHash("sha256").update(text).diges
 const credentialsOf = (authorization: string): string =>
   authorization.slice(/^bearer +/i.exec(authorization)?.[0].length ?? authorization.length).trimEnd()
 
-/** Those with `Authorization: Bearer <token>` and one of the tokens. The comparison takes the same time whatever they sent. */
+/** Those with `Authorization: Bearer <token>` and one of the tokens; any, if there is none. The comparison takes the same time whatever they sent. */
 export const bearer = (tokens: ReadonlyArray<string>): Access => {
+  if (tokens.length === 0) return open
   const expected = tokens.map(digest)
   return (authorization = "") => {
     const given = digest(credentialsOf(authorization))

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type { NodeReply } from "../node/ServerDialect.js"
+import type { StandaloneNode } from "../StandaloneNode.js"
 import * as Access from "./Access.js"
 import * as Listener from "./Listener.js"
 import { possibleConnections } from "./OpenFiles.js"
@@ -35,24 +36,33 @@ export const listen = (server: http.Server, host: string, port: number): Effect.
       })
   )
 
-/** Answers commands until the scope ends, and returns the port; fails with what the system or a certificate says. */
+/** Answers commands until the scope ends; fails with what the system or a certificate says. */
 export const serve = ({
   answer,
   isHealthy,
   tokens,
   ...options
-}: HttpServerOptions): Effect.Effect<number, unknown, Scope.Scope> =>
+}: HttpServerOptions): Effect.Effect<Omit<StandaloneNode, "address">, unknown, Scope.Scope> =>
   Effect.gen(function* () {
+    let access = Access.bearer(tokens)
     const listener = yield* Effect.acquireRelease(
       Listener.listen({
         ...options,
         answer: { later: answer },
-        access: tokens.length === 0 ? undefined : Access.bearer(tokens),
+        access: (authorization) => access(authorization),
         pages: health(isHealthy),
         limits: { connections: possibleConnections(), unfinishedBytes: 64 * 1024 * 1024, requestSeconds: 30 }
       }),
       ({ close }) => close
     )
     yield* Effect.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
-    return listener.port
+    const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
+      Effect.try({
+        try: () => {
+          listener.renew(tls)
+          access = Access.bearer(tokens)
+        },
+        catch: (cause) => cause
+      })
+    return { port: listener.port, renew }
   })

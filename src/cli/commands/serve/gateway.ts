@@ -9,6 +9,7 @@ import type { GhostDBService } from "../../../model/GhostDBService.js"
 import type { RedisOptions } from "../../../redis/Redis.js"
 import { UsageError } from "../../exit.js"
 import { credentialsOf, read, type ServeOptions, secretOf } from "./settings.js"
+import { renewing } from "./signals.js"
 
 /** What only a node with entries of its own has. */
 const ofEntries = ["nodes", "data", "snapshotInterval", "memory", "entries", "connections"] as const
@@ -35,7 +36,7 @@ const redisOptions = (options: ServeOptions, url: string) =>
   })
 
 /** Returns the node's address. */
-export const gateway = (options: ServeOptions, url: string) =>
+export const gateway = (options: ServeOptions, url: string, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
     const { dialect, healthOfStore, host, port } = options
     if (dialect !== "v2" || ofEntries.some((name) => Option.isSome<unknown>(options[name]))) {
@@ -49,9 +50,8 @@ export const gateway = (options: ServeOptions, url: string) =>
     const problem = Redis.problemOf({ ...store, cluster: store.url.length > 1 && store.sentinel === undefined })
     if (problem !== undefined) return yield* new UsageError({ message: `--store: ${problem}` })
     // With a certificate of this node, the authority is that of its clients.
-    const { tls, tokens } = yield* credentialsOf(
-      Option.isNone(options.cert) ? { ...options, ca: Option.none() } : options
-    )
+    const own = Option.isNone(options.cert) ? { ...options, ca: Option.none() } : options
+    const { tls, tokens } = yield* credentialsOf(own)
     let db: GhostDBService | undefined
     const found = yield* Deferred.make<GhostDBService>()
     const isCluster =
@@ -71,14 +71,15 @@ export const gateway = (options: ServeOptions, url: string) =>
     )
     const awaited = Effect.timeout(Deferred.await(found), "1 second")
     const service = Effect.suspend(() => (db === undefined ? awaited : Effect.succeed(db)))
-    const { address } = yield* Gateway.serve(service, {
+    const node = yield* Gateway.serve(service, {
       host,
       port,
       tls,
       healthOfStore,
       ...(tokens.length === 0 ? {} : { token: tokens })
     })
-    return [address]
+    yield* renewing([node], own, reload)
+    return [node.address]
   })
 
 const notThere = Effect.logWarning("the store does not answer yet")

@@ -16,7 +16,7 @@ import { Standard } from "../../terminal/Standard.js"
 import { gateway } from "./gateway.js"
 import { withLog } from "./log.js"
 import { nodesFile } from "./nodesFile.js"
-import { credentialsOf, isProduction, optionsOf, type ServeOptions, settingsOf } from "./settings.js"
+import { isProduction, optionsOf, type ServeOptions, settingsOf } from "./settings.js"
 import * as Signals from "./signals.js"
 
 /** More nodes than this are for trying out, and share a process. */
@@ -42,18 +42,7 @@ const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, re
         : yield* Effect.parallelFinalizers(
             Effect.forEach(settings, (settings) => NodeProcess.make(settings, isLogJson), { concurrency: "unbounded" })
           )
-    const renew = Effect.gen(function* () {
-      const credentials = yield* credentialsOf(options)
-      yield* Effect.forEach(started, ({ renew }) => renew(credentials), { discard: true })
-      yield* Effect.logInfo("read the tokens and certificates again")
-    }).pipe(
-      Effect.catchAll((error) =>
-        Effect.logError(
-          `the tokens and certificates stay as they were: ${error instanceof Error ? error.message : String(error)}`
-        )
-      )
-    )
-    yield* Effect.forkScoped(Effect.forever(Effect.zipRight(reload, renew)))
+    yield* Signals.renewing(started, options, reload)
     const addresses = started.map(({ port }) => format(host, port))
     if (Option.isNone(options.token) && Option.isNone(options.ca)) yield* NodeServer.warnOfExposure(host, addresses)
     return addresses
@@ -94,12 +83,11 @@ export const serve = ({
     const log = isForProduction
       ? withLog(isLogJson, (line) => error.write(line, () => {}))
       : Logger.withMinimumLogLevel(LogLevel.Warning)
-    // Nodes for development, and those that hold nothing, end at once at the second signal.
-    const signals =
-      isForProduction && Option.isNone(options.store) ? yield* Signals.make : { end: signal, reload: Effect.never }
+    // Nodes for development end at once at the second signal.
+    const signals = isForProduction ? yield* Signals.make : { end: signal, reload: Effect.never }
     return yield* Effect.gen(function* () {
       const addresses = yield* Option.isSome(options.store)
-        ? gateway(options, options.store.value)
+        ? gateway(options, options.store.value, signals.reload)
         : isEmbedded
           ? embedded(options, nodes)
           : standalone(options, nodes, isLogJson, signals.reload)

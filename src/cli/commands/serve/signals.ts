@@ -3,6 +3,8 @@ import { isatty } from "node:tty"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
+import type { StandaloneNode } from "../../../server/StandaloneNode.js"
+import { credentialsOf, type ServeOptions } from "./settings.js"
 
 const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 
@@ -39,3 +41,24 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
   )
   return { end: Queue.take(ends), reload: Queue.take(reloads) }
 })
+
+/** At each `reload`, the nodes get the tokens and certificates that the files hold then. */
+export const renewing = (
+  nodes: ReadonlyArray<Pick<StandaloneNode, "renew">>,
+  options: ServeOptions,
+  reload: Effect.Effect<void>
+) =>
+  Effect.gen(function* () {
+    yield* reload
+    const credentials = yield* credentialsOf(options)
+    yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
+    yield* Effect.logInfo("read the tokens and certificates again")
+  }).pipe(
+    Effect.catchAll((error) =>
+      Effect.logError(
+        `the tokens and certificates stay as they were: ${error instanceof Error ? error.message : String(error)}`
+      )
+    ),
+    Effect.forever,
+    Effect.forkScoped
+  )
