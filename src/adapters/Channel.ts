@@ -12,7 +12,9 @@ export type Invalidation =
   | { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined }
   /** The entries with these tags were invalidated. */
   | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined }
-  /** All entries. If it is `silent`, nothing is told from then on until the next `All`, and a near cache holds nothing. */
+  /**
+   * All entries. If it is `silent`, nothing is told from then on until the next `All`, and a near cache holds nothing.
+   */
   | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined }
 
 /**

@@ -3,7 +3,8 @@ import type { Json } from "../model/Json.js"
 import { Lru } from "../runtime/Lru.js"
 
 /**
- * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times in milliseconds.
+ * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times in
+ * milliseconds.
  */
 export interface NearEntries {
   readonly find: (key: string) => Option.Option<Json> | undefined

@@ -40,7 +40,10 @@ interface NearRequest {
 export interface NearRequestsOptions {
   /** Starts background work. */
   readonly fork: Fork<never>
-  /** Whether work can vanish without a result when the request of the caller that started it ends. Then nothing is shared. */
+  /**
+   * Whether work can vanish without a result when the request of the caller that started it ends. Then nothing is
+   * shared.
+   */
   readonly isolatesCallers: boolean
   /** Holds a value that was found. */
   readonly hold: (key: string, value: Option.Option<Json>, holdFor: number) => void

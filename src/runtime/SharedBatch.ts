@@ -14,15 +14,16 @@ interface SharedBatch<I, A, E, K> {
 }
 
 /**
- * Lets a caller join the batch of this moment. `use` asks for items at once, each with its key, and waits for their results in
- * its effect. Of several items with one key, the first counts.
+ * Lets a caller join the batch of this moment. `use` asks for items at once, each with its key, and waits for their
+ * results in its effect. Of several items with one key, the first counts.
  */
 export type Join<I, A, E, R, K> = <B, F>(
   use: (ask: (key: K, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>
 ) => Effect.Effect<B, F, R>
 
 /**
- * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of the run.
+ * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of
+ * the run.
  */
 export const make = <I, A, E, R, K = string>(
   run: (

@@ -43,7 +43,8 @@ export interface NodeServerTls {
 }
 
 /**
- * A server cannot listen: the port is in use or not allowed, the host is not on this machine, or a certificate is invalid.
+ * A server cannot listen: the port is in use or not allowed, the host is not on this machine, or a certificate is
+ * invalid.
  *
  * @category errors
  * @since 0.1.0
@@ -102,9 +103,9 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
   ).pipe(Effect.uninterruptible)
 
 /**
- * Starts a server; the scope stops it. If other machines can reach the host, it logs a warning, because a node has no access
- * control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except for the
- * `GET /ping` of the Python SDK, and a request from another origin with 403.
+ * Starts a server; the scope stops it. If other machines can reach the host, it logs a warning, because a node has no
+ * access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except
+ * for the `GET /ping` of the Python SDK, and a request from another origin with 403.
  *
  * @example
  * import { Effect } from "effect"
@@ -187,8 +188,8 @@ export interface NodeServerClusterOptions extends NodeServerOptions, RaftGroup.R
 }
 
 /**
- * Starts several servers; the scope stops them all. In the `raft` dialect they form one simulated raft cluster; otherwise
- * they are independent, like the nodes of a ring.
+ * Starts several servers; the scope stops them all. In the `raft` dialect they form one simulated raft cluster;
+ * otherwise they are independent, like the nodes of a ring.
  *
  * @category constructors
  * @since 0.1.0

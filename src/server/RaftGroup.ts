@@ -1,10 +1,10 @@
 /**
- * A simulated raft cluster in one process, as its clients see it: a leader that accepts writes, followers that apply them a
- * little later, and a period without a leader after each loss of one. Members can be cut off from each other, lag, and
- * restart empty. It uses the Effect `Clock`, at each request or read of its state; no timer runs.
+ * A simulated raft cluster in one process, as its clients see it: a leader that accepts writes, followers that apply
+ * them a little later, and a period without a leader after each loss of one. Members can be cut off from each other,
+ * lag, and restart empty. It uses the Effect `Clock`, at each request or read of its state; no timer runs.
  *
- * A write is committed if the leader reaches a majority, and is immediately on all members that it reaches. So no write is
- * lost as long as one of them stays up. Real servers need a majority for that.
+ * A write is committed if the leader reaches a majority, and is immediately on all members that it reaches. So no write
+ * is lost as long as one of them stays up. Real servers need a majority for that.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -25,22 +25,22 @@ import * as Replica from "./simulation/Replica.js"
  */
 export interface RaftGroupOptions {
   /**
-   * How much later than the leader the followers apply a write, and how long a restarted or reconnected member takes to catch
-   * up. Default: 0.
+   * How much later than the leader the followers apply a write, and how long a restarted or reconnected member takes to
+   * catch up. Default: 0.
    */
   readonly replicationDelay?: DurationLike | ShortText | undefined
   /** How long the group has no leader after losing it, or after regaining a majority. Default: 1 second. */
   readonly electionTime?: DurationLike | ShortText | undefined
   /**
-   * How long a leader that has lost its majority still considers itself the leader: it names itself in `getLeader` and serves
-   * reads, but rejects writes. It stops as soon as it hears of another leader. Default: 0.
+   * How long a leader that has lost its majority still considers itself the leader: it names itself in `getLeader` and
+   * serves reads, but rejects writes. It stops as soon as it hears of another leader. Default: 0.
    */
   readonly leaseTime?: DurationLike | ShortText | undefined
 }
 
 /**
- * A simulated raft cluster. Its members are the nodes that are created with it; the first one leads immediately. They are
- * identified by their raft addresses, a node's `raftAddress`; any other name is a defect.
+ * A simulated raft cluster. Its members are the nodes that are created with it; the first one leads immediately. They
+ * are identified by their raft addresses, a node's `raftAddress`; any other name is a defect.
  *
  * @category models
  * @since 0.1.0
@@ -58,16 +58,16 @@ export interface RaftGroup {
   readonly partition: (members: ReadonlyArray<string>) => Effect.Effect<void>
   /**
    * The member loses its entries and leads its own cluster for this time, like a real server that was started with the
-   * arguments that once formed the group. It answers and accepts writes, which are lost when the time is over. Then it copies
-   * the entries of the others. Until they have elected a new leader, they still name it as their leader. Does nothing to a
-   * stopped member.
+   * arguments that once formed the group. It answers and accepts writes, which are lost when the time is over. Then it
+   * copies the entries of the others. Until they have elected a new leader, they still name it as their leader. Does
+   * nothing to a stopped member.
    */
   readonly bootstrap: (member: string, duration: DurationLike) => Effect.Effect<void>
   /** From the next write on, the member applies writes later than the `replicationDelay`, by this time. */
   readonly lag: (member: string, delay: DurationLike) => Effect.Effect<void>
   /**
-   * All members reach each other again, none leads its own cluster, and none lags. With a member, this applies only to that
-   * one. Members that were cut off catch up.
+   * All members reach each other again, none leads its own cluster, and none lags. With a member, this applies only to
+   * that one. Members that were cut off catch up.
    */
   readonly heal: (member?: string) => Effect.Effect<void>
   /** @internal Adds the node with these entries as a member, up and with all entries of the others. */
@@ -241,8 +241,8 @@ class Group {
   private commit(leader: Replica.Replica, write: Write, now: number): boolean {
     const done = leader.entries.apply(write, now)
     if (write._tag === "Add" && !done) return false
-    // Followers may have evicted other keys, so they repeat the leader's result, not its checks: an `Add` that was stored
-    // becomes a `Put`, and a `Put` that was too large becomes a delete.
+    // Followers may have evicted other keys, so they repeat the leader's result, not its checks: an `Add` that was
+    // stored becomes a `Put`, and a `Put` that was too large becomes a delete.
     const replicated: Write =
       write._tag === "Add"
         ? { ...write, _tag: "Put" }

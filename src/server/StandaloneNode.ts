@@ -1,6 +1,6 @@
 /**
- * A node for production: its entries outside the JavaScript heap and kept over a restart, its clients within limits. `ghostdb serve`
- * runs it.
+ * A node for production: its entries outside the JavaScript heap and kept over a restart, its clients within limits.
+ * `ghostdb serve` runs it.
  */
 
 import * as Clock from "effect/Clock"
@@ -94,8 +94,9 @@ const refusalReport = (listener: Listener): Effect.Effect<void> => {
 }
 
 /**
- * What a node does without requests: it ends connections that take too long, reports refusals, and drops what has expired, a little
- * ten times a second if there is any. One fiber does it all: each timer would wake up a node that is idle.
+ * What a node does without requests: it ends connections that take too long, reports refusals, and drops what has
+ * expired, a little ten times a second if there is any. One fiber does it all: each timer would wake up a node that is
+ * idle.
  */
 const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<never> => {
   const report = refusalReport(listener)
@@ -122,8 +123,8 @@ const reportCertificates = (credentials: () => Credentials): Effect.Effect<void>
   }).pipe(Effect.repeat(Schedule.spaced("1 day")), Effect.asVoid)
 
 /**
- * Starts a node with the entries of its snapshot. When the scope closes, it answers what it has read, writes a last snapshot and
- * ends, all in bounded time.
+ * Starts a node with the entries of its snapshot. When the scope closes, it answers what it has read, writes a last
+ * snapshot and ends, all in bounded time.
  */
 export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNode, ServeError, Scope.Scope> =>
   Effect.gen(function* () {

@@ -79,7 +79,8 @@ describe("OffHeapKeyspace", () => {
       for (const step of steps) {
         if (step._tag === "wait") now += step.millis
         if (step._tag === "sweep") entries.sweep(now, step.buckets)
-        // An expired entry takes up room until it is met or swept: without this, others than the model's could be evicted.
+        // An expired entry takes up room until it is met or swept: without this, others than the model's could be
+        // evicted.
         entries.size(now)
         model.expire(now)
         switch (step._tag) {

@@ -29,7 +29,8 @@ const kinds: { readonly [first: string]: JsonNode["kind"] } = {
 const goMaxDepth = 10_000
 
 /**
- * Parses a JSON text and keeps the offset of each value. Returns the index of the first invalid character if it is not JSON.
+ * Parses a JSON text and keeps the offset of each value. Returns the index of the first invalid character if it is not
+ * JSON.
  */
 const parseWithOffsets = (text: string): JsonNode | number => {
   const open: Array<{ readonly container: JsonNode; key: string }> = []
@@ -83,7 +84,9 @@ const parseWithOffsets = (text: string): JsonNode | number => {
 /** The offset in UTF-8 bytes, which is how Go counts. */
 const byteOffset = (text: string, index: number): number => new TextEncoder().encode(text.slice(0, index)).length
 
-/** Makes a function that returns the JSON text of Go's first error in decoding a request body, or "" without an error. */
+/**
+ * Makes a function that returns the JSON text of Go's first error in decoding a request body, or "" without an error.
+ */
 export const goErrorDocument = (dialect: Dialect) => {
   const mismatch = (body: string, value: JsonNode, struct: string, field: string): string =>
     `{"Value":${goString(value.kind === "number" && field.endsWith("TTL") ? `number ${value.text}` : value.kind)},` +
@@ -93,7 +96,8 @@ export const goErrorDocument = (dialect: Dialect) => {
     if (dialect !== "raft") {
       return value.kind === "number" && decimal.test(value.text) ? "" : mismatch(body, value, struct, field)
     }
-    // A number in a string: Go has one error type for a number that is not an integer, and an empty one for anything else.
+    // A number in a string: Go has one error type for a number that is not an integer, and an empty one for anything
+    // else.
     const quoted: unknown = value.kind === "string" ? JSON.parse(value.text) : undefined
     if (typeof quoted !== "string" || !/^-?\d/.test(quoted)) return "{}\n"
     return decimal.test(quoted) ? "" : mismatch(body, { ...value, kind: "number", text: quoted }, struct, field)

@@ -8,7 +8,10 @@ const document = new JsonDocument(0)
 /** A JSON text as Go writes what it says; the text itself if it is not JSON, or nested too deeply for Go. */
 export const goJson = (json: string): string => (document.read(json) === undefined ? stringOf(document.json(0)) : json)
 
-/** What Go writes differently from `JSON.stringify`. Each is searched separately, which is many times faster than a pattern. */
+/**
+ * What Go writes differently from `JSON.stringify`. Each is searched separately, which is many times faster than a
+ * pattern.
+ */
 const unlikeGo = ["<", ">", "&", "\u2028", "\u2029", "\\ud"]
 
 /** A string as Go writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, a lone surrogate lost. */

@@ -1,6 +1,7 @@
 /**
- * Reads JSON, and writes it as Go's `encoding/json` does: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the
- * members of objects sorted by their names. It makes no objects of the values, which could take fifty times the memory of the text.
+ * Reads JSON, and writes it as Go's `encoding/json` does: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates
+ * lost, and the members of objects sorted by their names. It makes no objects of the values, which could take fifty
+ * times the memory of the text.
  */
 
 import type { JsonText } from "../../model/Wire.js"

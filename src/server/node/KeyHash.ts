@@ -1,6 +1,6 @@
 /**
- * A hash that only who knows its secret can predict: clients choose their keys, and could otherwise choose thousands that share a
- * bucket. HalfSipHash-1-3, as Linux uses it for its tables.
+ * A hash that only who knows its secret can predict: clients choose their keys, and could otherwise choose thousands
+ * that share a bucket. HalfSipHash-1-3, as Linux uses it for its tables.
  */
 
 const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))

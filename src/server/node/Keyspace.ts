@@ -1,5 +1,6 @@
 /**
- * The contents of an in-memory node: entries with an expiry, the least recently used first, limited in number and in bytes.
+ * The contents of an in-memory node: entries with an expiry, the least recently used first, limited in number and in
+ * bytes.
  */
 
 import type { JsonText } from "../../model/Wire.js"

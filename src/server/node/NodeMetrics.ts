@@ -35,7 +35,10 @@ export interface NodeMetrics {
   readonly outcomeCounts: () => OutcomeCounts
   readonly count: (command: NodeCommand | undefined) => void
   readonly record: (outcome: CommandOutcome) => void
-  /** Adds the rows that are due. No request arrived since the last call, so the counters are correct for each row's time. */
+  /**
+   * Adds the rows that are due. No request arrived since the last call, so the counters are correct for each row's
+   * time.
+   */
   readonly recordDue: (now: number) => void
   /** The JSON text of the rows of system metrics, `null` without any. */
   readonly systemRows: () => string
@@ -72,7 +75,10 @@ export interface MemoryUsage {
   readonly arrayBuffers: number
 }
 
-/** Undefined if the runtime has no such figures, or cannot read them: it opens a file for that, and may have too many open. */
+/**
+ * Undefined if the runtime has no such figures, or cannot read them: it opens a file for that, and may have too many
+ * open.
+ */
 export const memoryUsage = (): MemoryUsage | undefined => {
   try {
     return globalThis.process?.memoryUsage?.()

@@ -1,6 +1,6 @@
 /**
- * The server side of the three dialects: how a node reads request bodies and writes its replies, byte for byte like the Go
- * servers. `ServerDialectV1` and `ServerDialectGobj` implement it.
+ * The server side of the three dialects: how a node reads request bodies and writes its replies, byte for byte like the
+ * Go servers. `ServerDialectV1` and `ServerDialectGobj` implement it.
  */
 
 import type { Dialect } from "../../model/Dialect.js"
@@ -39,14 +39,14 @@ export const replyOf = (answer: Answer): NodeReply =>
   answer instanceof FoundReply ? ok(answer.before + stringOf(answer.value) + answer.after) : answer
 
 /**
- * The content of a request body. A field that is missing or of the wrong type has Go's zero value (`""`, `null`, 0), as on
- * the real servers.
+ * The content of a request body. A field that is missing or of the wrong type has Go's zero value (`""`, `null`, 0), as
+ * on the real servers.
  */
 export interface NodeRequest {
   readonly key: string
   /**
-   * The value as the JSON text that replies carry; in v1 that is a JSON string which holds a document. Valid until the next request is
-   * read.
+   * The value as the JSON text that replies carry; in v1 that is a JSON string which holds a document. Valid until the
+   * next request is read.
    */
   readonly value: JsonText
   /** Whole seconds; -1 is never. */
@@ -100,7 +100,9 @@ export interface ServerDialect {
   readonly flushed: NodeReply
   readonly notFlushed: NodeReply
   readonly pong: NodeReply
-  /** The answer to a ping that asks whether a `put` replaces the old entry: yes. With a fence if it asks for one, too. */
+  /**
+   * The answer to a ping that asks whether a `put` replaces the old entry: yes. With a fence if it asks for one, too.
+   */
   readonly replacing: (fence: string | undefined) => NodeReply
   readonly notLeader: NodeReply
   readonly nodeSize: (size: number) => NodeReply

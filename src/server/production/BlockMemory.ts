@@ -1,7 +1,7 @@
 /**
- * Memory for records of any size, outside the JavaScript heap. A record is a chain of blocks of one size, so that whatever is
- * released fits whatever comes next, and nothing is ever moved. Chains are reused as they were released: the blocks of most records
- * lie side by side and are copied at once.
+ * Memory for records of any size, outside the JavaScript heap. A record is a chain of blocks of one size, so that
+ * whatever is released fits whatever comes next, and nothing is ever moved. Chains are reused as they were released:
+ * the blocks of most records lie side by side and are copied at once.
  */
 
 import { Buffer } from "node:buffer"
@@ -114,7 +114,9 @@ export class BlockMemory {
     this.segment(block).times[(block & placeMask) * timesInBlock + index] = value
   }
 
-  /** Part of a record. Valid until the next call or change: it is the memory itself where the blocks lie side by side. */
+  /**
+   * Part of a record. Valid until the next call or change: it is the memory itself where the blocks lie side by side.
+   */
   read(first: number, offset: number, length: number): Uint8Array {
     let whole: Buffer | undefined
     let done = 0

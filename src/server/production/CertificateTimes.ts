@@ -15,7 +15,10 @@ const certificatesIn = (pem: string | Uint8Array): ReadonlyArray<X509Certificate
 
 const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
 
-/** When the node's certificate ends, in milliseconds since the epoch: that of the node itself, which is the first of its chain. */
+/**
+ * When the node's certificate ends, in milliseconds since the epoch: that of the node itself, which is the first of its
+ * chain.
+ */
 export const end = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(endOf)[0]
 
 const day = (time: number): string => new Date(time).toISOString().slice(0, 10)

@@ -1,6 +1,6 @@
 /**
- * The port of a node: accepts connections, plain or under TLS, and gives each a {@link Pipeline}. Behind it, on no port of its
- * own, is a `node:http` server, which takes over the connections whose requests are unusual.
+ * The port of a node: accepts connections, plain or under TLS, and gives each a {@link Pipeline}. Behind it, on no port
+ * of its own, is a `node:http` server, which takes over the connections whose requests are unusual.
  */
 
 import { Buffer } from "node:buffer"
@@ -31,8 +31,8 @@ export interface ListenerLimits {
   /** The number of connections. Further ones are refused. */
   readonly connections: number
   /**
-   * The memory of all requests that have not arrived completely, in bytes; requests that need more are refused. And as much for long
-   * values that clients have not read yet; those who need more wait.
+   * The memory of all requests that have not arrived completely, in bytes; requests that need more are refused. And as
+   * much for long values that clients have not read yet; those who need more wait.
    */
   readonly unfinishedBytes: number
   /** How many seconds a request may take to arrive. */
@@ -86,8 +86,8 @@ export interface Listener {
   /** Ends the connections that take too long; to be called every second if there is such a limit. */
   readonly checkTimes: () => void
   /**
-   * Asks for access again, also on connections that had it. New connections get the certificates, if there are any; throws if they
-   * cannot be used.
+   * Asks for access again, also on connections that had it. New connections get the certificates, if there are any;
+   * throws if they cannot be used.
    */
   readonly renew: (certificates: Certificates | undefined) => void
   readonly counts: () => ListenerCounts
@@ -95,7 +95,10 @@ export interface Listener {
 
 const ignore = () => {}
 
-/** The system probes idle connections: those of clients that vanished, such as a machine without power, would stay for ever. */
+/**
+ * The system probes idle connections: those of clients that vanished, such as a machine without power, would stay for
+ * ever.
+ */
 export const probing = { keepAlive: true, keepAliveInitialDelay: 30_000 } as const
 
 /** The server that answers unusual requests. */
@@ -132,7 +135,10 @@ const makeRefusal = (): http.Server => {
 const refusalTime = 5000
 const maxRefusals = 32
 
-/** How many seconds without an accepted request a connection has before it gives way to a new one, if there are too many. */
+/**
+ * How many seconds without an accepted request a connection has before it gives way to a new one, if there are too
+ * many.
+ */
 const patience = 2
 
 /** How many seconds a client has to close a connection that has ended. */
@@ -152,7 +158,10 @@ class Connection {
   unknownFor = 0
   /** For how many seconds it should have been closed. */
   endedFor = 0
-  /** What its client kept in memory at the last check by not reading, in bytes, and for how many seconds it has read nothing. */
+  /**
+   * What its client kept in memory at the last check by not reading, in bytes, and for how many seconds it has read
+   * nothing.
+   */
   heldBytes = 0
   pausedFor = 0
   /** Whether there were too many when it came. */
@@ -300,8 +309,8 @@ class Port {
   }
 
   /**
-   * A server under TLS. Clients that leave or stay silent instead of beginning it, such as health checks of the port, are no
-   * connections that last: Node.js leaves it to us to close them.
+   * A server under TLS. Clients that leave or stay silent instead of beginning it, such as health checks of the port,
+   * are no connections that last: Node.js leaves it to us to close them.
    */
   private encrypted(certificates: Certificates, options: net.ServerOpts): tls.Server {
     const { requestSeconds } = this.limits
@@ -350,7 +359,8 @@ class Port {
   }
 
   private readonly serve = (socket: net.Socket): void => {
-    // A client that has closed its side gets its answers. Not before, so that those who leave during a handshake are gone.
+    // A client that has closed its side gets its answers. Not before, so that those who leave during a handshake are
+    // gone.
     socket.allowHalfOpen = true
     // An error of TLS, such as too many renegotiations, does not end the connection by itself.
     socket.on("error", () => socket.destroy())

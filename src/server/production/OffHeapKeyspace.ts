@@ -1,9 +1,9 @@
 /**
- * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a fixed
- * memory. The same rules as `Keyspace`: exact expiry, and the least recently used goes first.
+ * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a
+ * fixed memory. The same rules as `Keyspace`: exact expiry, and the least recently used goes first.
  *
- * An entry is a chain of blocks: 32 bytes of its links, lengths and times, then the key's UTF-8 and the value's. As on the Go
- * servers, keys that differ only in lone surrogates are one key.
+ * An entry is a chain of blocks: 32 bytes of its links, lengths and times, then the key's UTF-8 and the value's. As on
+ * the Go servers, keys that differ only in lone surrogates are one key.
  */
 
 import { Buffer } from "node:buffer"
@@ -188,7 +188,8 @@ export class OffHeapKeyspace implements Keyspace {
       latest = Math.max(latest, this.memory.word(entry, usedAt) >>> 0)
       uses[at++] = entry
     }
-    // The entry's number in the lower 32 of 53 bits, and its time above: numbers are sorted many times as fast as objects.
+    // The entry's number in the lower 32 of 53 bits, and its time above: numbers are sorted many times as fast as
+    // objects.
     for (let i = 0; i < at; i++) {
       const entry = uses[i] ?? 0
       const age = Math.min(latest - (this.memory.word(entry, usedAt) >>> 0), longestAge)

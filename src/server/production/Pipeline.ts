@@ -1,6 +1,7 @@
 /**
- * The requests of one connection, answered without `node:http`: all that arrive in one read get their replies in one write. The
- * first request that is not as GhostDB's clients send them goes to `node:http` with all its bytes, and the connection stays there.
+ * The requests of one connection, answered without `node:http`: all that arrive in one read get their replies in one
+ * write. The first request that is not as GhostDB's clients send them goes to `node:http` with all its bytes, and the
+ * connection stays there.
  */
 
 import { Buffer, isAscii, isUtf8 } from "node:buffer"
@@ -246,8 +247,8 @@ export class Pipeline {
   }
 
   /**
-   * Answers a request, unless it has to wait for memory: one that may be answered with its long key or value, and a `get` that has found
-   * one. That is then asked again.
+   * Answers a request, unless it has to wait for memory: one that may be answered with its long key or value, and a
+   * `get` that has found one. That is then asked again.
    */
   private answer(head: RequestHead, body: JsonText): boolean {
     const { answer, echoes, unread } = this.context

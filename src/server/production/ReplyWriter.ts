@@ -1,6 +1,6 @@
 /**
- * Puts the replies to many requests together, so that they are written at once. Texts are collected as one string, which is cheap
- * while they are short; beyond that, and for values that are bytes, they are copied into a page.
+ * Puts the replies to many requests together, so that they are written at once. Texts are collected as one string,
+ * which is cheap while they are short; beyond that, and for values that are bytes, they are copied into a page.
  */
 
 import { Buffer } from "node:buffer"
@@ -20,8 +20,8 @@ const longValue = 256
 const maxSpare = 16
 
 /**
- * Memory for replies, which all connections share: the system usually takes a write at once, and the page is free again. If it
- * does not, the page belongs to the socket until it is written, and another one takes its place.
+ * Memory for replies, which all connections share: the system usually takes a write at once, and the page is free
+ * again. If it does not, the page belongs to the socket until it is written, and another one takes its place.
  */
 let page: Buffer = Buffer.allocUnsafeSlow(pageSize)
 

@@ -1,6 +1,6 @@
 /**
- * The heads of the requests that GhostDB's clients send. Anything else, however valid, is left to `node:http`, which knows all
- * of HTTP: this reads only what has a single meaning.
+ * The heads of the requests that GhostDB's clients send. Anything else, however valid, is left to `node:http`, which
+ * knows all of HTTP: this reads only what has a single meaning.
  */
 
 import { Buffer } from "node:buffer"

@@ -151,7 +151,8 @@ interface RequestFields {
 }
 
 /**
- * Reads only the headers that matter. `request.headers` would create an object of all, a thirtieth of a small request's cost.
+ * Reads only the headers that matter. `request.headers` would create an object of all, a thirtieth of a small request's
+ * cost.
  */
 const readHeaders = (rawHeaders: ReadonlyArray<string>): RequestFields => {
   let authorization: string | undefined
@@ -204,8 +205,8 @@ const pageOf = ({ method, url = "/" }: IncomingMessage, { pages }: RequestListen
   method === "GET" || method === "HEAD" ? pages?.get(url.replace(/\?.*$/, "")) : undefined
 
 /**
- * The answer to a request without access, and to one that no GhostDB client sends and a web page can: browsers let any page send a
- * GET, and a POST of plain text, to a node on the user's machine.
+ * The answer to a request without access, and to one that no GhostDB client sends and a web page can: browsers let any
+ * page send a GET, and a POST of plain text, to a node on the user's machine.
  */
 const refusalOf = (
   request: IncomingMessage,

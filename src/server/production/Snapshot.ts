@@ -1,6 +1,6 @@
 /**
- * The entries of a node in a file, from which it starts again. It is written in slices between the requests, beside the old one,
- * which it then replaces. protocol/README.md describes the format.
+ * The entries of a node in a file, from which it starts again. It is written in slices between the requests, beside the
+ * old one, which it then replaces. protocol/README.md describes the format.
  */
 
 import { Buffer } from "node:buffer"
@@ -304,8 +304,8 @@ export const removeUnfinished = async (path: string): Promise<void> => {
 }
 
 /**
- * Gives a file that was not read whole a second name, under which it stays when the next snapshot replaces it. Where there are no
- * such links, or only for the file's owner, it gets another name.
+ * Gives a file that was not read whole a second name, under which it stays when the next snapshot replaces it. Where
+ * there are no such links, or only for the file's owner, it gets another name.
  */
 export const keep = (path: string): Effect.Effect<string | undefined> =>
   Effect.promise(async () => {

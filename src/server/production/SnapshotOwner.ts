@@ -1,6 +1,7 @@
 /**
- * Whose snapshot a file is. The node that keeps its entries there listens on a socket beside it, `7991.snapshot.owner`, which only
- * answers while that node lives: in another container, too, and nothing has to be cleared away after a crash.
+ * Whose snapshot a file is. The node that keeps its entries there listens on a socket beside it, `7991.snapshot.owner`,
+ * which only answers while that node lives: in another container, too, and nothing has to be cleared away after a
+ * crash.
  */
 
 import { randomUUID } from "node:crypto"
@@ -21,7 +22,10 @@ const ignore = () => {}
 
 const markOf = (file: string): string => `${file}.owner`
 
-/** Runs `use` with a short path of the same file: a longer one than 107 characters would be cut, and the socket be elsewhere. */
+/**
+ * Runs `use` with a short path of the same file: a longer one than 107 characters would be cut, and the socket be
+ * elsewhere.
+ */
 const withShortPath = async <A>(file: string, use: (path: string) => Promise<A>): Promise<A> => {
   if (process.platform !== "linux") return use(file)
   const folder = await fs.open(dirname(file))

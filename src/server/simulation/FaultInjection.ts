@@ -11,10 +11,10 @@ import type { NodeCommand } from "../node/ServerDialect.js"
  * - `"reset"`: the connection breaks before the node carries the request out.
  * - `"loseReply"`: the node carries the request out, and no reply arrives.
  * - `"resetReply"`: the node carries the request out, and the connection breaks before the reply arrives.
- * - `{ reply }`: the client gets this text instead, with HTTP status 200 or the `status` given; the request is not carried
- *   out. Anything that is not the dialect's JSON serves as garbage.
- * - `{ latency }`: the request arrives that much later, also when its caller has given up meanwhile. Latencies add up, and
- *   delay what else is injected.
+ * - `{ reply }`: the client gets this text instead, with HTTP status 200 or the `status` given; the request is not
+ *   carried out. Anything that is not the dialect's JSON serves as garbage.
+ * - `{ latency }`: the request arrives that much later, also when its caller has given up meanwhile. Latencies add up,
+ *   and delay what else is injected.
  *
  * @category models
  * @since 0.1.0

@@ -1,9 +1,9 @@
 /**
- * The state of a simulated raft group: which members are up and reach each other, who leads, and how much of the log each
- * member has. The transitions are pure; the members' entries are separate, in their {@link Replica}s.
+ * The state of a simulated raft group: which members are up and reach each other, who leads, and how much of the log
+ * each member has. The transitions are pure; the members' entries are separate, in their {@link Replica}s.
  *
- * It behaves like raft as far as clients can see, but without messages: a write is immediately on all members that the leader
- * reaches, and the group immediately knows when its leader has lost the majority.
+ * It behaves like raft as far as clients can see, but without messages: a write is immediately on all members that the
+ * leader reaches, and the group immediately knows when its leader has lost the majority.
  */
 
 import { format } from "../../model/NodeAddress.js"
@@ -20,7 +20,9 @@ export interface Member {
   readonly address: string
   readonly up: boolean
   readonly held: Position
-  /** A deposed leader that does not know of the new one considers itself the leader until this time, in milliseconds. */
+  /**
+   * A deposed leader that does not know of the new one considers itself the leader until this time, in milliseconds.
+   */
   readonly believesUntil: number
   /** The member leads its own cluster until this time, in milliseconds; 0 if it does not. */
   readonly aloneUntil: number
@@ -77,8 +79,8 @@ export const find = (state: GroupState, address: string): Member | undefined =>
 const isAlone = (state: GroupState, address: string): boolean => (find(state, address)?.aloneUntil ?? 0) > 0
 
 /**
- * Whether messages of one member arrive at the other. A member that is up reaches itself; one that leads its own cluster
- * reaches nobody else.
+ * Whether messages of one member arrive at the other. A member that is up reaches itself; one that leads its own
+ * cluster reaches nobody else.
  */
 export const reaches = (state: GroupState, from: string, to: string): boolean =>
   find(state, from)?.up === true &&
@@ -112,9 +114,9 @@ export const followers = (state: GroupState): ReadonlyArray<string> => {
 }
 
 /**
- * The leader that a member names; undefined if it knows none. A deposed leader may still name itself, and so does a member
- * that leads its own cluster. Until the others have elected a new leader, they still name such a member: they have not
- * noticed that it was gone.
+ * The leader that a member names; undefined if it knows none. A deposed leader may still name itself, and so does a
+ * member that leads its own cluster. Until the others have elected a new leader, they still name such a member: they
+ * have not noticed that it was gone.
  */
 export const leaderKnownTo = (state: GroupState, address: string, now: number): string | undefined => {
   const { lastLeader, leader } = state
@@ -158,8 +160,8 @@ export const lead = (state: GroupState, address: string): GroupState => {
 }
 
 /**
- * Elects the first member that can win: it reaches a majority, none of which holds more than it does. The last leader comes
- * last.
+ * Elects the first member that can win: it reaches a majority, none of which holds more than it does. The last leader
+ * comes last.
  */
 export const elect = (state: GroupState): GroupState => {
   const after = state.members.findIndex(({ address }) => address === state.lastLeader) + 1
@@ -171,8 +173,8 @@ export const elect = (state: GroupState): GroupState => {
 }
 
 /**
- * The next time at which the group changes by itself: an election ends, or a member stops leading its own cluster. Otherwise
- * `Infinity`.
+ * The next time at which the group changes by itself: an election ends, or a member stops leading its own cluster.
+ * Otherwise `Infinity`.
  */
 export const nextChange = (state: GroupState): number =>
   state.members.reduce((next, { aloneUntil }) => (aloneUntil > 0 ? Math.min(next, aloneUntil) : next), state.electionAt)
@@ -205,8 +207,8 @@ const rejoined = (state: GroupState, concerns: (member: Member) => boolean): Gro
 })
 
 /**
- * Selects the members that lack entries, each with the member to copy from: its leader or, if there is none, the one with the
- * most entries of those that reach it.
+ * Selects the members that lack entries, each with the member to copy from: its leader or, if there is none, the one
+ * with the most entries of those that reach it.
  */
 export const catchUp = (state: GroupState): readonly [GroupState, ReadonlyArray<Transfer>] => {
   const { leader } = state
@@ -227,8 +229,8 @@ export const catchUp = (state: GroupState): readonly [GroupState, ReadonlyArray<
 }
 
 /**
- * Called when members or their connections change. The leader stays as long as it reaches a majority; a deposed one that
- * still considers itself the leader is reinstated; otherwise there is an election, if one can be won.
+ * Called when members or their connections change. The leader stays as long as it reaches a majority; a deposed one
+ * that still considers itself the leader is reinstated; otherwise there is an election, if one can be won.
  */
 export const reconsider = (state: GroupState, { electionTime, leaseTime }: Timing, now: number): GroupState => {
   const { leader } = state

@@ -1,7 +1,7 @@
 /**
- * The contents of a node as published servers keep them, with their mistakes: `emulateQuirks`. A `put` on a key that exists leaves
- * the old entry in the list of all entries for ever. A crawler looks for entries whose time is over, and removes what their keys
- * hold now; a full node evicts in the same way. The count of entries goes wrong with it.
+ * The contents of a node as published servers keep them, with their mistakes: `emulateQuirks`. A `put` on a key that
+ * exists leaves the old entry in the list of all entries for ever. A crawler looks for entries whose time is over, and
+ * removes what their keys hold now; a full node evicts in the same way. The count of entries goes wrong with it.
  */
 import type { Dialect } from "../../model/Dialect.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
@@ -34,7 +34,10 @@ export class QuirkyKeyspace implements Keyspace {
   #isFull = false
   #now: number
   #crawlAt: number
-  /** Whether the server's process would have ended: a v1 server does at a `put` if it is empty and believes that it is full. */
+  /**
+   * Whether the server's process would have ended: a v1 server does at a `put` if it is empty and believes that it is
+   * full.
+   */
   hasEnded = false
 
   constructor(private readonly limits: PublishedLimits) {

@@ -1,6 +1,6 @@
 /**
- * The nodes of the soak test, in their own process: started and stopped by messages `[command, index]`. The argument `tls` makes
- * them use TLS, and `quirks` behave as the published servers.
+ * The nodes of the soak test, in their own process: started and stopped by messages `[command, index]`. The argument
+ * `tls` makes them use TLS, and `quirks` behave as the published servers.
  */
 import { NodeRuntime } from "@effect/platform-node"
 import { Effect, Queue } from "effect"

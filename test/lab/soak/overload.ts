@@ -1,4 +1,6 @@
-/** Sends five times as many commands as a node can answer: as many as it can answer must succeed, and it must stay live. */
+/**
+ * Sends five times as many commands as a node can answer: as many as it can answer must succeed, and it must stay live.
+ */
 import { fork } from "node:child_process"
 import { once } from "node:events"
 import { fileURLToPath } from "node:url"

@@ -1,8 +1,8 @@
 /**
- * Two nodes for production under load and trouble: `npm run soak:production`. The second is killed again and again while it writes a
- * snapshot; the disk is full at times, and as root too small for all snapshots; a thousand connections are idle, more than the nodes
- * may open; clients send requests and never read. Fails when a wrong value is read, a command is lost, a node does not come back, or
- * the memory of the first grows.
+ * Two nodes for production under load and trouble: `npm run soak:production`. The second is killed again and again
+ * while it writes a snapshot; the disk is full at times, and as root too small for all snapshots; a thousand
+ * connections are idle, more than the nodes may open; clients send requests and never read. Fails when a wrong value is
+ * read, a command is lost, a node does not come back, or the memory of the first grows.
  *
  *   --seconds N   how long, default 60, at least 30
  *   --pause N     milliseconds between two commands of each of the 32 clients, default 0
@@ -29,7 +29,9 @@ if (!(seconds >= 30)) throw new Error(`--seconds must be 30 or more, not ${args.
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 const keyCount = 20_000
 
-/** A folder for the nodes' data. As root it is a disk of its own, without room for new snapshots of both nodes at once. */
+/**
+ * A folder for the nodes' data. As root it is a disk of its own, without room for new snapshots of both nodes at once.
+ */
 const disk = (folder: string) =>
   Effect.acquireRelease(
     Effect.sync(() => {
