@@ -10,10 +10,11 @@ const lockPrefix = `${mark}lock:`
 const tagPrefix = `${mark}tag:`
 const prefixPrefix = `${mark}prefix:`
 const limitPrefix = `${mark}RateLimiter:`
+const reportPrefix = `${mark}report:`
 const generationKey = new RegExp(`^${mark}\\w+-generation:`)
 const userPrefix = `${mark}key:`
 const ownKey = new RegExp(
-  `^(?:${userPrefix})*${mark}(?:lock|notices|tag|prefix|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
+  `^(?:${userPrefix})*${mark}(?:lock|notices|tag|prefix|report|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
 )
 
 /** Whether this package gives a key of that form a meaning of its own. */
@@ -33,6 +34,9 @@ export const tag = (tag: string): string => `${tagPrefix}${tag}`.toWellFormed()
 
 /** The key of the stamp for all entries with a store's prefix. */
 export const prefix = (prefix: string): string => `${prefixPrefix}${prefix}`.toWellFormed()
+
+/** The key of the numbers that a process reports; without a process, that of their list. */
+export const report = (process: string): string => `${reportPrefix}${process}`
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {
@@ -61,14 +65,14 @@ export const space = (
 
 /** Whether near caches must not hold the key, because only its current value matters. */
 export const isVolatile = (key: string): boolean =>
-  key.startsWith(lockPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
+  key.startsWith(lockPrefix) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
 
 /** Whether the key is that of a stamp that usually does not exist: near caches also hold its absence. */
 export const isStamp = (key: string): boolean => key.startsWith(tagPrefix) || key.startsWith(prefixPrefix)
 
 /** Whether the key is one that this package puts again and again, whatever its user does. */
 export const isOverwritten = (key: string): boolean =>
-  isStamp(key) || key.startsWith(limitPrefix) || generationKey.test(key)
+  isStamp(key) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
 
 /** The tag whose stamp has this key, if it is one. */
 export const tagOf = (key: string): string | undefined =>

@@ -7,7 +7,6 @@ import * as Config from "effect/Config"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Order from "effect/Order"
 import * as Redacted from "effect/Redacted"
@@ -16,11 +15,12 @@ import * as Stream from "effect/Stream"
 import * as Client from "../client/Client.js"
 import type * as NodesFile from "../discovery/NodesFile.js"
 import { GhostDB } from "../GhostDB.js"
-import { defaults, type GhostDBOptions, resolve } from "../model/GhostDBConfig.js"
+import { defaults, type GhostDBOptions, resolve, resolveOrDie } from "../model/GhostDBConfig.js"
 import type { Topology } from "../model/Topology.js"
 import * as Monitor from "../operator/Monitor.js"
 import * as Probe from "../operator/Probe.js"
 import * as SocketTransport from "../transport/SocketTransport.js"
+import type { Connections } from "../transport/Transport.js"
 import { NegativeAnswer, UsageError } from "./exit.js"
 import { headersVariable } from "./line/values.js"
 import { watchNodes } from "./nodes.js"
@@ -136,25 +136,38 @@ const orUnusable = <A, E, R>(self: Effect.Effect<A, E, R>) =>
       : Effect.die(defect)
   )
 
+const clientOptions = (connection: ConnectionOptions) =>
+  Effect.map(prepare(connection), ({ left, settings, watched }) => ({
+    ...settings,
+    ...watched,
+    replicas: connection.replicas,
+    deadline: Duration.millis(left),
+    attemptTimeout: Duration.millis(Math.min(left, defaults.attemptTimeout))
+  }))
+
 /** Runs an effect with a client of the cluster. The timeout covers reading the nodes and the first command together. */
 export const withClient = <A, E, R>(
   connection: ConnectionOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
   options?: Pick<GhostDBOptions, "revive" | "connections">
 ) =>
-  Effect.flatMap(prepare(connection), ({ left, settings, watched }) =>
-    Effect.provide(
-      self,
-      Client.layer({
-        ...options,
-        ...settings,
-        ...watched,
-        replicas: connection.replicas,
-        deadline: Duration.millis(left),
-        attemptTimeout: Duration.millis(Math.min(left, defaults.attemptTimeout))
-      }).pipe(Layer.provide(SocketTransport.layer))
+  Effect.flatMap(clientOptions(connection), (own) => Effect.provide(self, Client.layer({ ...options, ...own }))).pipe(
+    Effect.provide(SocketTransport.layer),
+    orUnusable
+  )
+
+/** {@link withClient}, and connections for requests that are not commands. */
+export const withConnections = <A, E, R>(
+  connection: ConnectionOptions,
+  use: (connections: Connections) => Effect.Effect<A, E, R | GhostDB>
+) =>
+  Effect.gen(function* () {
+    const options = yield* clientOptions(connection)
+    const connections = yield* SocketTransport.connect(
+      yield* resolveOrDie({ ...options, attemptTimeout: options.deadline })
     )
-  ).pipe(orUnusable)
+    return yield* Effect.provide(use(connections), Client.layer(options))
+  }).pipe(Effect.scoped, Effect.provide(SocketTransport.layer), orUnusable)
 
 /** Runs an effect with a probe and the nodes; each request may take the rest of the timeout. */
 export const withProbe = <A, E, R>(

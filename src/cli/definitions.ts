@@ -101,9 +101,19 @@ const storeDetails = [
 const get = define({
   name: "get",
   summary: "The value of a key, as JSON",
-  details: ["Control characters in it are shown escaped."],
-  examples: ["get AMZN", "get greeting --string", "get AMZN --json | jq .value"],
-  table: { key, string: flag("string", "a string value as plain text"), json, connection },
+  details: ["Control characters in it are shown escaped. The key of a store's entry begins with the store's prefix."],
+  examples: ["get AMZN", "get greeting --string", "get user:42 --explain", "get AMZN --json | jq .value"],
+  table: {
+    key,
+    string: flag("string", "a string value as plain text"),
+    explain: flag(
+      "explain",
+      "also its node, its age, the time left, and which tag or clearing of its store has ended it"
+    ),
+    prefix: optional("prefix TEXT", "with --explain: the prefix of the key's clearable store (default: a guess)", text),
+    json,
+    connection
+  },
   load: async () => (await import("./commands/keys.js")).get
 })
 
@@ -201,6 +211,22 @@ const metrics = define({
   load: async () => (await import("./commands/metrics.js")).metrics
 })
 
+const stores = define({
+  name: "stores",
+  summary: "Hits, misses, loads and time saved of each store in your programs, and what to conclude",
+  details: [
+    "Programs report them with Stats.layer(). They are summed over the processes, each since its start. RELOADS replaced",
+    'a value because of its age, and SAME found it unchanged: only stores with expiry: "exact" count these.'
+  ],
+  examples: ["stores", "stores --prometheus > /var/lib/node_exporter/stores.prom"],
+  table: {
+    prometheus: flag("prometheus", "in Prometheus' text format, for programs that do not export their own metrics"),
+    json,
+    connection
+  },
+  load: async () => (await import("./commands/stores.js")).stores
+})
+
 const ring = define({
   name: "ring",
   summary:
@@ -265,7 +291,7 @@ const top = define({
 
 const ui = define({
   name: "ui",
-  summary: "The cluster in a browser: nodes, events, load, the ring, a key",
+  summary: "The cluster in a browser: nodes, events, load, stores, the ring, a key",
   details: [
     "Prints the address of the page, which contains a random token: anyone who has it may view the page. Nothing is",
     "loaded from the network. The nodes are polled once, however many pages are open. Ctrl-C ends it."
@@ -440,6 +466,7 @@ export const commands = [
   ping,
   size,
   metrics,
+  stores,
   ring,
   leader,
   top,

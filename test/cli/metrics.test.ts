@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { SnitchMetrics, WatchdogMetrics } from "effect-ghostdb"
-import { exposition } from "../../src/cli/commands/prometheus.js"
+import { exposition, storeExposition } from "../../src/cli/commands/prometheus.js"
 import * as HostileServer from "../support/HostileServer.js"
 import * as RawServer from "../support/RawServer.js"
 import { cliFor, cluster, expectEnd, live } from "./scene.js"
@@ -40,7 +40,8 @@ const lint = (text: string) => {
         "base units, no suffix of other types"
       )
     } else {
-      const [, sample = "", value = ""] = /^([\w:]+)\{node="(?:[^"\\\n]|\\["\\n])*"\} (\S+)$/.exec(line) ?? []
+      const [, sample = "", value = ""] =
+        /^([\w:]+)\{(?:(?:node|store|process)="(?:[^"\\\n]|\\["\\n])*",?)+\} (\S+)$/.exec(line) ?? []
       assert.isTrue(families.has(sample), line)
       assert.isFalse(Number.isNaN(Number(value)), line)
     }
@@ -73,7 +74,18 @@ describe("metrics --prometheus", () => {
 
   it("has every metric that the packaged dashboard queries", () => {
     const dashboard = readFileSync(new URL("../../src/cli/grafana-dashboard.json", import.meta.url), "utf8")
-    const families = lint(exposition([{ node: "a", rows: { snitch: [snitch], watchdog: [watchdog], entries: 3 } }]))
+    const nodes = exposition([{ node: "a", rows: { snitch: [snitch], watchdog: [watchdog], entries: 3 } }])
+    const store = {
+      store: 'a"\n',
+      hits: 1,
+      misses: 1,
+      loads: 1,
+      loadMillis: 1,
+      savedMillis: 1,
+      reloads: 1,
+      unchanged: 1
+    }
+    const families = lint(`${nodes}\n${storeExposition([{ process: "p", until: 0, stores: [store] }])}`)
     const used = new Set(dashboard.match(/ghostdb_[a-z_]+/g))
     assert.isAbove(used.size, 5)
     for (const name of used) assert.isTrue(families.has(name), name)

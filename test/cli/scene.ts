@@ -22,7 +22,7 @@ export const fileOf = (content: string): string => {
 export type Input = string | Buffer
 
 /** The commands that have the option `--timeout`. */
-const asking = /^(get|put|add|delete|flush|ping|size|leader|metrics)$/
+const asking = /^(get|put|add|delete|flush|ping|size|leader|metrics|stores)$/
 
 /** Adds a long `--timeout`, unless there is one, so that a busy machine does not matter. */
 const patiently = (args: ReadonlyArray<string>): ReadonlyArray<string> => {

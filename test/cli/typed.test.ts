@@ -149,7 +149,10 @@ describe("too many words", () => {
 
 describe("commands that GhostDB does not have", () => {
   const cases: ReadonlyArray<readonly [string, string]> = [
-    ["ttl", "unknown command ttl: no server says when an entry expires; ghostdb put KEY VALUE --ttl 5m sets it"],
+    [
+      "ttl",
+      "unknown command ttl: ghostdb get KEY --explain shows the time left; ghostdb put KEY VALUE --ttl 5m sets it"
+    ],
     ["KEYS", "unknown command KEYS: no server lists its keys; ghostdb size counts them"],
     ["constructor", "unknown command constructor"],
     ["__proto__", "unknown command __proto__"],

@@ -1,8 +1,8 @@
 import { createServer } from "node:http"
 import { fileURLToPath } from "node:url"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import { Effect, Layer, type Scope } from "effect"
-import { Client, GhostDB, NodeServer, SocketTransport } from "effect-ghostdb"
+import { Effect, Layer, Schema, type Scope, TestClock, TestContext } from "effect"
+import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import { type Browser, chromium, type Page } from "playwright-core"
 import { build, start, until } from "../cli/support.js"
 import * as RawServer from "../support/RawServer.js"
@@ -76,7 +76,51 @@ const load = Effect.gen(function* () {
   }
 })
 
+/** A process that has looked up a value again and again, and loaded it each third time. It reports until the end. */
+const lookUp = Effect.fnUntraced(function* (
+  nodes: ReadonlyArray<string>,
+  name: string,
+  value: (round: number) => number
+) {
+  const client = Client.layer({ nodes, attemptTimeout: "1m", deadline: "1m" }).pipe(
+    Layer.provide(SocketTransport.layer)
+  )
+  const context = yield* Layer.build(client)
+  const store = GhostDB.forSchema(Schema.Number, { name, expiry: "exact", ttl: "1m" })
+  const key = crypto.randomUUID()
+  yield* Effect.gen(function* () {
+    for (let round = 0; round < 63; round++) {
+      yield* store.getOrElse(key, Effect.as(TestClock.adjust(40), value(round)))
+      if (round % 3 === 2) yield* TestClock.adjust("1 minute")
+    }
+  }).pipe(Effect.provide(TestContext.TestContext), Effect.provide(context))
+  yield* Effect.provide(Layer.build(Stats.layer({ interval: "300ms" })), context)
+})
+
 describe("the page", () => {
+  live("stores are summed over processes, with what to conclude; without any, it says how to get them", () =>
+    Effect.gen(function* () {
+      const nodes = (yield* NodeServer.cluster({ nodes: 2 })).map(({ address }) => address)
+      const { page, problems } = yield* open((yield* ui(nodes)).url, { viewport: { width: 390, height: 800 } })
+      yield* run(() => page.getByText("add Stats.layer()").waitFor())
+      yield* Effect.replicateEffect(
+        lookUp(nodes, "<img src=x>", () => 1),
+        2
+      )
+      const reloaded = run(async () => {
+        await page.reload()
+        await page.locator("#stores-note:not(:empty)").waitFor()
+        return page.locator("#stores-rows td").allTextContents()
+      })
+      assert.deepStrictEqual(yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" }), [
+        "<img src=x>100 % of reloads found the same value: a longer TTL would do",
+        ...["84", "42", "42", "40.0 ms", "3.4 s", "40", "100.0 %", "2"]
+      ])
+      assert.isTrue(yield* run(() => page.evaluate("document.documentElement.scrollWidth <= innerWidth")))
+      assert.deepStrictEqual(problems, [])
+    })
+  )
+
   live("a node dies and is seen, then revives; the events say so", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 3, metricsInterval: "500 millis" })
@@ -204,6 +248,8 @@ describe("the page", () => {
       if (screenshots !== undefined) {
         const client = Client.layer({ nodes }).pipe(Layer.provide(SocketTransport.layer))
         yield* Effect.forkScoped(Effect.provide(load, client))
+        yield* lookUp(nodes, "products", () => 1)
+        yield* lookUp(nodes, "quotes", (round) => round)
         yield* Effect.sleep("25 seconds")
       }
       for (const [name, colorScheme] of [

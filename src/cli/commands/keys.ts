@@ -13,6 +13,7 @@ import { parseValue } from "../line/value.js"
 import { standardInput } from "../nodes.js"
 import { bytes, escapeControlsInLines, print, toJson, write } from "../terminal/output.js"
 import { Standard } from "../terminal/Standard.js"
+import { explain } from "./explain.js"
 
 /** The options that the commands on a key share. */
 interface OnKey {
@@ -21,8 +22,20 @@ interface OnKey {
   readonly key: string
 }
 
+interface GetOptions extends OnKey {
+  readonly string: boolean
+  readonly explain: boolean
+  readonly prefix: Option.Option<string>
+}
+
 /** `ghostdb get` */
-export const get = ({ connection, json, key, string }: OnKey & { readonly string: boolean }) =>
+export const get = (options: GetOptions) => {
+  const { connection, json, key, prefix } = options
+  if (options.explain) return explain(connection, key, Option.getOrUndefined(prefix), json)
+  return Option.isSome(prefix) ? new UsageError({ message: "--prefix goes with --explain" }) : printValue(options)
+}
+
+const printValue = ({ connection, json, key, string }: GetOptions) =>
   withClient(connection, GhostDB.get(key)).pipe(
     Effect.flatMap(
       Option.match({

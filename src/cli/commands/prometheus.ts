@@ -1,5 +1,7 @@
-/** The last rows of the nodes in Prometheus' text format. Pure. */
+/** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
 
+import type { Report } from "../../cache/Reports.js"
+import type { StoreStats } from "../../cache/StoreStats.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import { requests } from "../../operator/Rates.js"
 
@@ -204,6 +206,9 @@ const escapeLabel = (text: string): string => text.replace(/[\\"\n]/g, (one) => 
 const numberText = (value: number): string =>
   Number.isFinite(value) || Number.isNaN(value) ? String(value) : value > 0 ? "+Inf" : "-Inf"
 
+const family = (name: string, type: Metric["type"], help: string, samples: ReadonlyArray<string>) =>
+  samples.length === 0 ? [] : [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, ...samples]
+
 /** The text format, version 0.0.4, without the last line feed. Metrics that no node has are left out. */
 export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
   metrics
@@ -212,6 +217,33 @@ export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
         const number = value(one)
         return number === undefined ? [] : [`${name}{node="${escapeLabel(one.node)}"} ${numberText(number)}`]
       })
-      return samples.length === 0 ? [] : [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, ...samples]
+      return family(name, type, help, samples)
+    })
+    .join("\n")
+
+const ofStores: ReadonlyArray<readonly [name: string, help: string, value: (store: StoreStats) => number]> = [
+  ["hits", "Keys that were answered from the cache.", (store) => store.hits],
+  ["misses", "Keys whose caller waited for a load.", (store) => store.misses],
+  ["loads", "Keys that were loaded.", (store) => store.loads],
+  ["load_time", "Seconds that loads took.", (store) => store.loadMillis / 1000],
+  ["time_saved", "Seconds of loading that hits have saved.", (store) => store.savedMillis / 1000],
+  ["reloads", "Loads that replaced a value because of its age.", (store) => store.reloads],
+  ["unchanged", "Reloads that found the same value.", (store) => store.unchanged]
+]
+
+/**
+ * Stores, under the names that OpenTelemetry gives the client's own metrics in Prometheus. Each process has its series:
+ * a sum would fall when one ends.
+ */
+export const storeExposition = (reports: ReadonlyArray<Report>): string =>
+  ofStores
+    .flatMap(([what, help, value]) => {
+      const name = `ghostdb_client_store_${what}_total`
+      const samples = reports.flatMap(({ process, stores }) =>
+        stores.map(
+          (one) => `${name}{store="${escapeLabel(one.store)}",process="${escapeLabel(process)}"} ${value(one)}`
+        )
+      )
+      return family(name, "counter", help, samples)
     })
     .join("\n")

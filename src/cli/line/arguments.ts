@@ -70,7 +70,7 @@ const onLifetimes = ["ttl", "pttl", "expire", "touch", "persist"]
 
 /** What there is instead of commands of other caches that GhostDB's servers do not have. */
 const missing = {
-  "no server says when an entry expires; ghostdb put KEY VALUE --ttl 5m sets it": onLifetimes,
+  "ghostdb get KEY --explain shows the time left; ghostdb put KEY VALUE --ttl 5m sets it": onLifetimes,
   "no server lists its keys; ghostdb size counts them": ["keys", "scan", "list", "ls"],
   "no server counts in place; ghostdb put KEY NUMBER replaces the number": ["incr", "decr"],
   "ghostdb get KEY exits with 1 if there is no value": ["exists"]

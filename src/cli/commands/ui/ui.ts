@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import * as Reports from "../../../cache/Reports.js"
 import * as NodesFile from "../../../discovery/NodesFile.js"
 import { GhostDB } from "../../../GhostDB.js"
 import type { GhostDBService } from "../../../model/GhostDBService.js"
@@ -19,10 +20,11 @@ import { type ConnectionOptions, withCluster } from "../../connection.js"
 import { signal, UsageError } from "../../exit.js"
 import { parseValue } from "../../line/value.js"
 import * as values from "../../line/values.js"
+import { noReports, summarize } from "../../stores.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import { print, printNote, toJson } from "../../terminal/output.js"
 import * as Server from "./server.js"
-import type { KeyLookup, Plan, StreamStart } from "./wire.js"
+import type { KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
 
 /** The options of `ghostdb ui`. */
 export interface UiOptions {
@@ -150,6 +152,15 @@ const lookupHandler =
       return lookup
     })
 
+const readStores = (db: GhostDBService): Effect.Effect<Stores> =>
+  Effect.match(Reports.read(db), {
+    onFailure: () => ({ stores: [], note: "The numbers cannot be read: no node serves them." }),
+    onSuccess: (reports) => ({
+      stores: summarize(reports),
+      note: reports.length === 0 ? `${noReports}.` : "Summed over the processes that report, each since its start."
+    })
+  })
+
 const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const writeHandlers = (db: GhostDBService): Readonly<Record<string, Server.PageHandler>> => ({
@@ -181,6 +192,7 @@ export const ui = (options: UiOptions) =>
       const { connection } = options
       const started: StreamStart = { nodes: NodesFile.redact(connection.nodes), writes: options.write }
       const write = options.write ? writeHandlers(yield* GhostDB) : { put: refused, delete: refused, flush: refused }
+      const stores = yield* Effect.cachedWithTTL(readStores(yield* GhostDB), options.interval)
       let latest = ""
       const server = yield* Server.serve({
         host: options.host,
@@ -188,6 +200,7 @@ export const ui = (options: UiOptions) =>
         page: yield* readPage,
         handlers: {
           ...write,
+          stores: () => stores,
           ring: planHandler(monitor, connection),
           lookup: lookupHandler(monitor, probe, connection.replicas)
         },

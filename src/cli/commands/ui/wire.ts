@@ -1,6 +1,7 @@
 /** The messages between the page and the server of `ghostdb ui`, besides snapshots. */
 import type { Placement } from "../../../model/Topology.js"
 import type { Change, Evenness } from "../../../operator/RingPlan.js"
+import type { StoreSummary } from "../../stores.js"
 
 export type { Evenness } from "../../../operator/RingPlan.js"
 
@@ -18,6 +19,13 @@ export interface Plan extends Change {
   /** The largest share over the mean, after the change. */
   readonly imbalance: number
   readonly evenness: ReadonlyArray<Evenness>
+}
+
+/** The numbers that programs report of their stores. */
+export interface Stores {
+  readonly stores: ReadonlyArray<StoreSummary>
+  /** What they are, or why there are none. */
+  readonly note: string
 }
 
 /** The result of looking up a key. */

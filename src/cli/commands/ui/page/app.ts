@@ -1,11 +1,12 @@
 /** The page of `ghostdb ui`: events from the server, forms, and the theme. */
 import type { Snapshot } from "../../../Snapshot.js"
-import type { KeyLookup, Plan, StreamStart } from "../wire.js"
+import type { KeyLookup, Plan, Stores, StreamStart } from "../wire.js"
 import { showCharts } from "./charts.js"
 import { address, byId, type Child, element, setText } from "./dom.js"
 import { count, share } from "./format.js"
 import { showNodes } from "./nodes.js"
 import { showPlan } from "./ring.js"
+import { showStores } from "./stores.js"
 
 const form = (id: string): HTMLFormElement => {
   const found = byId(id)
@@ -70,6 +71,14 @@ const plan = async (): Promise<void> => {
   }
 }
 
+/** Asks seldom while nobody reports: each question is a miss in the numbers of a node. */
+const followStores = async (): Promise<void> => {
+  const found = await post<Stores>("stores", {}).catch(() => undefined)
+  if (found !== undefined) showStores(found)
+  setTimeout(followStores, found?.stores.length === 0 ? 30_000 : 5000)
+}
+void followStores()
+
 // A key
 
 const answer = (...children: ReadonlyArray<Child>): void => byId("answer").replaceChildren(...children)
@@ -85,7 +94,7 @@ const lookUp = async (): Promise<void> => {
         : `Owner: ${owner}${standIn === null ? "" : `; stand-in: ${standIn}`}.`
     const where = `${found ? "Found" : "Not found"} on ${asked}. ${place}`
     answer(
-      element("p", "", found ? `${where} No server says when an entry expires.` : where),
+      element("p", "", found ? `${where} ghostdb get KEY --explain tells more.` : where),
       ...(found ? [element("pre", "", value)] : [])
     )
   } catch (error) {

@@ -1,0 +1,58 @@
+/** Shows the numbers of a program's stores in `ghostdb ui` and `ghostdb stores`. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Random from "effect/Random"
+import * as Reports from "../cache/Reports.js"
+import { type GhostDB, tag } from "../GhostDB.js"
+import { shown } from "../model/shown.js"
+import { DurationLike, type ShortText } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
+
+/**
+ * The options of {@link layer}.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StatsOptions {
+  /** The longest time between two reports, up to a day. Default 10 seconds. */
+  readonly interval?: DurationLike | ShortText | undefined
+}
+
+const [minute, day] = [60_000, 86_400_000]
+
+const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOptions) {
+  const millis = DurationLike.toMillis("interval", interval)
+  if (!(millis > 0 && millis <= day)) {
+    const problem = `interval must be longer than 0, and a day at most, not ${shown(interval)}`
+    return yield* Effect.die(new Cause.IllegalArgumentException(problem))
+  }
+  const process = crypto.randomUUID().slice(-12)
+  const report = Effect.ignore(Reports.write(yield* tag, process, Math.max(3 * millis, minute)))
+  yield* Effect.addFinalizer(() =>
+    // A timeout needs a fiber that can be interrupted, and that has not been already.
+    Effect.flatMap(Effect.forkDaemon(Effect.interruptible(Effect.timeoutOption(report, "1 second"))), Fiber.await)
+  )
+  // Processes that start together must not write the list together again and again.
+  const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
+  yield* Fibers.forkScoped(Effect.interruptible(Effect.forever(next)))
+})
+
+/**
+ * Leaves `GhostDB.storeStats` in the cache, by a `put` and a `get` in each interval, and when the layer ends, which
+ * waits a second for that at most. The reports hold no keys or values. A process counts until a minute after its last
+ * report, or three intervals. An outage fails nothing. An invalid interval is a defect.
+ *
+ * @example
+ * import { Layer } from "effect"
+ * import { GhostDBLive, Stats } from "effect-ghostdb"
+ *
+ * const Cache = Stats.layer().pipe(Layer.provideMerge(GhostDBLive("gdb.conf")))
+ *
+ * @category layers
+ * @since 0.2.0
+ */
+export const layer = (options: StatsOptions = {}): Layer.Layer<never, never, GhostDB> =>
+  Layer.scopedDiscard(start(options))

@@ -1,0 +1,26 @@
+/** The table of stores. */
+import type { StoreSummary } from "../../../stores.js"
+import type { Stores } from "../wire.js"
+import { byId, element, setText } from "./dom.js"
+import { count, duration, millis, share } from "./format.js"
+
+const rowOf = (store: StoreSummary): HTMLElement =>
+  element(
+    "tr",
+    "",
+    element("td", "", store.store, element("small", "", store.conclusion)),
+    element("td", "number", count(store.hits)),
+    element("td", "number", count(store.misses)),
+    element("td", "number", count(store.loads)),
+    element("td", "number", millis(store.loads === 0 ? null : store.loadMillis / store.loads)),
+    element("td", "number", store.savedMillis < 60_000 ? millis(store.savedMillis) : duration(store.savedMillis)),
+    element("td", "number", count(store.reloads)),
+    element("td", "number", store.reloads === 0 ? "–" : share(store.unchanged / store.reloads)),
+    element("td", "number", count(store.processes))
+  )
+
+export const showStores = ({ note, stores }: Stores): void => {
+  setText(byId("stores-note"), note)
+  byId("stores").hidden = stores.length === 0
+  byId("stores-rows").replaceChildren(...stores.map(rowOf))
+}

@@ -1,0 +1,55 @@
+/** The numbers of each store over all processes, and what to conclude from them. Pure. */
+import type { Report } from "../cache/Reports.js"
+import type { StoreStats } from "../cache/StoreStats.js"
+
+export interface StoreSummary extends StoreStats {
+  readonly processes: number
+  readonly conclusion: string
+}
+
+/** A share of fewer says little. */
+const enough = 20
+
+/** About what a lookup over a network takes. */
+const lookupMillis = 1
+
+/** Rounded down, so that 100 % means all. */
+const percent = (part: number, all: number): string => `${Math.floor((100 * part) / all)} %`
+
+export const conclusionOf = ({ hits, loadMillis, loads, misses, reloads, unchanged }: StoreStats): string => {
+  const lookups = hits + misses
+  if (reloads >= enough && unchanged >= 0.9 * reloads) {
+    return `${percent(unchanged, reloads)} of reloads found the same value: a longer TTL would do`
+  }
+  if (reloads >= enough && unchanged <= 0.1 * reloads) {
+    return `${percent(reloads - unchanged, reloads)} of reloads found a new value: if old ones matter, shorten the TTL or use tags`
+  }
+  if (lookups < enough) return "Too few lookups to tell"
+  if (hits < misses)
+    return `${percent(misses, lookups)} of lookups missed: few keys are asked for again while they are cached`
+  if (loads >= enough && loadMillis < lookupMillis * loads)
+    return "A load is as fast as a lookup: the cache saves little time"
+  return `${percent(hits, lookups)} of lookups hit: the cache does its job`
+}
+
+/** In the order of their names. */
+export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSummary> => {
+  const all = reports.flatMap(({ stores }) => stores)
+  return [...new Set(all.map(({ store }) => store))].sort().map((store) => {
+    const own = all.filter((one) => one.store === store)
+    const sum = (name: Exclude<keyof StoreStats, "store">) => own.reduce((sum, one) => sum + one[name], 0)
+    const sums: StoreStats = {
+      store,
+      hits: sum("hits"),
+      misses: sum("misses"),
+      loads: sum("loads"),
+      loadMillis: sum("loadMillis"),
+      savedMillis: sum("savedMillis"),
+      reloads: sum("reloads"),
+      unchanged: sum("unchanged")
+    }
+    return { ...sums, processes: own.length, conclusion: conclusionOf(sums) }
+  })
+}
+
+export const noReports = "No process reports its stores: add Stats.layer() to your program's layers"

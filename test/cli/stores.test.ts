@@ -1,0 +1,189 @@
+/** What the command tells of stores and their entries, on every kind of server. */
+import { assert, describe, it } from "@effect/vitest"
+import { Clock, Effect, Layer, Schema, TestClock } from "effect"
+import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { conclusionOf } from "../../src/cli/stores.js"
+import { ifInstalled } from "../redis/servers.js"
+import { shared } from "../redis/shared.js"
+import { clientOf } from "../support/clients.js"
+import { cliFor, cluster, expectEnd, live } from "./scene.js"
+
+const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+
+const onNodes = (options: NodeServer.NodeServerClusterOptions) =>
+  Effect.map(cluster(options), (scene) => ({ ...scene, client: clientOf(scene.servers, patient) }))
+
+const onRedis = Effect.fnUntraced(function* (kind: "server" | "cluster") {
+  const url = `redis://127.0.0.1:${(yield* shared(kind))[0]}`
+  const client = Redis.layer({ ...patient, url, cluster: kind === "cluster", prefix: `${crypto.randomUUID()}:` })
+  const { address } = yield* Effect.provide(Gateway.make(), yield* Layer.build(client))
+  return { ...cliFor(address), client }
+})
+
+const kinds = [
+  ...(["v1", "v2", "raft"] as const).flatMap((dialect) => [
+    [`${dialect} nodes`, onNodes({ dialect })] as const,
+    [`published ${dialect} servers`, onNodes({ dialect, emulateQuirks: true })] as const
+  ]),
+  ...ifInstalled(() => (["server", "cluster"] as const).map((kind) => [`a Redis ${kind}`, onRedis(kind)] as const))
+]
+
+const exact = { expiry: "exact", ttl: "1h" } as const
+const users = GhostDB.forSchema(Schema.Number, { ...exact, prefix: "user:", clearable: true, tags: ["a", "b"] })
+
+const explainer =
+  ({ ghostdb }: ReturnType<typeof cliFor>) =>
+  (words: string, ...patterns: ReadonlyArray<RegExp>) =>
+    Effect.map(ghostdb(["get", "--explain", ...words.split(" ")]), ({ stderr, stdout }) => {
+      assert.strictEqual(stderr, "")
+      for (const pattern of patterns) assert.match(stdout, pattern, stdout)
+      return stdout
+    })
+
+describe.each(kinds)("on %s", (name, start) => {
+  live("get --explain tells the time left, and what has ended an entry", () =>
+    Effect.gen(function* () {
+      const scene = yield* start
+      const says = explainer(scene)
+      yield* Effect.gen(function* () {
+        yield* GhostDB.put("plain", 1, "1h")
+        yield* says("plain", name.startsWith("published") ? /^time left +unknown/m : /^time left +(5\dm|1h)/m)
+        yield* GhostDB.put("plain", 1)
+        const text = yield* says("plain", name.startsWith("published") ? /left +unknown/ : /left +forever/)
+        assert.strictEqual(/^server +redis:\/\/127/m.test(text), name.includes("Redis"))
+        yield* users.put("1", 7)
+        yield* says("user:1", /^value +7\nstate +fresh\nage +\d.*\ntime left +(5\dm|1h).*\ntags +"a", "b"$/m)
+        yield* GhostDB.expireTags(["b"], { keepStale: true })
+        yield* says("user:1", /^state +stale.*\nstale by +the tag "b", expired .* ago\nage/m)
+        yield* GhostDB.expireTags(["b"])
+        yield* says("user:1", /^state +ended.*\nended by +the tag "b", expired .* ago\nage/m)
+        for (const _ of ["without a stamp of the store", "with one"]) {
+          yield* users.put("1", 7)
+          yield* says("user:1", /^state +fresh/m)
+          yield* users.clear
+          yield* says("user:1", /^state +ended.*\nended by +the store "user:", cleared/m)
+        }
+      }).pipe(Effect.provide(scene.client))
+    })
+  )
+
+  live("stores sums what processes report", () =>
+    Effect.gen(function* () {
+      const { client, ghostdb } = yield* start
+      const lookups = Effect.replicateEffect(users.getOrElse("1", Effect.succeed(1)), 3)
+      const summary = Effect.map(ghostdb(["stores", "--json"]), ({ stdout }) => JSON.parse(stdout).stores[0])
+      for (const _ of [1, 2]) {
+        yield* Effect.provide(
+          lookups,
+          yield* Layer.build(Layer.provideMerge(Stats.layer({ interval: "30ms" }), client))
+        )
+      }
+      const sums = yield* Effect.repeat(summary, { until: (sums) => sums?.hits === 5 })
+      assert.include(sums, { store: "user", misses: 1, loads: 1, processes: 2 })
+    })
+  )
+})
+
+describe("get --explain", () => {
+  it.scoped("knows stale values, failures, absences, versions and missing keys, and writes nothing", () =>
+    Effect.gen(function* () {
+      yield* TestClock.setTime(1e12)
+      const scene = yield* onNodes({ nodes: 1 })
+      const says = explainer(scene)
+      const failure = { schema: Schema.String, ttl: "1m" } as const
+      const store = GhostDB.forSchema(Schema.Number, {
+        ...exact,
+        ttl: "1m",
+        staleFor: "1h",
+        failure,
+        absenceTtl: "1m",
+        tags: ["\u001b"]
+      })
+      yield* Effect.gen(function* () {
+        yield* store.put("value", 1)
+        yield* Effect.flip(store.getOrElse("failure", Effect.fail("no")))
+        yield* store.getOrElseMany(["absent"], () => Effect.succeed([]))
+        for (const version of [1, 2]) {
+          yield* GhostDB.forSchema(Schema.Number, { ...exact, version }).getOrElse("two", Effect.succeed(version))
+        }
+      }).pipe(Effect.provide(scene.client))
+      const writes = Effect.map(
+        scene.servers[0]!.node.commandCounts,
+        (counts) => counts.put + counts.add + counts.delete
+      )
+      const before = yield* writes
+      yield* says("failure", /^failure +"no"\nstate +fresh/m, /^tags +"\\u001b"/m)
+      yield* says("absent", /^absence .*\nstate +fresh\nage +0s\ntime left +1m 0s/m)
+      assert.notInclude(yield* says("two", /^version +1\nvalue +1$/m, /^version +2\nvalue +2$/m), "failure")
+      yield* TestClock.adjust("70 seconds")
+      yield* says("failure", /^state +ended/m, /its TTL ended 10s ago/)
+      const place = { node: scene.addresses[0], replicated: false, standsInFor: null, server: null }
+      const entry = { version: null, kind: "value", state: "stale", tags: ["\u001b"], endedBy: [], value: 1 }
+      assert.deepStrictEqual(yield* scene.json(["get", "value", "--explain"]), {
+        code: 0,
+        document: {
+          key: "value",
+          found: true,
+          ...place,
+          entries: [{ ...entry, ageMillis: 70_000, leftMillis: -10_000 }]
+        }
+      })
+      assert.deepStrictEqual(yield* scene.json(["get", "no", "--explain"]), {
+        code: 1,
+        document: { key: "no", found: false, ...place, entries: [] }
+      })
+      assert.strictEqual(yield* writes, before)
+    })
+  )
+
+  live("names the node that has the key, and its stand-in", () =>
+    Effect.gen(function* () {
+      const scene = yield* onNodes({})
+      yield* scene.ghostdb(["put", "k", "1"])
+      const [owner] = yield* Effect.filter(scene.servers, ({ node }) => Effect.map(node.size, (size) => size > 0))
+      yield* explainer(scene)("k", new RegExp(`^node +${owner!.address}$`, "m"))
+      yield* owner!.stop
+      yield* explainer(scene)("k", new RegExp(`, in place of ${owner!.address}, `), /^state +missing/m)
+    })
+  )
+
+  live("tells stores apart of which one's prefix begins with the other's, and reads entries of release 0.1.0", () =>
+    Effect.gen(function* () {
+      const scene = yield* onNodes({})
+      const says = explainer(scene)
+      yield* Effect.gen(function* () {
+        yield* GhostDB.forSchema(Schema.Number, { ...exact, prefix: "user:in:", clearable: true }).put("1", 1)
+        yield* GhostDB.forSchema(Schema.Number, { ...exact, prefix: "user:kept:", tags: ["c"] }).put("1", 1)
+        yield* GhostDB.put("user:old", { value: 1, expiresAt: null, loadedAt: yield* Clock.currentTimeMillis })
+        yield* users.clear
+      }).pipe(Effect.provide(scene.client))
+      yield* says("user:kept:1", /^state +fresh/m)
+      yield* says("user:old", /^ended by +the store "user:"/m)
+      yield* says("user:in:1", /give --prefix/)
+      yield* says("user:in:1 --prefix user:in:", /^state +fresh/m)
+      expectEnd(2, "", "ghostdb: --prefix goes with --explain\n")(yield* scene.ghostdb(["get", "k", "--prefix", "k"]))
+    })
+  )
+})
+
+it.each([
+  [{ reloads: 50, unchanged: 49 }, "98 % of reloads found the same value: a longer TTL would do"],
+  [{ reloads: 50, unchanged: 1 }, "98 % of reloads found a new value"],
+  [{ reloads: 3, unchanged: 3 }, "90 % of lookups hit"],
+  [{ hits: 25 }, "80 % of lookups missed"],
+  [{ loadMillis: 10 }, "the cache saves little time"],
+  [{ hits: 0, misses: 0 }, "Too few"]
+])("concludes from %j", (numbers, conclusion) => {
+  const usual = {
+    store: "a",
+    hits: 900,
+    misses: 100,
+    loads: 100,
+    loadMillis: 900,
+    savedMillis: 0,
+    reloads: 0,
+    unchanged: 0
+  }
+  assert.include(conclusionOf({ ...usual, ...numbers }), conclusion)
+})
