@@ -23,6 +23,8 @@ export interface Execution {
   readonly answer: string | undefined
   readonly status: number
   readonly message: string | undefined
+  /** Whether the client had given up the connection. */
+  readonly isAbandoned: boolean
 }
 
 /** A request that a node received while it was frozen, or that it answered with garbage. */
@@ -291,7 +293,8 @@ export class SimulatedNode {
       value: this.jsonOf(value),
       answer: this.jsonOf(answer),
       status: reply.status,
-      message
+      message,
+      isAbandoned: connection.socket.destroyed
     })
     const closesAfter = this.behaviour.closesAfter
     const closes = closesAfter !== undefined && connection.replies + 1 >= closesAfter.replies

@@ -26,6 +26,14 @@ const divisionsOf = ({ scenario: { clients, faults }, views }: History, client: 
   )
 }
 
+/** Whether a node has carried out the `put` of a version once more, by an attempt that timed out. */
+const isRepeated = ({ executions, seen }: History, { read: [key, version] }: Old) => {
+  const [, , , answeredAt = 0, writer] = seen.writes.find((write) => write[0] === key && write[1] === version) ?? []
+  const puts = executions.filter(({ command, process }) => command === "put" && process === writer)
+  const own = puts.filter(({ time }) => time <= answeredAt).at(-1)
+  return puts.some((put) => put.time > answeredAt && put.key === own?.key && put.value === own?.value && put.isAbandoned)
+}
+
 /** Whether an old value is within the bounds of the promise, which `src/cache/README.md` lists. */
 const isExcused = (history: History, { age, read: [, , , readAt, reader], write: [, , , writtenAt, writer] }: Old) => {
   const { clients, faults, worksAt } = history.scenario
@@ -47,6 +55,6 @@ export const noReadGetsWhatAWriteReplaced: Invariant = (history) => {
   judge.add(history.seen)
   return judge
     .old()
-    .filter((old) => !isExcused(history, old))
+    .filter((old) => !isExcused(history, old) && !isRepeated(history, old))
     .map(describe)
 }
