@@ -150,7 +150,7 @@ const run = <A, E, R>(
     // What tells afterwards whether a key was written, or a tag expired, while the source was asked.
     const isStored = freshness.longest > 0 || freshness.absenceLifetime > 0 || freshness.failures !== undefined
     const fences = isStored ? yield* Fences.of(db, served, entries.format.isExact) : []
-    const known = served.map(({ found }) => found?.known)
+    const known = served.map(({ found }) => found)
     const isMarked = isStored && entries.format.isExact && served.length > 0
     const start = isMarked ? yield* Marks.begin(db, entries.stampKeys(freshness.fixedTags), known) : undefined
 

@@ -18,7 +18,10 @@ import * as Stamps from "./Stamps.js"
 export interface Mark {
   /** When its load began, and later than the stamps from before; `-Infinity` if the entry has no such time. */
   readonly loadedAt: number
-  /** Their ids, in the order of their keys. */
+  /**
+   * Their ids, in the order of their keys. While a stamp's node is away, a space and its earlier id follow: if the node
+   * returns with that, nothing was ended meanwhile.
+   */
   readonly seen: ReadonlyArray<string>
 }
 
@@ -33,6 +36,8 @@ export interface LoadStart {
   /** How many stamps this process had learned of; `Infinity` for a value that is given, and follows them all. */
   readonly order: number
   readonly stamps: Map<string, Stamps.Stamp>
+  /** The ids in the entries that are replaced. */
+  readonly earlier: Map<string, string | undefined>
 }
 
 /** For a stamp that could not be read, or may have come during the load. It equals none. */
@@ -40,7 +45,7 @@ const unknown: Stamps.Stamp = { at: Number.NEGATIVE_INFINITY, id: "" }
 
 const atOnce = /* @__PURE__ */ Effect.map(
   Clock.currentTimeMillis,
-  (at): LoadStart => ({ at, order: Number.POSITIVE_INFINITY, stamps: new Map() })
+  (at): LoadStart => ({ at, order: Number.POSITIVE_INFINITY, stamps: new Map(), earlier: new Map() })
 )
 
 const loading = /* @__PURE__ */ Fibers.inherited<LoadStart | undefined>(`effect-ghostdb/${version}/Marks`, undefined)
@@ -58,11 +63,15 @@ export const given: Effect.Effect<LoadStart> = /* @__PURE__ */ Effect.suspend(()
 export const begin = (
   db: GhostDBService,
   keys: ReadonlyArray<string>,
-  found: ReadonlyArray<Known | undefined> = []
+  found: ReadonlyArray<Verdict | undefined> = []
 ): Effect.Effect<LoadStart> =>
   Effect.flatMap(atOnce, (start) => {
-    for (const known of new Set(found)) {
-      for (const [key, read] of known ?? []) if (Either.isRight(read)) start.stamps.set(key, read.right)
+    for (const verdict of found) {
+      for (const [place, key] of verdict?.marked?.stamps.entries() ?? []) {
+        const read = verdict?.known?.get(key)
+        if (read?._tag === "Right") start.stamps.set(key, read.right)
+        start.earlier.set(key, verdict?.marked?.seen[place]?.split(" ").at(-1))
+      }
     }
     return Effect.map(complete(db, start, keys), () => ({ ...start, order: Stamps.memoryOf(db).order }))
   })
@@ -83,9 +92,14 @@ export const complete = (db: GhostDBService, start: LoadStart, keys: Iterable<st
 }
 
 /** The mark of an entry that the stamps with these keys can end. */
-export const of = ({ at, stamps }: LoadStart, keys: ReadonlyArray<string>): Mark => {
+export const of = ({ at, earlier, stamps }: LoadStart, keys: ReadonlyArray<string>): Mark => {
   const own = keys.map((key) => stamps.get(key) ?? unknown)
-  return { loadedAt: own.reduce((time, stamp) => Math.max(time, stamp.at + 1), at), seen: own.map(({ id }) => id) }
+  const seen = keys.map((key) => {
+    const { id } = stamps.get(key) ?? unknown
+    const before = earlier.get(key) ?? id
+    return Stamps.isInterim(id) && before !== id ? `${id} ${before}` : id
+  })
+  return { loadedAt: own.reduce((time, stamp) => Math.max(time, stamp.at + 1), at), seen }
 }
 
 /** What its stamps have done to an entry. */
@@ -94,7 +108,9 @@ export interface Verdict {
   readonly isEnded: boolean
   /** When that was done with `keepStale`, in milliseconds since the epoch; otherwise `Infinity`. */
   readonly staleSince: number
+  /** What was compared. */
   readonly known?: Known
+  readonly marked?: Marked
 }
 
 /** A mark with the keys of its stamps. */
@@ -106,11 +122,8 @@ export interface Marked extends Mark {
 const isComparable = (one: string, other: string) =>
   !(Stamps.isLack(one) && Stamps.isLack(other) && [one, other].includes(Stamps.unnamedLack.id))
 
-const verdictOf = (
-  { loadedAt, seen, stamps }: Marked,
-  known: Known,
-  failsOpen: boolean
-): ManyKeys.KeyResult<Verdict> => {
+const verdictOf = (marked: Marked, known: Known, failsOpen: boolean): ManyKeys.KeyResult<Verdict> => {
+  const { loadedAt, seen, stamps } = marked
   let isEnded = false
   let staleSince = Number.POSITIVE_INFINITY
   for (const [place, key] of stamps.entries()) {
@@ -120,15 +133,16 @@ const verdictOf = (
       isEnded = true
       continue
     }
-    const [{ at, id }, before] = [read.right, seen[place]]
-    if (before === id) continue
+    const { at, id } = read.right
+    const [before, earlier] = seen[place]?.split(" ") ?? []
+    if (id === before || id === earlier) continue
     if (before === undefined || !isComparable(before, id)) {
       // A stamp that may be lost ends no entry without a time.
       isEnded ||= at >= loadedAt && (Number.isFinite(loadedAt) || !Stamps.isLack(id))
     } else if (id.startsWith(`${Stamps.hardOf(before)}~`)) staleSince = Math.min(staleSince, at)
     else isEnded = true
   }
-  return Either.right({ isEnded, staleSince, known })
+  return Either.right({ isEnded, staleSince, known, marked })
 }
 
 /** Reads each stamp once. If one cannot be read, its entries get the error, or are ended if the client fails open. */

@@ -49,6 +49,9 @@ export const unnamedLack: Stamp = { at: Number.NEGATIVE_INFINITY, id: "?" }
 
 export const isLack = (id: string): boolean => id.startsWith("?") && !id.includes("~")
 
+/** Whether it is the lack on a node that stands in, whose name has the terms of the owners. */
+export const isInterim = (id: string): boolean => isLack(id) && id.includes(".")
+
 /** The id of the last stamp that kept no stale values. */
 export const hardOf = (id: string): string => id.split("~", 1)[0] ?? id
 

@@ -1,7 +1,7 @@
 /** Tags between processes whose clocks differ, and when servers lose stamps or do not answer. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema, TestClock } from "effect"
-import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
+import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/cache/ReservedKeys.js"
 import { inProcess } from "../support/clusters.js"
 
@@ -60,6 +60,33 @@ it.effect("a stamp that a node has evicted still ends its entries", () =>
     expect([yield* GhostDB.get("f:a"), yield* GhostDB.get(stampKey)].map(Option.isSome)).toEqual([true, false])
     expect(yield* fixed.get("a")).toEqual(Option.none())
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, keyspaceSize: 3 })))
+)
+
+/** An entry on another node than its stamp, whose node can be stopped. */
+const apart = Effect.gen(function* () {
+  const { nodes, start, stop } = yield* TestCluster
+  const ownerOf = (key: string) => Ring.owner(Ring.make(nodes), key)!
+  const key = [..."abcdefghijklmnop"].find((key) => ownerOf(`f:${key}`) !== ownerOf(stampKey))!
+  yield* fixed.put(key, 1)
+  return { key, stop: stop(ownerOf(stampKey)), start: (keep: boolean) => start(ownerOf(stampKey), { keep }) }
+})
+
+it.effect("what was loaded while the node of its stamp was away stays when that returns", () =>
+  Effect.gen(function* () {
+    const { key, start, stop } = yield* apart
+    yield* stop
+    expect(yield* fixed.getOrElse(key, Effect.succeed(2))).toBe(2)
+    yield* start(true)
+    expect(yield* at(hour, fixed.get(key))).toEqual(Option.some(2))
+  }).pipe(Effect.provide(TestCluster.layer()))
+)
+
+it.effect("a stamp that a node has lost in a restart still ends its entries", () =>
+  Effect.gen(function* () {
+    const { key, start, stop } = yield* apart
+    yield* Effect.all([at(0, expire), stop, start(false)])
+    expect(yield* fixed.get(key)).toEqual(Option.none())
+  }).pipe(Effect.provide(TestCluster.layer()))
 )
 
 it.scoped("keepStale does not undo what another process expires between its read and its write", () =>

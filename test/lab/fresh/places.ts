@@ -83,6 +83,15 @@ const nodes =
       return { cache, trouble }
     })
 
+const withinASecond = ({ age }: Old) => age <= 1000
+
+const nearNodes: Start = (folder, random) =>
+  Effect.map(nodes([], "SIGKILL")(folder, random), (place) => ({
+    ...place,
+    cache: { ...place.cache, isNear: true },
+    excuses: withinASecond
+  }))
+
 const prefix = "fresh:"
 
 /** One server. */
@@ -98,7 +107,7 @@ const redis =
         Effect.promise(() => client.client("KILL", "TYPE", "pubsub")),
         "3 seconds"
       )
-      return { cache, trouble, excuses: ({ age }: Old) => age <= 1000 }
+      return { cache, trouble, excuses: withinASecond }
     })
 
 /** A group in which replicas take over: a master is killed, and comes back as a replica. */
@@ -144,6 +153,7 @@ export const places: Readonly<Record<string, readonly [about: string, start: Sta
   cluster: ["a Redis Cluster whose masters are killed", group(Servers.cluster(1000))],
   sentinel: ["a Redis group under Sentinel whose masters are killed", group(Servers.sentinel)],
   near: ["near caches on Redis, whose channel is cut every 3 seconds", redis({ isNear: true })],
+  "near-kill": ["near caches on nodes that are killed", nearNodes],
   gateway: ["gateways in front of Redis", redis({ throughGateway: true })],
   published: ["nodes that behave as GhostDB's published servers, which have no promise", nodes(["--emulate-quirks"])]
 }

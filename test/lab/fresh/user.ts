@@ -1,6 +1,7 @@
 /** A process that reads and changes values through the cache, and tells what it has seen. Its argument is a {@link Work}. */
 import { request } from "node:http"
 import { Effect, Layer, Logger, LogLevel, Predicate, Schedule } from "effect"
+import * as Package from "effect-ghostdb"
 import { Client, Gateway, type GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.js"
@@ -9,7 +10,7 @@ import { familyOf, isSweeping, keyCount } from "./ways.js"
 
 /** How to reach the cache. */
 export type Cache =
-  | { readonly nodes: string }
+  | { readonly nodes: string; readonly isNear?: boolean }
   | { readonly redis: Redis.RedisOptions; readonly isNear?: boolean; readonly throughGateway?: boolean }
 
 /** What a process has to do. */
@@ -39,7 +40,12 @@ const now = () => Number(process.hrtime.bigint() / 1000n) / 1000
 
 const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
   const ofNodes = (file: string) => GhostDBLive(file, { replicas: 40, revive: Schedule.spaced("1 second") })
-  if ("nodes" in cache) return ofNodes(cache.nodes)
+  if ("nodes" in cache) {
+    if (cache.isNear !== true) return ofNodes(cache.nodes)
+    // Not imported by name, since release 0.1.0 lacks it.
+    const invalidations = Package.Invalidations.throughNodes
+    return Layer.provide(NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations }), ofNodes(cache.nodes))
+  }
   const redis = Redis.layer(cache.redis)
   if (cache.throughGateway === true) {
     const gateway = Effect.map(Gateway.make(), ({ address }) =>

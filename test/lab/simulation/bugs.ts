@@ -147,12 +147,6 @@ export const bugs: ReadonlyArray<Bug> = [
   },
   switchedOff("a node takes a fence that another one gave", "src/server/node/Fences.ts", "run !== this.#run || ", ""),
   switchedOff(
-    "a node that lost its stamps does not say so",
-    "src/server/node/Fences.ts",
-    "this.#era = randomName()",
-    ""
-  ),
-  switchedOff(
     "a node serves before it was told what it missed",
     "src/server/CacheNode.ts",
     "if (!handover.isSettled) return returned()",
@@ -176,7 +170,7 @@ export const bugs: ReadonlyArray<Bug> = [
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
-  switchedOff("tags go by the clocks", "src/cache/Marks.ts", "seen[place]", "undefined"),
+  switchedOff("tags go by the clocks", "src/cache/Marks.ts", "] = seen[place]", "] = seen[-1]"),
   switchedOff(
     "callers share a load whose tag has expired",
     "src/cache/LoadedValues.ts",
