@@ -139,7 +139,7 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       ManyKeys.only(write(db, ManyKeys.oneByOne(db), entries, [{ key: keyOf(id), id, value }], own))
     )
   const many = (name: string, write: typeof Writes.put) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
-    withOptions(name, undefined, options && { ...options }, (db, own) => {
+    withOptions(name, undefined, { ...options }, (db, own) => {
       const distinct = ManyKeys.distinctEntries(pairs)
       const values = Array.from(distinct, ([id, value]) => ({ key: keyOf(id), id, value }))
       const results = write(db, ManyKeys.of(db), entries, values, own)
