@@ -70,7 +70,8 @@ for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
       compiled.set(`${name}-${compiled.size}`, `${code.replace(/^ *\* ?/gm, "")}\nexport {}\n`)
     }
   } else if (path === "examples/edge-worker.ts") compiled.set(name, text)
-  else if (!path.startsWith("examples/vitest/")) programs.set(name, text)
+  // Those in folders have tests, which the suite runs.
+  else if (dirname(path) === "examples") programs.set(name, text)
 }
 const surface = Surface.make(target)
 for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b"]) {
