@@ -38,9 +38,10 @@ class Sources {
   /** Tells near caches of written keys, `null` for all, and of what the reports say now. */
   update(keys: ReadonlyArray<string> | null): void {
     const wasTold = this.until !== undefined
+    // A live node that is owed something has old values. Only reads make a client bring it up to date.
+    const isBehind = (node: string) => this.nodes.get(node)?._tag === "Told"
     const ends = this.reports.flatMap((report) =>
-      // A live node that is owed something has old values. Only reads make a client bring it up to date.
-      report?._tag === "Told" && !report.owed.some((node) => this.nodes.has(node)) ? [report.until] : []
+      report?._tag === "Told" && !report.owed.some(isBehind) ? [report.until] : []
     )
     const isTold = ends.length > 0 && ends.length === this.nodes.size
     this.until = isTold ? Math.min(...ends) : undefined
