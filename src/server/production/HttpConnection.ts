@@ -128,7 +128,7 @@ export class HttpConnection {
   private readonly next = (): void => {
     const { handle, unread } = this.context
     for (let [first] = this.waiting; first !== undefined; [first] = this.waiting) {
-      if (this.unreadBytes >= maxUnread || this.holds(first)) return
+      if (this.socket.destroyed || this.unreadBytes >= maxUnread || this.holds(first)) return
       // Near caches must not wait for others. Their replies are short, and one at a time.
       if (!unread.hasRoomFor(1) && (first.command !== "writes" || this.unreadBytes > 0)) {
         unread.wait(1, this.next)

@@ -212,7 +212,7 @@ export class Pipeline {
     const plain = isAscii(bytes)
     let at = 0
     // A broken socket is never full: it takes any write, and keeps an error for each.
-    while (at < bytes.length && !this.socket.destroyed) {
+    while (at < bytes.length && this.socket.writable) {
       const head = this.headAt(text, at)
       if (head === undefined) {
         this.handOver(bytes.subarray(at))

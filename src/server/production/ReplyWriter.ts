@@ -144,7 +144,7 @@ export class ReplyWriter {
       writePage(this.socket, part.length)
       at += part.length
     }
-    if (at === bytes.length) return
+    if (at === bytes.length || !this.socket.writable) return
     const rest = Buffer.allocUnsafeSlow(bytes.length - at)
     rest.set(bytes.subarray(at))
     this.held += rest.length

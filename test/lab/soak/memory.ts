@@ -82,6 +82,13 @@ const open = (port: number): Socket => connect(port, "127.0.0.1").on("error", ()
 
 const sleep = (millis: number) => new Promise((resolve) => setTimeout(resolve, millis))
 
+/** Closes connections a time after the node has accepted them: a slow one would have nothing but a queue of those. */
+const keep = async (port: number, sockets: ReadonlyArray<Socket>, millis: number) => {
+  await new Promise((resolve) => open(port).end(requestOf("ping", "{}")).resume().on("close", resolve))
+  await sleep(millis)
+  for (const socket of sockets) socket.destroy()
+}
+
 /** Stores values as large as a request can be, of this part again and again. */
 const values = (name: string, part: (index: number) => string, first = "[", last = "]") => {
   let body: string | undefined
@@ -104,8 +111,7 @@ const values = (name: string, part: (index: number) => string, first = "[", last
 const unread = (clients: number, requests: (client: number) => string) => async (port: number) => {
   const sockets = Array.from({ length: clients }, () => open(port).pause())
   for (const [i, socket] of sockets.entries()) socket.write(requests(i))
-  await sleep(8000)
-  for (const socket of sockets) socket.destroy()
+  await keep(port, sockets, 8000)
 }
 
 const text = "v".repeat(100_000)
@@ -139,8 +145,7 @@ const strains: Readonly<Record<string, (port: number, round: number) => Promise<
       socket.write(headOf("put", 4_000_000) + "u".repeat(i % 3 === 0 ? 1_000_000 : 7000))
       return socket.resume()
     })
-    await sleep(5000)
-    for (const socket of sockets) socket.destroy()
+    await keep(port, sockets, 5000)
   },
   /** Long and short values, also by requests that `node:http` reads. */
   unread: unread(100, (i) =>
@@ -190,12 +195,14 @@ const program = Effect.gen(function* () {
   }
   yield* Effect.promise(() => post(port, "put", bodyOf("checked", '"still here"')))
   let wrong = 0
+  let unanswered = 0
   const watch = Effect.promise(async () => {
     if (isOver()) return
     most = Math.max(most, resident())
     const answer = await post(port, "get", bodyOf("checked", "null")).catch(() => "")
+    if (answer === "") unanswered++
     // Among so many others, it may have been evicted.
-    if (!answer.includes("still here") && !answer.includes("CACHE_MISS") && !isOver()) wrong++
+    else if (!answer.includes("still here") && !answer.includes("CACHE_MISS") && !isOver()) wrong++
   })
   yield* Effect.forkScoped(Effect.repeat(watch, Schedule.spaced("100 millis")))
   yield* Effect.promise(() => Promise.all(names.map(repeat)))
@@ -207,6 +214,7 @@ const program = Effect.gen(function* () {
   const problems = [
     ...(ended === null ? [] : [`the node has ended: ${ended}`]),
     ...(wrong > 0 ? [`${wrong} wrong answers`] : []),
+    ...(unanswered > 0 ? [`${unanswered} requests without an answer`] : []),
     ...(most > limit ? [`the node takes more than ${limit} MiB`] : [])
   ]
   if (problems.length === 0) return
