@@ -175,7 +175,8 @@ describe.concurrent("connecting", () => {
       const seen: Array<string> = []
       const gate = yield* RawServer.listen(({ head }, socket) => {
         seen.push(head)
-        socket.end("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        // `top` would wait for the metrics of a node that answers its ping.
+        socket.write("HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
       })
       const last = () =>
         seen

@@ -50,11 +50,10 @@ describe.concurrent("suspect failures", () => {
       yield* Effect.gen(function* () {
         yield* greet
         yield* hostile.behave("accepts and never answers", "badly")
-        // On a busy machine, a command's time may be over before it is sent.
-        const wasSent = () => hostile.requests.some(({ command }) => command === "get")
-        yield* Effect.repeat(failureOf(GhostDB.get("key")), { until: wasSent })
-        yield* topologyWhere((topology) => !isLive(hostile)(topology))
-      }).pipe(Effect.provide(client([hostile], { attemptTimeout: "1 second", deadline: "1 second" })))
+        // A ping proves nothing while this process is held up. The commands themselves never reach the threshold.
+        const isDead = Effect.map(topologyNow, (topology) => !isLive(hostile)(topology))
+        while (!(yield* isDead)) yield* failureOf(GhostDB.get("key"))
+      }).pipe(Effect.provide(client([hostile], { attemptTimeout: "1s", deadline: "1s", failureThreshold: 1e6 })))
     })
   )
 

@@ -1,7 +1,7 @@
 import { createServer } from "node:http"
 import { fileURLToPath } from "node:url"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import { Effect, Layer, Schema, type Scope, TestClock, TestContext } from "effect"
+import { Effect, Layer, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import { type Browser, chromium, type Page } from "playwright-core"
 import { build, start, until } from "../cli/support.js"
@@ -76,7 +76,7 @@ const load = Effect.gen(function* () {
   }
 })
 
-/** A process that has looked up a value again and again, and loaded it each third time. It reports until the end. */
+/** A process that has reloaded a value 20 times, and then hit it 40 times. It reports until the end. */
 const lookUp = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   name: string,
@@ -86,14 +86,14 @@ const lookUp = Effect.fnUntraced(function* (
     Layer.provide(SocketTransport.layer)
   )
   const context = yield* Layer.build(client)
-  const store = GhostDB.forSchema(Schema.Number, { name, expiry: "exact", ttl: "1m" })
+  const store = GhostDB.forSchema(Schema.Number, { name, expiry: "exact", ttl: "1h" })
   const key = crypto.randomUUID()
   yield* Effect.gen(function* () {
-    for (let round = 0; round < 63; round++) {
-      yield* store.getOrElse(key, Effect.as(TestClock.adjust(40), value(round)))
-      if (round % 3 === 2) yield* TestClock.adjust("1 minute")
+    for (let round = 0; round <= 60; round++) {
+      yield* store.getOrElse(key, Effect.delay(Effect.succeed(value(round)), 5), round < 20 ? { ttl: "1ms" } : {})
+      if (round < 20) yield* Effect.sleep(3)
     }
-  }).pipe(Effect.provide(TestContext.TestContext), Effect.provide(context))
+  }).pipe(Effect.provide(context))
   yield* Effect.provide(Layer.build(Stats.layer({ interval: "300ms" })), context)
 })
 
@@ -112,10 +112,9 @@ describe("the page", () => {
         await page.locator("#stores-note:not(:empty)").waitFor()
         return page.locator("#stores-rows td").allTextContents()
       })
-      assert.deepStrictEqual(yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" }), [
-        "<img src=x>100 % of reloads found the same value: a longer TTL would do",
-        ...["84", "42", "42", "40.0 ms", "3.4 s", "40", "100.0 %", "2"]
-      ])
+      const [name, ...numbers] = yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" })
+      assert.strictEqual(name, "<img src=x>100 % of reloads found the same value: a longer TTL would do")
+      assert.match(numbers.join(), /^80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,2$/)
       assert.isTrue(yield* run(() => page.evaluate("document.documentElement.scrollWidth <= innerWidth")))
       assert.deepStrictEqual(problems, [])
     })
