@@ -1,7 +1,7 @@
 /**
- * Tests the package as users get it: packed and installed in an empty folder with README's command. Runs README's first program
- * in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect; `npm run smoke`.
- * Before that, it installs the last commit from a git URL.
+ * Tests the package as users get it: packed and installed in an empty folder with README's command. Runs README's first
+ * program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect;
+ * `npm run smoke`. Before that, it installs the last commit from a git URL.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
@@ -46,18 +46,18 @@ const install = async (tarball: string) => {
   await succeed("npm", ["install", ...support.quiet, "--save-dev", "typescript@5", "@types/node@20"])
 }
 
-/** Bundles a program that uses `get` and `put` over `GhostDBLive`. Returns the size without Effect and its platform packages. */
-const bundleOf = async (importing: string) => {
-  const contents = `import { Effect } from "effect"
+/** Bundles a program that uses `get` and `put` over a layer. By default, the size is without Effect. */
+const bundleOf = async (importing: string, layer = 'GhostDBLive("gdb.conf")', external = ["effect", "@effect/*"]) => {
+  const contents = `import * as Effect from "effect/Effect"
 ${importing}
-Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effect.provide(GhostDBLive("gdb.conf"))))`
+Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effect.provide(${layer})))`
   const { metafile, outputFiles } = await build({
     stdin: { contents, resolveDir: folder },
     bundle: true,
     minify: true,
     format: "esm",
     platform: "node",
-    external: ["effect", "@effect/*"],
+    external,
     metafile: true,
     write: false
   })
@@ -86,7 +86,13 @@ const bundles = async () => {
   )
   console.log(`get and put in a bundle: ${asModule.kibibytes.toFixed(1)} KiB compressed (${composition(asModule.rooms)}),
 ${asTag.kibibytes.toFixed(1)} as statics of the tag (${composition(asTag.rooms)})`)
-  ok(asModule.kibibytes < 50, "the functions of the module bring more than the client and themselves")
+  const overFetch = `import * as Layer from "effect/Layer"; import * as GhostDB from "effect-ghostdb/GhostDB"
+import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
+  const layer = 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)'
+  const [edge, whole] = [await bundleOf(overFetch, layer), await bundleOf(overFetch, layer, [])]
+  console.log(`over fetch: ${edge.kibibytes.toFixed(1)} KiB, ${whole.kibibytes.toFixed(1)} with Effect`)
+  ok(edge.kibibytes < 37, "a program at the edge has gained code")
+  ok(asModule.kibibytes < 49.5, "the functions of the module bring more than the client and themselves")
   // Larger, because a bundler keeps all statics of a class, including the cache policies.
   ok(asTag.kibibytes < 67)
 }
@@ -141,7 +147,9 @@ const withoutEffect3 = async () => {
   renameSync(`${effect}.3`, effect)
 }
 
-/** Whoever does not use Redis has nothing of it: all else runs without its client. Whoever does is told what to install. */
+/**
+ * Whoever does not use Redis has nothing of it: all else runs without its client. Whoever does is told what to install.
+ */
 const withoutRedis = async () => {
   ok(!existsSync(join(folder, "node_modules", "ioredis")))
   const program = `import "effect-ghostdb/Redis"`
