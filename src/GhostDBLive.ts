@@ -58,14 +58,14 @@ const notNodesFile =
 
 /**
  * The client of the cluster in a nodes file: a path, or an `http://` or `https://` URL. The file is watched, the URL
- * polled every `pollInterval`. Changes are applied while the program runs: a new node is used at once, and a removed one is
- * dropped when the list has been the same for 2 seconds.
+ * polled every `pollInterval`. Changes are applied while the program runs: a new node is used at once, and a removed
+ * one is dropped when the list has been the same for 2 seconds.
  *
  * If the file or the URL is not there yet, the layer waits for it, up to `nodesTimeout`, and the log says why. With
  * `failOpen` it does not wait: commands answer as in an outage until the nodes are there.
  *
- * Building the layer connects to no node; {@link GhostDB.requireLive} makes a layer that fails when none answers. Invalid
- * options are a defect.
+ * Building the layer connects to no node; {@link GhostDB.requireLive} makes a layer that fails when none answers.
+ * Invalid options are a defect.
  *
  * @example
  * import * as NodeRuntime from "@effect/platform-node/NodeRuntime"

@@ -1,6 +1,7 @@
 /**
- * Bundles the `ghostdb` command, and the program of the nodes that it starts, with its dependencies: it starts in a third of the time, and users of the library install no
- * command-line framework. `node src/cli/build.mjs [folder]`, by default `dist/cli`.
+ * Bundles the `ghostdb` command, and the program of the nodes that it starts, with its dependencies: it starts in a
+ * third of the time, and users of the library install no command-line framework. `node src/cli/build.mjs [folder]`, by
+ * default `dist/cli`.
  */
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

@@ -229,8 +229,8 @@ export const configuredNodes: Effect.Effect<ReadonlyArray<string>, never, GhostD
 )
 
 /**
- * The number of entries in the cluster, from those of its nodes; raft members all hold the same ones. Undefined if no node
- * reports its number.
+ * The number of entries in the cluster, from those of its nodes; raft members all hold the same ones. Undefined if no
+ * node reports its number.
  */
 export const totalEntries = ({ placement }: Topology, entries: ReadonlyArray<number>): number | undefined => {
   if (entries.length === 0) return undefined

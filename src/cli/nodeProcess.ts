@@ -30,8 +30,8 @@ const stableTime = 60_000
 const askInterval = Duration.seconds(5)
 
 /**
- * A node hangs that leaves so many questions in a row without an answer: a minute. The busiest node answers within a second. It is
- * the questions that count, and not the time: a machine that was suspended has asked once.
+ * A node hangs that leaves so many questions in a row without an answer: a minute. The busiest node answers within a
+ * second. It is the questions that count, and not the time: a machine that was suspended has asked once.
  */
 const maxUnanswered = 12
 
@@ -107,7 +107,10 @@ const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launc
     return Effect.sync(() => child.kill("SIGKILL"))
   })
 
-/** Starts a node in a process; the scope ends it. When it ends by itself, or hangs, it is started again on the same port. */
+/**
+ * Starts a node in a process; the scope ends it. When it ends by itself, or hangs, it is started again on the same
+ * port.
+ */
 export const make = (
   given: NodeSettings,
   isLogJson: boolean

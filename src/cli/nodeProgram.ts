@@ -1,6 +1,6 @@
 /**
- * A node in a process of its own, which `ghostdb serve` starts. It gets its settings as a message, sends its port or why it cannot
- * serve, and ends in order when its parent says so or has ended, or at SIGTERM.
+ * A node in a process of its own, which `ghostdb serve` starts. It gets its settings as a message, sends its port or
+ * why it cannot serve, and ends in order when its parent says so or has ended, or at SIGTERM.
  */
 import { writeSync } from "node:fs"
 import * as Effect from "effect/Effect"

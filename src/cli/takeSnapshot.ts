@@ -8,11 +8,15 @@ import { faultText } from "./terminal/faults.js"
 const known = (value: number | undefined): Known =>
   value === undefined || Number.isNaN(value) ? null : Math.round(value * 1000) / 1000
 
-/** A node is slow if its recent round trips exceed `slowFactor` times the cluster's, and also `leastSlow` milliseconds. */
+/**
+ * A node is slow if its recent round trips exceed `slowFactor` times the cluster's, and also `leastSlow` milliseconds.
+ */
 const slowFactor = 3
 const leastSlow = 5
 
-/** So few that a node that has become slow is seen after three pings, and so many that one slow answer does not count. */
+/**
+ * So few that a node that has become slow is seen after three pings, and so many that one slow answer does not count.
+ */
 const recentPings = 5
 
 const recentMillis = ({ roundTrips }: Monitor.NodeView): number =>

@@ -40,13 +40,16 @@ import { fences, manyKeys, service } from "./Service.js"
 export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
   /** Addresses as in a nodes file. The ring hashes them exactly as written. */
   readonly nodes: ReadonlyArray<string>
-  /** Later lists of all nodes. Each is one atomic step of the ring, and nodes that stay keep their health. Default: none. */
+  /**
+   * Later lists of all nodes. Each is one atomic step of the ring, and nodes that stay keep their health. Default:
+   * none.
+   */
   readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined
 }
 
 /**
- * A client of the nodes given, over the `Transport` that is provided. Fails when an address is malformed or none is given;
- * with `failOpen` and `changes`, the first nodes may come later. Invalid options are a defect.
+ * A client of the nodes given, over the `Transport` that is provided. Fails when an address is malformed or none is
+ * given; with `failOpen` and `changes`, the first nodes may come later. Invalid options are a defect.
  *
  * @category constructors
  * @since 0.1.0
@@ -150,8 +153,8 @@ const follow = (changes: Stream.Stream<ReadonlyArray<string>>, { reload }: Clust
 }
 
 /**
- * A client of the nodes given, over the `Transport` that is provided: {@link make} as a layer. Building it connects to no
- * node; it fails when an address is malformed or none is given.
+ * A client of the nodes given, over the `Transport` that is provided: {@link make} as a layer. Building it connects to
+ * no node; it fails when an address is malformed or none is given.
  *
  * @category layers
  * @since 0.1.0

@@ -85,9 +85,9 @@ export const keyError = (key: string): KeyError | undefined => {
 }
 
 /**
- * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses the key: the
- * command is not sent. A read from the leader renews its lease. A write to a stand-in without fences is remembered, to be deleted there
- * later; `write` makes its request, which shows whether it is too large to be sent.
+ * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses
+ * the key: the command is not sent. A read from the leader renews its lease. A write to a stand-in without fences is
+ * remembered, to be deleted there later; `write` makes its request, which shows whether it is too large to be sent.
  */
 export const prepare = (
   { cluster, protocols, settings }: Environment,
@@ -119,8 +119,8 @@ export const prepare = (
 // Requests and replies
 
 /**
- * What a node must carry out before a request: nothing if it replaces entries by itself, or if the program never overwrites any.
- * The stamps of tags and generations are overwritten in any case.
+ * What a node must carry out before a request: nothing if it replaces entries by itself, or if the program never
+ * overwrites any. The stamps of tags and generations are overwritten in any case.
  */
 export const earlierOn = (
   { settings }: Environment,
@@ -170,7 +170,10 @@ export class Outgoing<A> {
     return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
   }
 
-  /** Decodes a reply. A request that was too large, for this client or for the node, has the answer of one not carried out. */
+  /**
+   * Decodes a reply. A request that was too large, for this client or for the node, has the answer of one not carried
+   * out.
+   */
   read(reply: Reply): Protocol.Decoded<A> {
     if (reply.status === 200) return this.request.decode(reply)
     this.wasRefused = reply.status === tooLarge

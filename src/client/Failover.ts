@@ -22,8 +22,9 @@ import {
 import * as Progress from "./Progress.js"
 
 /**
- * Runs a command that cannot take the fast path: the node's dialect is unknown, an attempt failed, or there is no live node
- * or leader. Nothing in it waits beyond the command's deadline, and none of its waits needs an interruption to end.
+ * Runs a command that cannot take the fast path: the node's dialect is unknown, an attempt failed, or there is no live
+ * node or leader. Nothing in it waits beyond the command's deadline, and none of its waits needs an interruption to
+ * end.
  */
 export const runWithFailover = <A>(
   env: Environment,
@@ -137,8 +138,8 @@ export const lateFailure = ({ settings }: Environment, node: string, fault: Faul
 }
 
 /**
- * The result on one node: an answer; the key is refused; the route now leads elsewhere; the deadline has passed (`counts` is
- * a failure before that, which is held against the node); or all attempts have failed.
+ * The result on one node: an answer; the key is refused; the route now leads elsewhere; the deadline has passed
+ * (`counts` is a failure before that, which is held against the node); or all attempts have failed.
  */
 type Attempted<A> =
   | { readonly _tag: "Answered"; readonly answer: A }

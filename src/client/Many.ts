@@ -1,7 +1,7 @@
 /**
  * One command on many keys, in rounds. A round routes the keys that are left, and sends those of a node in few writes;
- * replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go ahead as
- * single commands, which find out what is live, and the others follow in the next round. That begins at the first
+ * replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go ahead
+ * as single commands, which find out what is live, and the others follow in the next round. That begins at the first
  * failure, so that no key waits for another key's slow node.
  */
 import * as Effect from "effect/Effect"
@@ -51,8 +51,8 @@ export interface ManyCommand<A> {
 const maxSingles = 64
 
 /**
- * Runs a command on many keys. Returns their results, in the order of the keys, in a new array. It never fails. A value that
- * is not JSON is a defect, and the remaining keys are not sent.
+ * Runs a command on many keys. Returns their results, in the order of the keys, in a new array. It never fails. A value
+ * that is not JSON is a defect, and the remaining keys are not sent.
  */
 export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Effect<Array<KeyResult<A>>> =>
   Effect.withFiberRuntime((fiber) => {

@@ -139,8 +139,8 @@ export const afterSearch = (progress: Progress, leader: string | undefined): Pro
 })
 
 /**
- * There is no leader, so the command waits. The members that cannot serve it are added to its failures. `refusals` are those of
- * members that refuse to say who leads: if all do, there is nothing to wait for.
+ * There is no leader, so the command waits. The members that cannot serve it are added to its failures. `refusals` are
+ * those of members that refuse to say who leads: if all do, there is nothing to wait for.
  */
 export const awaitingLeader = (
   progress: Progress,

@@ -39,14 +39,14 @@ export const stringify = (key: string, value: unknown): JsonText => {
 }
 
 /**
- * Makes the text of a value, which happens when its request is written, perhaps by another caller. Methods of the user's, such as
- * `toJSON`, still run in the context of this call.
+ * Makes the text of a value, which happens when its request is written, perhaps by another caller. Methods of the
+ * user's, such as `toJSON`, still run in the context of this call.
  */
 const inCaller = (key: string) => AsyncContext.bind((value: unknown) => stringify(key, value))
 
 /**
- * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`, the
- * leader answers once for all raft members.
+ * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`,
+ * the leader answers once for all raft members.
  */
 const broadcast = <A>(
   env: Environment,

@@ -23,7 +23,8 @@ export type { RemovalOptions, Watched } from "./Watched.js"
 export type { WatchFileOptions } from "./WatchFile.js"
 export type { WatchUrlOptions } from "./WatchUrl.js"
 
-// Files and HTTP are those of @effect/platform, which takes as long to load as all of the client: only who reads nodes waits for it.
+// Files and HTTP are those of @effect/platform, which takes as long to load as all of the client: only who reads nodes
+// waits for it.
 const files = /* @__PURE__ */ Effect.promise(() => import("./WatchFile.js"))
 const urls = /* @__PURE__ */ Effect.promise(() => import("./WatchUrl.js"))
 
@@ -40,10 +41,10 @@ export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, Fi
  * Watches the nodes file at a path. Fails if the file is missing or does not parse at first; later that is logged and
  * the nodes stay the same.
  *
- * The directory is watched, and also that of each symbolic link on the way to the file, so that editors that replace the
- * file, `mv`, Kubernetes' ConfigMaps and switched release folders are seen. A file that is replaced by `rename` is never
- * read half written. When a file is written in place, a node that is listed again within 2 seconds is not removed, and the
- * beginning of its address is not mistaken for a node.
+ * The directory is watched, and also that of each symbolic link on the way to the file, so that editors that replace
+ * the file, `mv`, Kubernetes' ConfigMaps and switched release folders are seen. A file that is replaced by `rename` is
+ * never read half written. When a file is written in place, a node that is listed again within 2 seconds is not
+ * removed, and the beginning of its address is not mistaken for a node.
  *
  * @category reading
  * @since 0.1.0

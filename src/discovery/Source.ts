@@ -6,8 +6,8 @@ import { validate } from "./Parse.js"
 export const bareUrl = (source: string): string => source.trim().replace(/^(["'])(.*)\1$/s, (_, __, url) => url.trim())
 
 /**
- * Whether the source of a nodes file is a URL for `watchUrl` instead of a path for `watchFile`. Blanks and quotes around a
- * URL do not count.
+ * Whether the source of a nodes file is a URL for `watchUrl` instead of a path for `watchFile`. Blanks and quotes
+ * around a URL do not count.
  *
  * @category functions
  * @since 0.1.0

@@ -20,7 +20,9 @@ import { defaultPoll, load, type RemovalOptions, type Watched, watched } from ".
 const firstSteps =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it; for a list of nodes, use Client.layer({ nodes })"
 
-/** Why the file cannot be read. The system's message has the path, which is in front of it anyway, and may be secret. */
+/**
+ * Why the file cannot be read. The system's message has the path, which is in front of it anyway, and may be secret.
+ */
 const reasonOf = (file: string, error: Error): string => {
   const code = HttpError.codeOf(error) ?? HttpError.reasonOf(error)
   switch (code) {
@@ -52,8 +54,8 @@ const readText = (fs: FileSystem.FileSystem, file: string) =>
   )
 
 /**
- * The text of a named pipe. The system waits for a writer, in a thread that would keep the process from ending: after an
- * interruption, this process is the writer, until the reading is over.
+ * The text of a named pipe. The system waits for a writer, in a thread that would keep the process from ending: after
+ * an interruption, this process is the writer, until the reading is over.
  */
 const readPipe = (fs: FileSystem.FileSystem, file: string) =>
   Effect.suspend(() => {

@@ -187,8 +187,8 @@ const isWord = (node: string): boolean => /^[\w-]+$/.test(node)
 const hasDigit = (node: string): boolean => /\d/.test(node)
 
 /**
- * Whether a reply is rather an error page than the nodes: "maintenance" is a valid host name. It keeps none of the present
- * nodes, and has only words without a digit, or a single word although no present node is one.
+ * Whether a reply is rather an error page than the nodes: "maintenance" is a valid host name. It keeps none of the
+ * present nodes, and has only words without a digit, or a single word although no present node is one.
  */
 const isPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
   nodes.every((node) => isWord(node) && !present.includes(node)) &&

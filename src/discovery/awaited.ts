@@ -11,8 +11,8 @@ export interface Patience {
   /** For how long it is repeated at short intervals; 0 for a single reading. */
   readonly waitFor: number
   /**
-   * If given, the client starts without nodes if they are not there after `startAfter`; after `waitFor`, the source is read
-   * `every` so often until it can be used.
+   * If given, the client starts without nodes if they are not there after `startAfter`; after `waitFor`, the source is
+   * read `every` so often until it can be used.
    */
   readonly withoutNodes?: { readonly startAfter: number; readonly every: number } | undefined
 }

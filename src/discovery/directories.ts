@@ -13,8 +13,8 @@ export interface Directory {
 }
 
 /**
- * The directories in which something can replace the file at a path: the one that holds it, and that of each symbolic link
- * on the way there, of which any part of the path may be one. None of them has a link in its own path.
+ * The directories in which something can replace the file at a path: the one that holds it, and that of each symbolic
+ * link on the way there, of which any part of the path may be one. None of them has a link in its own path.
  */
 export const directoriesOf = Effect.fnUntraced(function* (
   fs: FileSystem.FileSystem,

@@ -1,6 +1,6 @@
 /**
- * A transport directly over `fetch`, for runtimes without the sockets of Node.js: Cloudflare Workers, Deno Deploy, service
- * workers of browsers.
+ * A transport directly over `fetch`, for runtimes without the sockets of Node.js: Cloudflare Workers, Deno Deploy,
+ * service workers of browsers.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -23,8 +23,8 @@ import { type Connections, Transport, type TransportSettings } from "./Transport
  */
 export interface FetchTransportOptions {
   /**
-   * The `fetch` that sends the requests, for instance that of a service binding. Default: the global `fetch`, looked up at
-   * each request.
+   * The `fetch` that sends the requests, for instance that of a service binding. Default: the global `fetch`, looked up
+   * at each request.
    */
   readonly fetch?: typeof globalThis.fetch | undefined
   /**
@@ -34,8 +34,8 @@ export interface FetchTransportOptions {
    */
   readonly concurrency?: number | undefined
   /**
-   * Finds out whether a node accepts connections, if `fetch` fails without saying why: pass `connect` of `cloudflare:sockets`
-   * on Workers, and a refused connection is `Refused`. Default: such failures are `Reset`.
+   * Finds out whether a node accepts connections, if `fetch` fails without saying why: pass `connect` of
+   * `cloudflare:sockets` on Workers, and a refused connection is `Refused`. Default: such failures are `Reset`.
    */
   readonly connect?:
     | ((address: { readonly hostname: string; readonly port: number }) => {
@@ -68,7 +68,8 @@ export interface FetchTransportOptions {
  * const Cache = Client.layer({ nodes: ["10.0.0.1"], dialect: "v2" }).pipe(Layer.provide(FetchTransport.layer))
  *
  * export default {
- *   fetch: () => Effect.runPromise(GhostDB.ping.pipe(Effect.map((nodes) => Response.json(nodes)), Effect.provide(Cache)))
+ *   fetch: () =>
+ *     Effect.runPromise(GhostDB.ping.pipe(Effect.map((nodes) => Response.json(nodes)), Effect.provide(Cache)))
  * }
  *
  * @category layers
@@ -120,7 +121,8 @@ const makeSend = (
       const init = { method: "POST", headers: allHeaders, body: json, redirect: "manual", signal } as const
       const response = await fetch(url, init)
       const reading = textWithin(maxReplyBytes, response, onProgress)
-      // The connection may break within a refusal, if the server has not read all of the request: its status says enough.
+      // The connection may break within a refusal, if the server has not read all of the request: its status says
+      // enough.
       const text = await (isRefusal(response) ? reading.catch(() => "") : reading)
       return text === undefined ? Exit.fail(tooLarge) : Exit.succeed({ status: response.status, body: text })
     } catch (error) {

@@ -21,11 +21,12 @@ export interface HttpClientTransportOptions {
  * A transport over any `HttpClient` of `@effect/platform`: for Bun, Deno and edge runtimes, and for users who want the
  * middleware of their own client. It costs many times as much as the default transport of `GhostDBLive`.
  *
- * Connections are up to the `HttpClient`, and with them the options `connections`, `idleTimeout`, `pipelining` and `tls`: a
- * warning is logged if one is set. For options of `fetch`, provide `FetchHttpClient.RequestInit` to this layer.
+ * Connections are up to the `HttpClient`, and with them the options `connections`, `idleTimeout`, `pipelining` and
+ * `tls`: a warning is logged if one is set. For options of `fetch`, provide `FetchHttpClient.RequestInit` to this
+ * layer.
  *
- * The `HttpClient` makes no spans of its own, since they would hold the headers; the client's spans have an event for each
- * attempt.
+ * The `HttpClient` makes no spans of its own, since they would hold the headers; the client's spans have an event for
+ * each attempt.
  *
  * @category layers
  * @since 0.1.0

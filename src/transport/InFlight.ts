@@ -1,6 +1,6 @@
 /**
- * Requests in flight, for transports whose requests end early only by an interruption. A caller waits by a callback, so that
- * its wait ends when the node is dead, even if the request cannot be interrupted.
+ * Requests in flight, for transports whose requests end early only by an interruption. A caller waits by a callback, so
+ * that its wait ends when the node is dead, even if the request cannot be interrupted.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,8 +15,8 @@ import type { Connections } from "./Transport.js"
 /** The requests in flight to each node. */
 export interface InFlight extends Pick<Connections, "interrupt"> {
   /**
-   * Runs a request in its own fiber. Ends with its result, or with `Reset` on `interrupt`; a request that is still in flight
-   * is then interrupted, and nobody waits for it.
+   * Runs a request in its own fiber. Ends with its result, or with `Reset` on `interrupt`; a request that is still in
+   * flight is then interrupted, and nobody waits for it.
    */
   readonly run: (node: string, request: Effect.Effect<Reply, Fault>) => Effect.Effect<Reply, Fault>
 }

@@ -9,8 +9,8 @@ import { queueTimeout } from "./Faults.js"
 import { type Connections, type EarlierRequest, withheld } from "./Transport.js"
 
 /**
- * Posts the earlier requests, each after the reply to the last, and then the request itself. If its body is withheld, none of them
- * is sent.
+ * Posts the earlier requests, each after the reply to the last, and then the request itself. If its body is withheld,
+ * none of them is sent.
  */
 export const inOrder = (
   post: (command: string, body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>,

@@ -1,6 +1,6 @@
 /**
- * The requests of transports that send each one separately, over connections that they do not manage: a limited number to a
- * node at a time, in order of arrival. Further requests wait unencoded, and neither attempt nor deadline needs an
+ * The requests of transports that send each one separately, over connections that they do not manage: a limited number
+ * to a node at a time, in order of arrival. Further requests wait unencoded, and neither attempt nor deadline needs an
  * interruption to end.
  */
 import * as Cause from "effect/Cause"
@@ -21,8 +21,8 @@ import { makeTimers } from "./Timers.js"
 import type { Connections, TransportSettings } from "./Transport.js"
 
 /**
- * Sends a request, and reads the reply. Never rejects; `signal` is aborted when nobody waits for it any more. `onProgress` is called
- * for each {@link progressBytes} of the reply.
+ * Sends a request, and reads the reply. Never rejects; `signal` is aborted when nobody waits for it any more.
+ * `onProgress` is called for each {@link progressBytes} of the reply.
  */
 export type Send = (
   url: string,
@@ -124,7 +124,10 @@ export const make = Effect.fnUntraced(function* (
       nodes.delete(address)
       for (const { end } of [...open]) end(Exit.fail(fault))
     })
-  /** Ends requests whose caller is gone: a cancelled request of a Worker takes its timers with it, and ends nothing itself. */
+  /**
+   * Ends requests whose caller is gone: a cancelled request of a Worker takes its timers with it, and ends nothing
+   * itself.
+   */
   const dropGone = ({ open }: NodeRequests) => {
     const time = now()
     for (const request of [...open]) if (request.goneAt < time) request.end(Exit.fail(closed))
@@ -198,8 +201,8 @@ const encodeAndSend = async (
 }
 
 /**
- * A function for others to call, in the context of the request that made it here. If callers are isolated, it also runs as part
- * of that request: on Workers, a promise continues in the request that made it.
+ * A function for others to call, in the context of the request that made it here. If callers are isolated, it also runs
+ * as part of that request: on Workers, a promise continues in the request that made it.
  */
 const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
   if (!isolatesCallers) return AsyncContext.bind(f)
@@ -210,7 +213,10 @@ const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) =
   return call
 }
 
-/** Requests take turns in the order of their arrival, `limit` at a time. Each is identified by the function that starts it. */
+/**
+ * Requests take turns in the order of their arrival, `limit` at a time. Each is identified by the function that starts
+ * it.
+ */
 const makeTurns = (limit: number) => {
   let free = limit
   const waiting = new Set<() => void>()

@@ -34,8 +34,8 @@ import {
 } from "./Transport.js"
 
 /**
- * How {@link layer} connects, for programs that speak to nodes without a client. `onDisconnect` is called when a connection
- * to a node is lost, before its requests fail.
+ * How {@link layer} connects, for programs that speak to nodes without a client. `onDisconnect` is called when a
+ * connection to a node is lost, before its requests fail.
  *
  * @category constructors
  * @since 0.1.0
@@ -208,8 +208,8 @@ class ManyRequester implements Requester {
 }
 
 /**
- * Ends requests that have taken too long, with one timer for all connections, which rests while nothing is in flight. The function
- * that it returns must be called for each request, which must end by `deadline`.
+ * Ends requests that have taken too long, with one timer for all connections, which rests while nothing is in flight.
+ * The function that it returns must be called for each request, which must end by `deadline`.
  */
 const endLate = (
   pools: ReadonlyMap<string, ConnectionPool>,
@@ -239,8 +239,8 @@ const endLate = (
 
   const pass = (time: number, dueAt: number) => {
     const delay = time - dueAt
-    // A delay of this process does not count as the node's time, so that an attempt lasts at least ten turns of the event
-    // loop. A small part does count: a silent node must time out even if the event loop is always busy.
+    // A delay of this process does not count as the node's time, so that an attempt lasts at least ten turns of the
+    // event loop. A small part does count: a silent node must time out even if the event loop is always busy.
     const lag = delay - interval / 2
     const blockedSince = delay > attemptTimeout / 4 ? dueAt : Number.POSITIVE_INFINITY
     for (const pool of pools.values()) {
@@ -258,8 +258,8 @@ const endLate = (
 }
 
 /**
- * Closes connections that no request has used for `idleTimeout` milliseconds, with one timer for all of them. The function that it
- * returns must be called when a connection is made.
+ * Closes connections that no request has used for `idleTimeout` milliseconds, with one timer for all of them. The
+ * function that it returns must be called when a connection is made.
  */
 const closeIdle = (
   pools: ReadonlyMap<string, ConnectionPool>,

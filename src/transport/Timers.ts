@@ -29,8 +29,8 @@ export interface Timers {
 }
 
 /**
- * The number of slices of an attempt. A blocked process uses up only one, so that an attempt lasts as many turns of the event
- * loop.
+ * The number of slices of an attempt. A blocked process uses up only one, so that an attempt lasts as many turns of the
+ * event loop.
  */
 const slicesOfAttempt = 16
 

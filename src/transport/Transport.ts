@@ -54,11 +54,14 @@ export interface Exchange<A, E> {
   /** Makes the body when it can be written, and again if it is sent again; undefined withholds it, see {@link Body}. */
   readonly body: () => JsonText | undefined
   /**
-   * What the node must carry out before it, in this order; not sent if the body is withheld. Default: nothing. A transport that
-   * handles them says so in {@link Connections.handlesEarlier}.
+   * What the node must carry out before it, in this order; not sent if the body is withheld. Default: nothing. A
+   * transport that handles them says so in {@link Connections.handlesEarlier}.
    */
   readonly earlier?: ReadonlyArray<EarlierRequest> | undefined
-  /** Returns the effect that continues the command after the reply. Called where the reply is read, outside of any fiber. */
+  /**
+   * Returns the effect that continues the command after the reply. Called where the reply is read, outside of any
+   * fiber.
+   */
   readonly onReply: (reply: Reply) => Effect.Effect<A, E>
   /** The same for a failure. */
   readonly onFault: (fault: Fault) => Effect.Effect<A, E>
@@ -74,8 +77,8 @@ export interface Exchanges {
   /** The number of requests. Their indices are 0 to `size - 1`. */
   readonly size: number
   /**
-   * Makes the body of one when it can be written, and again if it is sent again; undefined withholds it: it is not sent,
-   * and has no outcome. It must not throw.
+   * Makes the body of one when it can be written, and again if it is sent again; undefined withholds it: it is not
+   * sent, and has no outcome. It must not throw.
    */
   readonly body: (index: number) => JsonText | undefined
   /** {@link Exchange.earlier} of one. */
@@ -95,13 +98,13 @@ export interface Exchanges {
 export interface Connections {
   /**
    * Whether a caller must not wait for work that another one has started, as on Cloudflare Workers, where the work of a
-   * request ends with it. A client then shares no work between its commands, and does nothing in the background: commands do
-   * that work along the way. Default: false.
+   * request ends with it. A client then shares no work between its commands, and does nothing in the background:
+   * commands do that work along the way. Default: false.
    */
   readonly isolatesCallers?: boolean | undefined
   /**
-   * Posts a JSON document to `/<command>` on a node and waits for the whole reply, for at most `attemptTimeout` after it was
-   * written, or after the last progress on its connection. `node` is an address as a nodes file holds it.
+   * Posts a JSON document to `/<command>` on a node and waits for the whole reply, for at most `attemptTimeout` after
+   * it was written, or after the last progress on its connection. `node` is an address as a nodes file holds it.
    *
    * It ends at `deadline` at the latest, without an interruption: milliseconds of the monotonic clock
    * (`Clock.currentTimeNanos`). Without one, only the attempt is bounded. Interrupting it disturbs no other request on
@@ -118,8 +121,8 @@ export interface Connections {
     options?: { readonly urgent?: boolean }
   ) => Effect.Effect<Reply, Fault>
   /**
-   * A `post` and what follows it, for a transport that can call {@link Exchange} from where the reply is read: the fiber then
-   * takes fewer steps. `caller` is the fiber that runs it, if an interruption can end the wait.
+   * A `post` and what follows it, for a transport that can call {@link Exchange} from where the reply is read: the
+   * fiber then takes fewer steps. `caller` is the fiber that runs it, if an interruption can end the wait.
    *
    * Absent in a transport that could only call `post`.
    */
@@ -133,13 +136,14 @@ export interface Connections {
       ) => Effect.Effect<A, E>)
     | undefined
   /**
-   * Whether the client can leave {@link Exchange.earlier} requests to the transport: it sends them in the same write as the request
-   * itself, or one by one, each after the reply to the last; or its nodes need none. Default: false; the client then posts them.
+   * Whether the client can leave {@link Exchange.earlier} requests to the transport: it sends them in the same write as
+   * the request itself, or one by one, each after the reply to the last; or its nodes need none. Default: false; the
+   * client then posts them.
    */
   readonly handlesEarlier?: boolean | undefined
   /**
-   * Starts many posts of one command, each with the same bounds and in the same queue as a `post`, and does not wait for
-   * them. It returns a function that withdraws those without an outcome: they are not reported any more, and those
+   * Starts many posts of one command, each with the same bounds and in the same queue as a `post`, and does not wait
+   * for them. It returns a function that withdraws those without an outcome: they are not reported any more, and those
    * that have not been written are not written.
    *
    * Absent in a transport that could only call `post` many times.
@@ -148,15 +152,15 @@ export interface Connections {
     | ((node: string, command: string, exchanges: Exchanges, deadline: number) => Effect.Effect<() => void>)
     | undefined
   /**
-   * The number of replies that have arrived from a node; a large one counts several times while it arrives and someone waits for
-   * it. Late replies count too, as long as the transport reads them: a node that sends any is not silent.
+   * The number of replies that have arrived from a node; a large one counts several times while it arrives and someone
+   * waits for it. Late replies count too, as long as the transport reads them: a node that sends any is not silent.
    *
    * Absent in a transport that cannot count them: successful commands then show that a node answers.
    */
   readonly replyCount?: ((node: string) => number) | undefined
   /**
-   * Ends every request in flight to a node with `Reset`, at once, and closes its connections; for a node that has been found
-   * dead. Later requests are posted as usual.
+   * Ends every request in flight to a node with `Reset`, at once, and closes its connections; for a node that has been
+   * found dead. Later requests are posted as usual.
    */
   readonly interrupt: (node: string) => Effect.Effect<void>
   /** Closes the connections to a node that has left the cluster. Requests in flight on them fail with `Reset`. */
@@ -173,10 +177,10 @@ export class Transport extends Context.Tag("effect-ghostdb/Transport")<
   Transport,
   {
     /**
-     * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or reset,
-     * before its requests fail: the node may have been restarted. It is called with `isIdle` when this side closed the last
-     * one because it was idle: a later restart of the node goes unnoticed. A transport that cannot detect this never calls
-     * it.
+     * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or
+     * reset, before its requests fail: the node may have been restarted. It is called with `isIdle` when this side
+     * closed the last one because it was idle: a later restart of the node goes unnoticed. A transport that cannot
+     * detect this never calls it.
      */
     readonly connect: (
       settings: TransportSettings,

@@ -85,8 +85,8 @@ const connections = (
     )
   return {
     ...others,
-    // Runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is interruptible even if
-    // the caller is not.
+    // Runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is interruptible
+    // even if the caller is not.
     post: (...request) =>
       Effect.flatMap(Effect.runtime<never>(), (runtime) => {
         const send: Requests.Send = (url, json, signal, onProgress) =>
@@ -100,8 +100,8 @@ const httpBody = (body: JsonText): HttpBody.HttpBody =>
   typeof body === "string" ? HttpBody.text(body, "application/json") : HttpBody.uint8Array(body, "application/json")
 
 /**
- * The status of a refusal that an error hides: an `HttpClient` may fail for each status but 2xx, and a connection may break within
- * the reply, whose status says enough.
+ * The status of a refusal that an error hides: an `HttpClient` may fail for each status but 2xx, and a connection may
+ * break within the reply, whose status says enough.
  */
 const statusIn = (error: unknown): number | undefined => {
   const status = HttpError.statusOf(error)

@@ -98,9 +98,9 @@ export const until = (what: string, holds: () => boolean) =>
 const quote = (word: string) => `'${word.replaceAll("'", "'\\''")}'`
 
 /**
- * Runs a command on a pseudo-terminal of 24 rows and 100 columns, with `script` of util-linux. Its two outputs are mixed
- * there, and lines end with `\r\n`. First come the terminal's device and its settings, then the command's output, then
- * the settings again, and `exit <code>`.
+ * Runs a command on a pseudo-terminal of 24 rows and 100 columns, with `script` of util-linux. Its two outputs are
+ * mixed there, and lines end with `\r\n`. First come the terminal's device and its settings, then the command's output,
+ * then the settings again, and `exit <code>`.
  */
 export const onTerminal = (command: string, args: ReadonlyArray<string>, options: Omit<StartOptions, "input"> = {}) =>
   start(

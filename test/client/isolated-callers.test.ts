@@ -1,6 +1,6 @@
 /**
- * Runtimes like Cloudflare Workers: what one request starts ends with that request, and another request that waits for it
- * waits in vain. A client shared by requests must still serve each of them.
+ * Runtimes like Cloudflare Workers: what one request starts ends with that request, and another request that waits for
+ * it waits in vain. A client shared by requests must still serve each of them.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { setImmediate } from "node:timers/promises"

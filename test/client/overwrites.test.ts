@@ -1,6 +1,6 @@
 /**
- * A published server keeps the old entry of a key beside the new one. The client deletes it first. With `dialect`, the client does
- * not ask the nodes whether they replace entries, and takes them for published servers.
+ * A published server keeps the old entry of a key beside the new one. The client deletes it first. With `dialect`, the
+ * client does not ask the nodes whether they replace entries, and takes them for published servers.
  */
 
 import { FetchHttpClient } from "@effect/platform"

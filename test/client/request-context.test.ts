@@ -1,6 +1,6 @@
 /**
- * A web server keeps each request's user in an `AsyncLocalStorage`. Requests share a client, its connections and its runs, and each
- * goes on as its own user.
+ * A web server keeps each request's user in an `AsyncLocalStorage`. Requests share a client, its connections and its
+ * runs, and each goes on as its own user.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { setFlagsFromString } from "node:v8"

@@ -84,7 +84,10 @@ describe.concurrent("a stand-in's keys are deleted when the owner is back", () =
   }
 })
 
-/** Three nodes of release 0.1.0, which had no fences, that a test can stop, in the order in which they serve the key "k", and a way to make clients of them. */
+/**
+ * Three nodes of release 0.1.0, which had no fences, that a test can stop, in the order in which they serve the key
+ * "k", and a way to make clients of them.
+ */
 const chain = Effect.gen(function* () {
   const ring = Ring.make(["10.0.0.1", "10.0.0.2", "10.0.0.3"], { replicas: client.replicas })
   const [owner = "", standIn = "", last = ""] = Ring.owners(ring, "k")

@@ -25,8 +25,8 @@ describe.concurrent("watchFile", () => {
     observe(WatchFile.watchFile(file, { ...unconfirmed, debounce: "5 millis", poll: never }))
 
   /**
-   * Nothing shows when the system's watch is in place. After two observed changes it is, because the start of the stream
-   * causes at most one. Leaves the file with the node `start`.
+   * Nothing shows when the system's watch is in place. After two observed changes it is, because the start of the
+   * stream causes at most one. Leaves the file with the node `start`.
    */
   const warmUp = <E>(
     seen: Queue.Dequeue<ReadonlyArray<string>>,

@@ -32,7 +32,9 @@ describe.concurrent("watchUrl", () => {
     (response) =>
       response.writeHead(code, { Location: "/elsewhere" }).end("10.6.6.6")
 
-  /** A server on loopback: `reply` is its current behaviour, `requests` what it received, `closed` the finished replies. */
+  /**
+   * A server on loopback: `reply` is its current behaviour, `requests` what it received, `closed` the finished replies.
+   */
   const server = Effect.gen(function* () {
     const requests = yield* Queue.unbounded<IncomingMessage>()
     const closed = yield* Queue.unbounded<void>()

@@ -15,7 +15,9 @@ const part = "x".repeat(64 * 1024)
 const late = 1100
 
 describe("over sockets", () => {
-  /** A server that begins a long reply to the body "long", and answers all others. `write` sends the next part of it. */
+  /**
+   * A server that begins a long reply to the body "long", and answers all others. `write` sends the next part of it.
+   */
   const scene = Effect.gen(function* () {
     const writes: Array<(text: string) => void> = []
     const server = yield* listen((request, socket) => {

@@ -112,7 +112,10 @@ const liveNodes = ({ connection, key }: RingOptions) =>
     })
   )
 
-/** How many owners of a key are pinged for their dialect: the node that holds it, then those that would take over in turn. */
+/**
+ * How many owners of a key are pinged for their dialect: the node that holds it, then those that would take over in
+ * turn.
+ */
 const ownersAsked = 3
 
 /** All nodes. Pings the first owners of the key to find out whether they are raft members. */

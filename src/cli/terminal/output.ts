@@ -1,4 +1,6 @@
-/** The output of the commands: escaped text, tables, bars, sparklines, numbers with units, and colours on a terminal. */
+/**
+ * The output of the commands: escaped text, tables, bars, sparklines, numbers with units, and colours on a terminal.
+ */
 import * as Effect from "effect/Effect"
 import { escapeControls } from "./escape.js"
 import { type Sink, Standard } from "./Standard.js"
@@ -143,7 +145,10 @@ export interface SparklineOptions {
   readonly high?: number
 }
 
-/** A sparkline of the last `width` values, by default from 0 to the largest of them. A value that is not finite is a blank. */
+/**
+ * A sparkline of the last `width` values, by default from 0 to the largest of them. A value that is not finite is a
+ * blank.
+ */
 export const sparkline = (
   values: ReadonlyArray<number>,
   width: number,

@@ -1,4 +1,6 @@
-/** What happens when standard output or standard error cannot be written: nobody reads it any more, or the disk is full. */
+/**
+ * What happens when standard output or standard error cannot be written: nobody reads it any more, or the disk is full.
+ */
 import { writeSync } from "node:fs"
 import { exitCodes } from "../exit.js"
 

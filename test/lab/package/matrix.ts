@@ -1,9 +1,10 @@
 /**
- * Tests the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers; `npm run matrix`.
+ * Tests the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers;
+ * `npm run matrix`.
  *
- * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes two minutes, all groups at the
- * same time. `--no-build` packs the existing build. Each tool is installed from the npm registry into its own folder, which is
- * removed at the end. Prints tables in Markdown.
+ * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes two minutes, all
+ * groups at the same time. `--no-build` packs the existing build. Each tool is installed from the npm registry into its
+ * own folder, which is removed at the end. Prints tables in Markdown.
  */
 import { ok } from "node:assert/strict"
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"

@@ -1,6 +1,6 @@
 /**
- * What a client must do on every runtime: a program without a test runner, so that it runs wherever the package does. It needs
- * its own cluster of v2 nodes.
+ * What a client must do on every runtime: a program without a test runner, so that it runs wherever the package does.
+ * It needs its own cluster of v2 nodes.
  */
 
 import type { Layer } from "effect"

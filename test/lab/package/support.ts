@@ -48,7 +48,10 @@ export const succeed = async (
   return stdout
 }
 
-/** Packs the project into a folder, after a new build unless `build` is false. Returns the tarball's path and the files in it. */
+/**
+ * Packs the project into a folder, after a new build unless `build` is false. Returns the tarball's path and the files
+ * in it.
+ */
 export const pack = async (
   folder: string,
   { build = true } = {}
@@ -92,7 +95,9 @@ export const firstProgram = (): string => {
 /** {@link firstProgram} in JavaScript: the same without types. */
 export const firstProgramInJavaScript = (): string => firstProgram().replaceAll("(symbol: string)", "(symbol)")
 
-/** The options of `ghostdb serve` in the compose file, changed to loopback, a free port and a nodes file in this folder. */
+/**
+ * The options of `ghostdb serve` in the compose file, changed to loopback, a free port and a nodes file in this folder.
+ */
 export const composeOptions = (): ReadonlyArray<string> => {
   const compose = readFileSync(join(root, "examples", "compose.yaml"), "utf8")
   const command = /^ {2}command: npx --yes --package effect-ghostdb ghostdb serve (.*)$/m.exec(compose)?.[1] ?? ""
@@ -109,7 +114,9 @@ export const composeOptions = (): ReadonlyArray<string> => {
 /** The output of {@link firstProgram}. */
 export const firstOutput = /price: 3107\.3/
 
-/** Runs embedded nodes of the package installed in a folder during `use`, and writes a nodes file there that names them. */
+/**
+ * Runs embedded nodes of the package installed in a folder during `use`, and writes a nodes file there that names them.
+ */
 export const serving = async <A>(folder: string, options: ReadonlyArray<string>, use: () => Promise<A>): Promise<A> => {
   const bin = join(folder, "node_modules", ".bin", "ghostdb")
   const server: ChildProcess = spawn(bin, ["serve", ...options], {

@@ -100,8 +100,8 @@ export const csv = (measured: Measured): string => {
 }
 
 /**
- * The latencies as the percentile distribution that HdrHistogram's tools write and plot (`.hgrm`), in milliseconds: five
- * steps each time that the distance to 100 % halves.
+ * The latencies as the percentile distribution that HdrHistogram's tools write and plot (`.hgrm`), in milliseconds:
+ * five steps each time that the distance to 100 % halves.
  */
 export const histogram = ({ all: { latencies } }: Measured): string => {
   const steps: Array<number> = []

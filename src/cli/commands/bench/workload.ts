@@ -2,7 +2,10 @@
 import type { LoadOperation, Mix } from "../../line/values.js"
 import { operations } from "../../line/values.js"
 
-/** How keys are chosen: all equally often, a few most of the time, or those in the middle more often than those at the ends. */
+/**
+ * How keys are chosen: all equally often, a few most of the time, or those in the middle more often than those at the
+ * ends.
+ */
 export const distributions = ["uniform", "zipf", "gaussian"] as const
 
 /** One of {@link distributions}. */

@@ -9,7 +9,10 @@ const mark = (process: number) => `# Written by ghostdb serve (process ${process
 
 const contentOf = (process: number, addresses: ReadonlyArray<string>) => [mark(process), ...addresses, ""].join("\n")
 
-/** The id of the `ghostdb serve` process that wrote the file; undefined if something else did, or if a comment was added. */
+/**
+ * The id of the `ghostdb serve` process that wrote the file; undefined if something else did, or if a comment was
+ * added.
+ */
 const writer = (content: string): number | undefined => {
   const [first = "", ...rest] = content.split("\n")
   const written = /^# Written by ghostdb serve \(process ([0-9]+)\)/.exec(first)
@@ -25,8 +28,8 @@ const isAlive = (id: number): boolean => {
 }
 
 /**
- * Whether a process that has ended left the file behind. Its id may be in use again, as after the restart of a container; but only
- * this process listens on these addresses.
+ * Whether a process that has ended left the file behind. Its id may be in use again, as after the restart of a
+ * container; but only this process listens on these addresses.
  */
 const isLeftOver = (content: string, addresses: ReadonlyArray<string>): boolean => {
   const id = writer(content)
@@ -46,8 +49,8 @@ export const nodesFile = (file: string, addresses: ReadonlyArray<string>, force:
     const content = contentOf(process.pid, addresses)
     const whole = `${file}.${randomUUID()}.tmp`
     yield* Effect.acquireRelease(
-      // Renamed into place, so that clients that watch the file never read half of it. It is a new file: nothing that lies
-      // there already, such as a link to another file, is written to.
+      // Renamed into place, so that clients that watch the file never read half of it. It is a new file: nothing that
+      // lies there already, such as a link to another file, is written to.
       Effect.zipRight(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
         Effect.tapError(() => Effect.ignore(fs.remove(whole)))
       ),

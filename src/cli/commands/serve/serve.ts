@@ -30,7 +30,10 @@ const embedded = ({ dialect, emulateQuirks, host, metricsInterval, port }: Serve
     servers.map(({ address }) => address)
   )
 
-/** Nodes in processes of their own; a single one is in this process. At each `reload`, they get what the files hold then. */
+/**
+ * Nodes in processes of their own; a single one is in this process. At each `reload`, they get what the files hold
+ * then.
+ */
 const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
     const { host } = options

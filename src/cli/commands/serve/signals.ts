@@ -12,7 +12,9 @@ const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 const hasLostTerminal = (): boolean => process.stderr.isTTY === true && !isatty(2)
 
 export interface Signals {
-  /** The first signal that asks the process to end. Later ones change nothing: the nodes may be saving their entries. */
+  /**
+   * The first signal that asks the process to end. Later ones change nothing: the nodes may be saving their entries.
+   */
   readonly end: Effect.Effect<NodeJS.Signals>
   /** Each SIGHUP that asks to read files again. */
   readonly reload: Effect.Effect<void>

@@ -89,8 +89,8 @@ const widthOf = (lines: ReadonlyArray<string>): number => Math.max(...lines.map(
 const leastTrend = 8
 
 /**
- * The table of nodes: whole columns are left out if the terminal is narrow, and the trend takes the remaining width. A dead node has
- * the reason in place of its figures.
+ * The table of nodes: whole columns are left out if the terminal is narrow, and the trend takes the remaining width. A
+ * dead node has the reason in place of its figures.
  */
 const nodeTable = (
   nodes: ReadonlyArray<NodeSnapshot>,

@@ -68,7 +68,10 @@ const addressesIn = (body: unknown, name: string) => {
 
 const replicasTried = [1, 10, 50, 100, 200] as const
 
-/** The most points of a ring that a page may ask for, unless the cluster itself has more: they take some tenths of a second. */
+/**
+ * The most points of a ring that a page may ask for, unless the cluster itself has more: they take some tenths of a
+ * second.
+ */
 const mostPoints = 200_000
 
 /** What a node costs besides its points, in points: its address is read, and listed in the answer. */
