@@ -157,12 +157,18 @@ const program = Effect.gen(function* () {
   const startClient = (load: Load, from = directory) =>
     Effect.tap(script(scriptIn(from, "client"), [JSON.stringify(load), String(warmUpMillis)]), ({ receive }) => receive)
 
+  /** A row runs at the same time as that of another checkout, so that whatever disturbs the one disturbs the other. */
+  const inTurns = <A, B, R>(rows: ReadonlyArray<A>, f: (row: A) => Effect.Effect<B, ProcessError, R>) =>
+    Effect.forEach(Arr.chunksOf(rows, other === undefined ? 1 : 2), (together) =>
+      Effect.forEach(together, f, { concurrency: "unbounded" })
+    ).pipe(Effect.map((results) => results.flat()))
+
   /** The rounds of one generation of processes, which take turns. */
   const takeTurns = <A>(contenders: ReadonlyArray<A>, turn: (contender: A) => Effect.Effect<void, ProcessError>) =>
     Effect.gen(function* () {
       for (let round = 0; round < rounds; round++) {
         // Alternate the order, so that no contender always runs after the same other one.
-        yield* Effect.forEach(round % 2 === 0 ? contenders : Arr.reverse(contenders), turn, { discard: true })
+        yield* inTurns(round % 2 === 0 ? contenders : Arr.reverse(contenders), turn)
       }
     })
 
@@ -170,7 +176,7 @@ const program = Effect.gen(function* () {
     Effect.gen(function* () {
       const { batch = 1, bytes, command, inFlight } = scenario
       const to = (yield* nodes[scenario.on]).take(bytes, scenario.nodes)
-      const running = yield* Effect.forEach(
+      const running = yield* inTurns(
         rows.filter((row) => row.missing === undefined),
         ({ contender, from, samples }) =>
           Effect.gen(function* () {
@@ -216,7 +222,7 @@ const program = Effect.gen(function* () {
       ]
       const rows = withOrigin(all, ({ contender }) => contender === "standalone")
       const generation = Effect.gen(function* () {
-        const running = yield* Effect.forEach(rows, ({ from, samples, start }) =>
+        const running = yield* inTurns(rows, ({ from, samples, start }) =>
           Effect.gen(function* () {
             const server = yield* start(from)
             const load = {
