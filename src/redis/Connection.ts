@@ -55,7 +55,10 @@ const ended: OnReply = () => {}
 const maxGets = 128
 
 const notConnected: Fault = { reason: "Reset", detail: "there is no connection" }
-const notReady: Fault = { reason: "Reset", detail: "the server is not ready: it may be loading its data" }
+const notReady: Fault = {
+  reason: "Reset",
+  detail: "the server is not ready: it may be loading its data, or be a proxy that hangs up at INFO"
+}
 
 /** Stands for all servers in the list of outages. */
 const all = ""
@@ -219,10 +222,10 @@ export const make = Effect.fnUntraced(function* ({
   const runs = new Map<string, string>()
   /** Finds out whether a server has started anew. It is asked before it gets commands, and so answers before them. */
   const identify = (node: Redis, then = () => {}) =>
-    node.info("server", (error, info) => {
+    node.call("info", "server", (error, info) => {
       // A lost connection tells nothing.
       if (error != null && error.name !== "ReplyError") return
-      const [, id = ""] = /^run_id:(\w+)/m.exec(info ?? "") ?? []
+      const [, id = ""] = /^run_id:(\w+)/m.exec(String(info)) ?? []
       const address = addressOf(node)
       const before = runs.get(address)
       if (before !== undefined && (id === "" || id !== before)) tookOver()

@@ -13,6 +13,9 @@ export const isPassing = ({ detail, reason }: Fault): boolean =>
 /** Whether the server has become a replica: the connection to it is closed, so that its successor can be found. */
 export const isDemoted = ({ message }: Error): boolean => message.startsWith("READONLY")
 
+/** Whether the server has no such command, or none for this user. Proxies have their own words for it. */
+export const isForbidden = (refusal: string): boolean => /^NOPERM|(unknown|unsupported) command/i.test(refusal)
+
 const explained: { readonly [code: string]: string } = {
   NOAUTH: "NOAUTH: a password is needed",
   WRONGPASS: "WRONGPASS: the user or the password is wrong",
@@ -39,6 +42,8 @@ const refusalOf = (error: Error): string => {
   const { message } = error
   if (message.includes("cluster support disabled")) return noCluster
   if (message.includes("DB index")) return noDatabase
+  const [, forbidden] = /^NOPERM .* to run the '([\w|-]+)' command/.exec(message) ?? []
+  if (forbidden !== undefined) return `NOPERM: the user lacks the right +${forbidden}`
   const code = /^[A-Z]+/.exec(message)?.[0] ?? "ERR"
   const [sentence = code] = message.split(/, with args|\.(?:\s|$)|[\r\n]/)
   const repeats = argsOf(error).some((arg) => typeof arg === "string" && arg.length > 3 && sentence.includes(arg))

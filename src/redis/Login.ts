@@ -2,7 +2,7 @@
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
 import { isCluster } from "./Connection.js"
-import { LoginError } from "./Faults.js"
+import { isForbidden, LoginError } from "./Faults.js"
 
 /** What is not known stays as it is. */
 export interface Credentials {
@@ -16,6 +16,18 @@ const logIn = ({ options }: Redis, { password, username }: Credentials) => {
 }
 
 export type Login = () => Promise<Credentials>
+
+/**
+ * `ioredis` asks for `INFO` to know whether a server is ready. If that is forbidden, it writes to the console at each
+ * connection, or never connects. So it is told nothing in place of the refusal.
+ */
+export const withOptionalInfo = (node: Redis): Redis =>
+  Object.assign(node, {
+    info: (onReply: (error: Error | null | undefined, info: unknown) => void) =>
+      node.call("info", (error, info) =>
+        error && isForbidden(error.message) ? onReply(null, "") : onReply(error, info)
+      )
+  })
 
 /** Connects a client that has not connected yet. It asks who logs in now, and again before it connects anew. */
 export const connect = (client: Redis | Cluster, login: Login): void => {
@@ -53,9 +65,9 @@ export const connect = (client: Redis | Cluster, login: Login): void => {
       isRenewing = false
       for (const node of client.nodes()) logIn(node, credentials)
     }
-    client.on("+node", (node) => logIn(node, credentials))
+    client.on("+node", (node) => logIn(withOptionalInfo(node), credentials))
     client.on("refresh", renew)
     client.on("node error", renew)
-  }
+  } else withOptionalInfo(client)
   client.connect().catch(() => {})
 }

@@ -10,6 +10,7 @@ import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.j
 import * as CommandSpan from "../telemetry/CommandSpan.js"
 import type * as Telemetry from "../telemetry/Telemetry.js"
 import { type CallEnvironment, now } from "./Call.js"
+import { isForbidden } from "./Faults.js"
 import { serverOf } from "./Keys.js"
 import { Scans } from "./Scans.js"
 import { ask, mastersOf } from "./ServerCall.js"
@@ -143,7 +144,12 @@ export const serverCommands = (
   flush: flush(env),
   ping: Effect.suspend(() => {
     const deadline = now(env) + env.settings.attemptTimeout
-    const answers = (master: string) => Effect.isSuccess(ask(env, master, deadline, [["ping"]]))
+    const answers = (master: string) =>
+      Effect.match(ask(env, master, deadline, [["ping"]]), {
+        onSuccess: () => true,
+        // A user may have the rights for all that a cache needs, and none for this.
+        onFailure: ({ failures }) => failures.some(({ detail }) => isForbidden(detail))
+      })
     return Effect.flatMap(mastersOf(env), Effect.filter(answers, { concurrency: "unbounded" }))
   }).pipe(Effect.catchAll(() => Effect.succeed([]))),
   nodeSize: nodeSize(env),

@@ -17,6 +17,7 @@ import * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { type Connect, isCluster } from "./Connection.js"
 import { faultOf } from "./Faults.js"
+import { withOptionalInfo } from "./Login.js"
 import { type Reply, ReplyError, reader } from "./Resp3.js"
 
 /**
@@ -209,7 +210,7 @@ export const make = Effect.fnUntraced(function* (
       for (const [address, master] of masters) {
         if (listeners.has(address)) continue
         const listener = listen(
-          master.duplicate({ lazyConnect: false, readOnly: false, retryStrategy: null }),
+          withOptionalInfo(master.duplicate({ lazyConnect: false, readOnly: false, retryStrategy: null })),
           listening
         )
         listener.client.on("end", () => {

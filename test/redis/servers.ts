@@ -46,7 +46,16 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, E
       (child) => Effect.sync(() => void child.kill("SIGKILL"))
     )
     const client = yield* Effect.acquireRelease(
-      Effect.sync(() => new Redis({ port, host: "127.0.0.1", retryStrategy: () => 20, maxRetriesPerRequest: null })),
+      Effect.sync(
+        () =>
+          new Redis({
+            port,
+            host: "127.0.0.1",
+            retryStrategy: () => 20,
+            maxRetriesPerRequest: null,
+            enableReadyCheck: !args.includes("INFO")
+          })
+      ),
       (client) => Effect.sync(() => client.disconnect())
     )
     client.on("error", () => {})
