@@ -27,7 +27,9 @@ interface BucketRequest extends Request {
   readonly allowOverflow: boolean
 }
 
-/** Counts the tokens taken; each makes the window longer. Answers with the count, and the time that the window has left. */
+/**
+ * Counts the tokens taken; each makes the window longer. Answers with the count, and the time that the window has left.
+ */
 const fixedWindow =
   ({ limit = Number.POSITIVE_INFINITY, refillRate, tokens }: Request): RateCounts.Change<Answer> =>
   (count, now) => {
@@ -38,7 +40,9 @@ const fixedWindow =
     return [[taken, until - now], { tokens: taken, at: now, until }]
   }
 
-/** Counts the tokens left at the last refill. Answers with those left after the request, and the time since that refill. */
+/**
+ * Counts the tokens left at the last refill. Answers with those left after the request, and the time since that refill.
+ */
 const tokenBucket =
   ({ allowOverflow, limit, refillRate, tokens }: BucketRequest, restsWhenFull: boolean): RateCounts.Change<Answer> =>
   (count, now) => {

@@ -56,8 +56,8 @@ const notJson: Fault = { reason: "BadReply", detail: "the key holds something th
 const maxPause = 100
 
 /**
- * After a failure, calls `go` when the command may be sent again: after a pause, or as soon as there is a connection. Calls `fail` if
- * the server will not serve it, or has been away for `attemptTimeout`. Returns the next pause.
+ * After a failure, calls `go` when the command may be sent again: after a pause, or as soon as there is a connection.
+ * Calls `fail` if the server will not serve it, or has been away for `attemptTimeout`. Returns the next pause.
  */
 export const tryLater = (
   env: CallEnvironment,
@@ -89,8 +89,8 @@ export const tryLater = (
 }
 
 /**
- * A command on one key. While its server does not answer, it is sent again, until `attemptTimeout` has passed; if there has
- * been no connection for that long, it fails at once. `onEnd` is called once.
+ * A command on one key. While its server does not answer, it is sent again, until `attemptTimeout` has passed; if there
+ * has been no connection for that long, it fails at once. `onEnd` is called once.
  */
 export class KeyCall<A> extends Open {
   readonly deadline: number

@@ -17,8 +17,8 @@ import * as ServerUrl from "./ServerUrl.js"
 const replies = { protocol: 2, replyMapping: "legacy" } as const
 
 /**
- * What all connections have in common: nothing is sent later than its command. A command that finds no connection fails at
- * once, and so do those on a connection that breaks; whether they go again is decided by their own deadlines.
+ * What all connections have in common: nothing is sent later than its command. A command that finds no connection fails
+ * at once, and so do those on a connection that breaks; whether they go again is decided by their own deadlines.
  */
 const common = ({ attemptTimeout, deadline }: Settings, refused: Refused) =>
   ({
@@ -93,7 +93,9 @@ const like = (client: Redis | Cluster, settings: Settings, refused: Refused): Re
   return copy
 }
 
-/** A function that connects, or what is wrong with the options in one line, which shows no URL: it may hold a password. */
+/**
+ * A function that connects, or what is wrong with the options in one line, which shows no URL: it may hold a password.
+ */
 export const resolve = (options: RedisOptions, settings: Settings): Either.Either<(run: Run) => Connect, string> => {
   const { client, cluster = false, sentinel, url } = options
   if (client !== undefined) {

@@ -1,4 +1,6 @@
-/** Users and passwords that change while a program runs, as the tokens of clouds do: asked for before each connection. */
+/**
+ * Users and passwords that change while a program runs, as the tokens of clouds do: asked for before each connection.
+ */
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
 import { isCluster } from "./Connection.js"
@@ -56,7 +58,8 @@ export const connect = (client: Redis | Cluster, login: Login): void => {
     await connect.call(client)
   }
   if (isCluster(client)) {
-    // A command connects a node at once. So the nodes have what was asked for last: with each look at the slots, every few seconds.
+    // A command connects a node at once. So the nodes have what was asked for last: with each look at the slots, every
+    // few seconds.
     let isRenewing = false
     const renew = async () => {
       if (isRenewing) return

@@ -1,7 +1,9 @@
 /** Ends commands that take too long, by one timer for all of them. */
 import type * as Deadlines from "../runtime/Deadlines.js"
 
-/** A command that has not ended. They form a ring: a set whose members come and go would keep them from being collected. */
+/**
+ * A command that has not ended. They form a ring: a set whose members come and go would keep them from being collected.
+ */
 export abstract class Open {
   previous: Open = this
   next: Open = this

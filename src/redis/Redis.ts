@@ -1,9 +1,9 @@
 /**
- * The same service on Redis or Valkey, in place of `GhostDBLive`: for caches that need replicas, persistence, or more memory
- * than one machine has.
+ * The same service on Redis or Valkey, in place of `GhostDBLive`: for caches that need replicas, persistence, or more
+ * memory than one machine has.
  *
- * It speaks through `ioredis`, which the program installs. Of the two well-kept clients it takes half the CPU time of `redis`,
- * and it follows the failover of a Sentinel group or a Cluster by itself.
+ * It speaks through `ioredis`, which the program installs. Of the two well-kept clients it takes half the CPU time of
+ * `redis`, and it follows the failover of a Sentinel group or a Cluster by itself.
  */
 import * as Cause from "effect/Cause"
 import * as Config from "effect/Config"
@@ -82,8 +82,8 @@ const resolveOrDie = (options: RedisOptions) =>
 const defaultPrefix = "ghostdb:"
 
 /**
- * A client of Redis or Valkey, which connects in the background: while no server answers, commands fail as in an outage.
- * Invalid options are a defect.
+ * A client of Redis or Valkey, which connects in the background: while no server answers, commands fail as in an
+ * outage. Invalid options are a defect.
  *
  * @category constructors
  * @since 0.1.0
@@ -159,8 +159,8 @@ export const belongsToCluster = (options: RedisOptions): Effect.Effect<boolean> 
   Effect.flatMap(resolveOrDie({ ...options, cluster: false }), ({ connect }) => Connection.belongsToCluster(connect))
 
 /**
- * What the servers say about keys under the prefix that anybody has written, other programs included: a near cache drops them
- * at once. It has its own connection to each server.
+ * What the servers say about keys under the prefix that anybody has written, other programs included: a near cache
+ * drops them at once. It has its own connection to each server.
  *
  * @example
  * import { Effect, Layer } from "effect"

@@ -10,8 +10,8 @@ import * as ServerUrl from "./ServerUrl.js"
 export type Text = string | Redacted.Redacted<string>
 
 /**
- * What gives a user or a password that changes, as the tokens of clouds do: an Effect, or a function, whose promise is awaited. It
- * is asked before each connection.
+ * What gives a user or a password that changes, as the tokens of clouds do: an Effect, or a function, whose promise is
+ * awaited. It is asked before each connection.
  *
  * @category options
  * @since 0.1.0
@@ -19,8 +19,8 @@ export type Text = string | Redacted.Redacted<string>
 export type Renewed = Effect.Effect<Text, unknown> | (() => Text | PromiseLike<Text>)
 
 /**
- * Where the servers are, and options that are as in `GhostDBOptions`. `deadline` bounds each command; `attemptTimeout` is how
- * long one waits for a server that is away, after which commands fail at once.
+ * Where the servers are, and options that are as in `GhostDBOptions`. `deadline` bounds each command; `attemptTimeout`
+ * is how long one waits for a server that is away, after which commands fail at once.
  *
  * @category options
  * @since 0.1.0
@@ -31,8 +31,8 @@ export interface RedisOptions
     "attemptTimeout" | "deadline" | "maxRequestBytes" | "tls" | "metrics" | "spans" | "keysInSpans" | "failOpen"
   > {
   /**
-   * `redis://host:6379/0`, or `rediss://` for TLS; user and password may be in it (`redis://user:password@host`), where `%25` stands
-   * for `%`. Several for the first nodes of a Cluster, or for Sentinels.
+   * `redis://host:6379/0`, or `rediss://` for TLS; user and password may be in it (`redis://user:password@host`), where
+   * `%25` stands for `%`. Several for the first nodes of a Cluster, or for Sentinels.
    */
   readonly url?: string | Redacted.Redacted<string> | ReadonlyArray<string | Redacted.Redacted<string>> | undefined
   /** Whether the URLs are nodes of a Cluster. Default `false`. */
@@ -44,7 +44,8 @@ export interface RedisOptions
   /** The password of the Sentinels. Default: if they ask for one, that of the URL or of the servers. */
   readonly sentinelPassword?: Redacted.Redacted<string> | undefined
   /**
-   * Whether the Sentinels speak TLS. Default: behind a `rediss://` URL, if they want it, or a password; behind others not.
+   * Whether the Sentinels speak TLS. Default: behind a `rediss://` URL, if they want it, or a password; behind others
+   * not.
    */
   readonly sentinelTls?: boolean | undefined
   /** The user, if it is not in the URL, or what gives it. */
@@ -52,13 +53,13 @@ export interface RedisOptions
   /** The password, if it is not in the URL, or what gives it before each connection. */
   readonly password?: Redacted.Redacted<string> | Renewed | undefined
   /**
-   * In place of a URL, a client of `ioredis` that the program already has. Its settings are used, for connections of this
-   * layer's own: a shared client would send commands later that have ended.
+   * In place of a URL, a client of `ioredis` that the program already has. Its settings are used, for connections of
+   * this layer's own: a shared client would send commands later that have ended.
    */
   readonly client?: Redis | Cluster | undefined
   /**
-   * Begins all keys, so that others can use the same database; `flush` and `nodeSize` are about these keys alone. Default
-   * `"ghostdb:"`.
+   * Begins all keys, so that others can use the same database; `flush` and `nodeSize` are about these keys alone.
+   * Default `"ghostdb:"`.
    */
   readonly prefix?: string | undefined
 }
@@ -86,7 +87,9 @@ const known: { readonly [Name in keyof RedisOptions]-?: true } = {
 
 export const urlsOf = ({ url }: RedisOptions) => [url ?? []].flat().map(ServerUrl.parse)
 
-/** What has no effect: `tls` for a URL without it, parameters of a URL, and names that no option has, in untyped code. */
+/**
+ * What has no effect: `tls` for a URL without it, parameters of a URL, and names that no option has, in untyped code.
+ */
 export const warnings = (options: RedisOptions): ReadonlyArray<string> => {
   const { sentinelTls, tls } = options
   const urls = Arr.getRights(urlsOf(options))

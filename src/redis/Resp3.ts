@@ -10,7 +10,10 @@ export type Reply = string | null | ReplyError | ReadonlyArray<Reply>
 
 const lineEnd = "\r\n"
 
-/** Calls `onReply` with each reply, and with what is pushed. Returns what takes the next bytes; it throws on bytes of another protocol. */
+/**
+ * Calls `onReply` with each reply, and with what is pushed. Returns what takes the next bytes; it throws on bytes of
+ * another protocol.
+ */
 export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((bytes: Buffer) => void) => {
   let bytes: Buffer = Buffer.alloc(0)
   let at = 0

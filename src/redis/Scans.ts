@@ -19,8 +19,8 @@ interface Scan<A> {
 }
 
 /**
- * What a command does not finish before its deadline, the next one goes on with: so a scan ends, however many keys others have in the
- * database.
+ * What a command does not finish before its deadline, the next one goes on with: so a scan ends, however many keys
+ * others have in the database.
  */
 export class Scans<A> {
   private readonly unfinished = new Map<string, Scan<A>>()

@@ -9,7 +9,10 @@ import type { OnReply } from "./Connection.js"
 /** A command and its arguments. */
 type Wire = readonly [name: string, ...args: ReadonlyArray<string>]
 
-/** Sends commands together to one server, or to those of their keys; again while it may answer soon. Fails with the first failure. */
+/**
+ * Sends commands together to one server, or to those of their keys; again while it may answer soon. Fails with the
+ * first failure.
+ */
 export const ask = (
   env: CallEnvironment,
   node: string | undefined,

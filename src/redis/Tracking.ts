@@ -1,8 +1,10 @@
 /**
- * What a server says about the keys that anybody writes under a prefix: its "client-side caching", in broadcasting mode.
+ * What a server says about the keys that anybody writes under a prefix: its "client-side caching", in broadcasting
+ * mode.
  *
- * `ioredis` connects; then the connection speaks version 3 of the protocol, which all servers with this service know, and which needs
- * no rights to channels. Version 5 of `ioredis` cannot read it, and version 6 does not pass on what the server tells.
+ * `ioredis` connects; then the connection speaks version 3 of the protocol, which all servers with this service know,
+ * and which needs no rights to channels. Version 5 of `ioredis` cannot read it, and version 6 does not pass on what the
+ * server tells.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
@@ -21,8 +23,8 @@ import { withOptionalInfo } from "./Login.js"
 import { type Reply, ReplyError, reader } from "./Resp3.js"
 
 /**
- * How often a server is asked whether it is there, in milliseconds. If it has not replied by the next time, near caches hold nothing
- * until it does: they are late by twice that at most.
+ * How often a server is asked whether it is there, in milliseconds. If it has not replied by the next time, near caches
+ * hold nothing until it does: they are late by twice that at most.
  */
 const interval = 500
 

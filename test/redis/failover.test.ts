@@ -11,8 +11,8 @@ const rate = 3000
 const maxInFlight = 2000
 
 /**
- * Counters that a client writes and reads again, at the same rate whatever becomes of the commands. `old` counts values older than
- * those written before.
+ * Counters that a client writes and reads again, at the same rate whatever becomes of the commands. `old` counts values
+ * older than those written before.
  */
 const load = (db: GhostDBService) => {
   const keys = Array.from({ length: maxInFlight }, (_, i) => `counter:${i}`)

@@ -1,4 +1,7 @@
-/** Real Redis servers on loopback, for the tests that need them. A machine without `redis-server` passes these tests over. */
+/**
+ * Real Redis servers on loopback, for the tests that need them. A machine without `redis-server` passes these tests
+ * over.
+ */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process"
 import { mkdtempSync, writeFileSync } from "node:fs"
 import * as Net from "node:net"

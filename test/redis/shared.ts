@@ -1,4 +1,6 @@
-/** One Redis server and one Cluster for all files of a run: the first test that asks starts them, and the run ends them. */
+/**
+ * One Redis server and one Cluster for all files of a run: the first test that asks starts them, and the run ends them.
+ */
 import * as Http from "node:http"
 import { tmpdir } from "node:os"
 import { join } from "node:path"

@@ -1,4 +1,6 @@
-/** A transport over undici's `dispatch`, to compare with, and to show that `Transport` can have other implementations. */
+/**
+ * A transport over undici's `dispatch`, to compare with, and to show that `Transport` can have other implementations.
+ */
 
 import { Undici } from "@effect/platform-node"
 import { Effect, Exit, Layer } from "effect"

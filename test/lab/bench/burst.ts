@@ -1,6 +1,6 @@
 /**
- * Runs in its own process. Compares putting 20,000 values all at once with 64 at a time, with default options. Its arguments are
- * nodes; without any, it embeds three nodes.
+ * Runs in its own process. Compares putting 20,000 values all at once with 64 at a time, with default options. Its
+ * arguments are nodes; without any, it embeds three nodes.
  */
 import { Effect, Layer, Option, Stream } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport } from "effect-ghostdb"

@@ -1,4 +1,6 @@
-/** The process of one contender under one load: warms up, reports that it is ready, then runs a round for each message. */
+/**
+ * The process of one contender under one load: warms up, reports that it is ready, then runs a round for each message.
+ */
 import * as Schema from "effect/Schema"
 import { type Contender, contenders } from "./contenders.js"
 import { keys, Load, type Sample, valueOf } from "./load.js"

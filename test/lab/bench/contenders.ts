@@ -61,8 +61,8 @@ const ofPosts = (load: Load, connect: (node: string) => Post): Contestant =>
   ofPromises(load, commandsOf(turn(load.nodes.map(connect))))
 
 /**
- * The minimal cost of a get as an Effect: one `Effect.async` over the plain client's callback. All other work of a client adds to
- * this.
+ * The minimal cost of a get as an Effect: one `Effect.async` over the plain client's callback. All other work of a
+ * client adds to this.
  */
 const bareEffect = (load: Load) => {
   const next = turn(load.nodes.map(plainSend))
@@ -126,7 +126,10 @@ const commands = ({ bytes, command }: Load) => {
   return command === "get" ? () => GhostDB.get(nextKey()) : () => GhostDB.put(nextKey(), value)
 }
 
-/** The client as users have it, except that it has no nodes file, and that its attempts may take longer on a busy machine. */
+/**
+ * The client as users have it, except that it has no nodes file, and that its attempts may take longer on a busy
+ * machine.
+ */
 const client = (load: Load, transport: Layer.Layer<Transport>, options?: GhostDBOptions): Layer.Layer<GhostDB> =>
   Client.layer({ attemptTimeout: "10 seconds", deadline: "20 seconds", ...options, nodes: load.nodes }).pipe(
     Layer.provide(transport),
@@ -137,8 +140,8 @@ const full = (options?: GhostDBOptions) => (load: Load) =>
   ofEffect(load, client(load, SocketTransport.layer, options), commands)
 
 /**
- * One queue of tasks for all fibers, as in Effect before 3.20. Since then each fiber has its own queue, so that it keeps its
- * `AsyncLocalStorage`.
+ * One queue of tasks for all fibers, as in Effect before 3.20. Since then each fiber has its own queue, so that it
+ * keeps its `AsyncLocalStorage`.
  */
 const oneQueue = Layer.suspend(() => {
   const runner = new Scheduler.SchedulerRunner((depth, drain) => {

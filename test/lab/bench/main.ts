@@ -2,8 +2,8 @@
  * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them.
  *
  *   --quick       one short round of everything, to see that it runs
- *   --only NAME   one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`, `records`,
- *                 `stalled`; can be given several times
+ *   --only NAME   one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`,
+ *                 `records`, `stalled`; can be given several times
  *   --rounds N    rounds of each generation of processes, default 5
  *   --millis N    length of a round, default 300
  *   --generations N   how often the processes are started anew, default as the scenario says
@@ -11,9 +11,9 @@
  *   --json        the report as JSON on standard output
  *   --page        writes the results into README.md beside this file, and the headline figures into the project's
  *
- * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in short
- * rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage collection.
- * The code that runs is the JavaScript that `tsc` emits.
+ * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
+ * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
+ * collection. The code that runs is the JavaScript that `tsc` emits.
  */
 import { mkdtemp, open, rm, writeFile } from "node:fs/promises"
 import { cpus, loadavg, tmpdir, type } from "node:os"

@@ -72,8 +72,8 @@ const run = async (contestant: Contestant, millis: number): Promise<Round> => {
 }
 
 /**
- * Measures one round. A third of a round runs before it unmeasured, because a process that has waited has a small heap and cold
- * caches.
+ * Measures one round. A third of a round runs before it unmeasured, because a process that has waited has a small heap
+ * and cold caches.
  */
 export const measure = async (contestant: Contestant, millis: number): Promise<Round> => {
   const before = await run(contestant, millis / 3)

@@ -1,6 +1,6 @@
 /**
- * Fills a node with a million entries of 1,000 bytes, and then uses it for 20 seconds, in which it also writes snapshots. Its
- * argument is the node.
+ * Fills a node with a million entries of 1,000 bytes, and then uses it for 20 seconds, in which it also writes
+ * snapshots. Its argument is the node.
  */
 
 import { textOf } from "./load.js"
@@ -27,7 +27,10 @@ const fill = async (): Promise<void> => {
   await Promise.all(Array.from({ length: 256 }, worker))
 }
 
-/** 16 connections with a request at a time each, of which a fifth are puts. Returns the latencies in milliseconds, sorted. */
+/**
+ * 16 connections with a request at a time each, of which a fifth are puts. Returns the latencies in milliseconds,
+ * sorted.
+ */
 const use = async (seconds: number): Promise<Float64Array> => {
   const latencies: Array<number> = []
   const end = performance.now() + 1000 * seconds

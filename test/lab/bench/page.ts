@@ -16,8 +16,8 @@ const peers = [
 ] as const
 
 /**
- * Of what the run has printed, the machine, the headline scenario and the table of targets go into the benchmark's page; that
- * scenario's ratios go into README.
+ * Of what the run has printed, the machine, the headline scenario and the table of targets go into the benchmark's
+ * page; that scenario's ratios go into README.
  */
 export const write = (printed: ReadonlyArray<string>, headline: Report.Result | undefined): void => {
   // The lines about the machine are the only ones without an empty line before them.

@@ -112,8 +112,8 @@ export const version = (command: string, flag: string): Effect.Effect<Option.Opt
   })
 
 /**
- * Starts a server of another product on free ports, and waits until it accepts connections. Tries again with other ports if it
- * ends.
+ * Starts a server of another product on free ports, and waits until it accepts connections. Tries again with other
+ * ports if it ends.
  */
 export const program = (
   command: string,

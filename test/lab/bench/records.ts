@@ -1,7 +1,7 @@
 /**
- * Stores lists of records in a server, and reads beside it. Its arguments are `ghostdb` or `redis`, and the port. A message is the size
- * of the values, and the answer how many it has stored in {@link roundMillis}; a message of 0 is answered by the 99th percentile of
- * gets of 40 bytes, in milliseconds, while four other connections store 1 MB values.
+ * Stores lists of records in a server, and reads beside it. Its arguments are `ghostdb` or `redis`, and the port. A
+ * message is the size of the values, and the answer how many it has stored in {@link roundMillis}; a message of 0 is
+ * answered by the 99th percentile of gets of 40 bytes, in milliseconds, while four other connections store 1 MB values.
  */
 
 import { Buffer } from "node:buffer"

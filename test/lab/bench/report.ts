@@ -110,7 +110,9 @@ const table = (lines: ReadonlyArray<ReadonlyArray<string>>): string => {
   return [cells[0] ?? [], rule, ...cells.slice(1)].map((line) => `| ${line.join(" | ")} |`).join("\n")
 }
 
-/** The table of a scenario, in Markdown, with ratios to undici and to the plain client, or else to the first contender. */
+/**
+ * The table of a scenario, in Markdown, with ratios to undici and to the plain client, or else to the first contender.
+ */
 export const resultTable = (result: Result): string => {
   const names = result.rows.map(({ contender }) => contender)
   const known = ["undici", "plain"].filter((name) => names.includes(name))

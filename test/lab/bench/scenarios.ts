@@ -14,7 +14,9 @@ export interface Scenario {
   /** Keys per operation. Default 1. */
   readonly batch?: number
   readonly nodes: number
-  /** nginx with canned replies, a socket server with the same, the embedded node, a real server of version 2, or Redis. */
+  /**
+   * nginx with canned replies, a socket server with the same, the embedded node, a real server of version 2, or Redis.
+   */
   readonly on: "nginx" | "canned" | "embedded" | "v2" | "redis"
   /** How often all contenders are restarted: two processes of the same program differ by a few percent. Default 1. */
   readonly generations?: number

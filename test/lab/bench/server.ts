@@ -1,4 +1,7 @@
-/** The process of one kind of server: listens on ports that the system assigns, reports them, and its CPU time on request. */
+/**
+ * The process of one kind of server: listens on ports that the system assigns, reports them, and its CPU time on
+ * request.
+ */
 
 import { type AddressInfo, createServer, type Server } from "node:net"
 import { Duration, Effect } from "effect"

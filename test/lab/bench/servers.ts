@@ -27,7 +27,10 @@ const portsOf = (path: string, kind: string, sizes: ReadonlyArray<number>) =>
     return { server, ports: yield* Effect.orDie(Schema.decodeUnknown(Ports)(yield* server.receive)) }
   })
 
-/** nginx, which writes each reply separately, as real servers do. It is a single process, so that ending it ends all of it. */
+/**
+ * nginx, which writes each reply separately, as real servers do. It is a single process, so that ending it ends all of
+ * it.
+ */
 export const nginx = (directory: string): Effect.Effect<Nodes, ProcessError, Scope.Scope> =>
   Effect.map(
     program("nginx", sizes.length, (ports) =>
@@ -85,7 +88,9 @@ const cpuOf = (id: number): Effect.Effect<number> =>
     return 10_000 * (Number(fields[11]) + Number(fields[12]))
   })
 
-/** A real server of version 2. Its port is fixed, and it keeps files in the user's home, so that it gets another home. */
+/**
+ * A real server of version 2. Its port is fixed, and it keeps files in the user's home, so that it gets another home.
+ */
 export const v2 = (binary: string, directory: string): Effect.Effect<Nodes & Server, ProcessError, Scope.Scope> =>
   Effect.gen(function* () {
     const home = join(directory, "v2")
@@ -99,7 +104,10 @@ export const v2 = (binary: string, directory: string): Effect.Effect<Nodes & Ser
 
 const Cpu = Schema.Struct({ user: Schema.Number, system: Schema.Number })
 
-/** One server of a kind in `server.ts`. Whoever fills it is another process: a server would be slower for having been a client. */
+/**
+ * One server of a kind in `server.ts`. Whoever fills it is another process: a server would be slower for having been a
+ * client.
+ */
 export const one = (
   path: string,
   kind: "canned" | "embedded" | "http" | "silent" | "standalone"

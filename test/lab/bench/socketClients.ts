@@ -112,8 +112,8 @@ export const plainPost = (node: string): Post => overPlainSocket(node).post
 export const plainSend = (node: string): Send => overPlainSocket(node).send
 
 /**
- * A connection that gets `batch` keys with each call, in one write made beforehand, and only counts the bytes of the replies, which
- * are all of one length. It costs next to nothing, so that what is measured is the server.
+ * A connection that gets `batch` keys with each call, in one write made beforehand, and only counts the bytes of the
+ * replies, which are all of one length. It costs next to nothing, so that what is measured is the server.
  */
 export const countingGets = async (node: string, batch: number): Promise<() => Promise<void>> => {
   const socket = connect(portOf(node), "127.0.0.1").setNoDelay(true)

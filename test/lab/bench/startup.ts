@@ -1,6 +1,6 @@
 /**
- * Measures once, in its own process, the time from the start to the first answer. Its arguments are a nodes file, and the file that
- * Node.js loads as the package.
+ * Measures once, in its own process, the time from the start to the first answer. Its arguments are a nodes file, and
+ * the file that Node.js loads as the package.
  */
 import type { StartupResult } from "./micro.js"
 

@@ -1,6 +1,6 @@
 /**
- * Real servers, each in its own network namespace and with its own home, on a bridge that the tests' process can reach. The scope
- * ends what it started: processes by their ids, namespaces by their names.
+ * Real servers, each in its own network namespace and with its own home, on a bridge that the tests' process can reach.
+ * The scope ends what it started: processes by their ids, namespaces by their names.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
@@ -18,7 +18,9 @@ export const versions: ReadonlyArray<Dialect> = (["v1", "v2", "raft"] as const).
   (process.env.GHOSTDB_VERSIONS ?? "").split(",").includes(version)
 )
 
-/** The servers whose binaries are available, with their dialects, and the package's own node: they all serve any client. */
+/**
+ * The servers whose binaries are available, with their dialects, and the package's own node: they all serve any client.
+ */
 export const servers: ReadonlyArray<{ readonly server: Server; readonly dialect: Dialect }> = [
   ...versions.map((version) => ({ server: version, dialect: version })),
   { server: "own", dialect: "v2" }
@@ -107,7 +109,9 @@ const raftArguments = (address: string, starts: number, members: ReadonlyArray<s
     : Effect.map(leaderOf(others), (leader) => [...args, "-join", `${leader}:7991`])
 }
 
-/** The servers' defaults, except that periodic work happens every second, and that nodes hold as many entries as given. */
+/**
+ * The servers' defaults, except that periodic work happens every second, and that nodes hold as many entries as given.
+ */
 const quickConfiguration = (keyspaceSize: number) =>
   JSON.stringify({
     KeyspaceSize: keyspaceSize,
@@ -237,8 +241,9 @@ const makeNode = Effect.fnUntraced(function* (
 })
 
 /**
- * Starts `size` nodes of one version, and waits until they listen. The first node of a raft group is its first leader. They end
- * with the scope. With `isQuick`, nodes expire entries and record metrics every second, and have room for `keyspaceSize` entries.
+ * Starts `size` nodes of one version, and waits until they listen. The first node of a raft group is its first leader.
+ * They end with the scope. With `isQuick`, nodes expire entries and record metrics every second, and have room for
+ * `keyspaceSize` entries.
  */
 export const make = Effect.fnUntraced(function* (
   version: Server,

@@ -1,6 +1,6 @@
 /**
- * Entries that are put again, on servers that expire entries every second. A published server does not replace them by itself:
- * `careless` clients show what happens without the `delete` before each `put`.
+ * Entries that are put again, on servers that expire entries every second. A published server does not replace them by
+ * itself: `careless` clients show what happens without the `delete` before each `put`.
  */
 import { assert, describe } from "@effect/vitest"
 import { Array as Arr, Effect, Option, Schedule, Schema } from "effect"

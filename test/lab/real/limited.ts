@@ -1,4 +1,7 @@
-/** A process with a rate limiter. Its arguments are nodes, or the URL of a Redis. Answers how many of the calls in a message pass. */
+/**
+ * A process with a rate limiter. Its arguments are nodes, or the URL of a Redis. Answers how many of the calls in a
+ * message pass.
+ */
 import { Effect, Layer } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"

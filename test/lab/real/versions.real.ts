@@ -1,6 +1,6 @@
 /**
- * This client reads what other clients write, and they read what it writes, on the owner that each finds by the ring. The
- * requests are those of the Python SDK, byte for byte, and of a client of v1 servers.
+ * This client reads what other clients write, and they read what it writes, on the owner that each finds by the ring.
+ * The requests are those of the Python SDK, byte for byte, and of a client of v1 servers.
  */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
