@@ -1,12 +1,12 @@
 /** Servers and users that lack commands. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Option, Stream } from "effect"
+import { Effect, Option, Redacted, Stream } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
 import { freePort, ifInstalled, masters, start } from "./servers.js"
 
 const user = (...rights: ReadonlyArray<string>) => ["--user", "app", "on", ">secret", "~*", ...rights]
-const login = { username: "app", password: "secret" }
+const login = { username: "app", password: Redacted.make("secret") }
 
 /** Uses commands and invalidations. */
 const works = Effect.fnUntraced(function* (options: Redis.RedisOptions) {

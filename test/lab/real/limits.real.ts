@@ -1,13 +1,27 @@
 /** A rate limit that five processes share. */
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
 import { expect } from "@effect/vitest"
 import { Effect } from "effect"
+import { buildSync } from "esbuild"
 import { freePort, ifInstalled, start } from "../../redis/servers.js"
 import { algorithms } from "../../support/limits.js"
 import type { Calls } from "./limited.js"
 import * as RealCluster from "./RealCluster.js"
 import { figure, scenario, timed } from "./support.js"
+
+// As one file it starts in a fraction of the time. The command's folder is removed after the run.
+const program = join(process.env.GHOSTDB_COMMAND ?? "", "..", "limited.mjs")
+buildSync({
+  entryPoints: [fileURLToPath(new URL("limited.ts", import.meta.url))],
+  outfile: program,
+  bundle: true,
+  external: ["ioredis"],
+  format: "esm",
+  platform: "node"
+})
 
 const clusters = [
   ...RealCluster.servers.map(({ server }) => ({
@@ -27,7 +41,7 @@ for (const { name, nodes } of clusters) {
     Effect.gen(function* () {
       const args = yield* nodes
       const children = yield* Effect.acquireRelease(
-        Effect.sync(() => fork(new URL("limited.ts", import.meta.url), args, { execArgv: ["--import", "tsx"] })),
+        Effect.sync(() => fork(program, args, { execArgv: [] })),
         (child) => Effect.sync(() => child.kill())
       ).pipe(Effect.replicateEffect(5))
       yield* answersOf(children)
