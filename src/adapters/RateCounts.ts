@@ -49,6 +49,9 @@ const linksStay = 5000
 const patience = 100
 const maxPause = 500
 
+/** A process that was held up until the deadline has not lost yet. */
+const minTries = 5
+
 const headOf = (key: string, number: number) => `${key}:head${number % 2}`
 const linkOf = (key: string, from: Version | undefined) => `${key}:after${from?.id ?? ""}`
 const pauseOf = (key: string) => `${key}:pause`
@@ -134,19 +137,19 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
       const pause = Number(pauseUntil) - (yield* Clock.currentTimeMillis)
       if (pause > 0 && pause <= maxPause) yield* Effect.sleep(pause)
       const tryingSince = Fibers.now(clock)
-      while (true) {
+      for (let tries = 0; ; tries++) {
         const triedAt = Fibers.now(clock)
         const [answer, count] = change(version?.count, yield* Clock.currentTimeMillis)
         if (count === undefined || count === version?.count) return answer
+        if (tries >= minTries && triedAt - startedAt > shared.deadline) {
+          return yield* new NotCounted({ message: "other processes were first until the deadline" })
+        }
         const id = crypto.randomUUID()
         const next: Version = { id, first: version?.first ?? id, number: (version?.number ?? 0) + 1, count }
         version = yield* append(key, version, next, readAt)
         if (version === next) return answer
         readAt = triedAt
         const time = Fibers.now(clock)
-        if (time - startedAt > shared.deadline) {
-          return yield* new NotCounted({ message: "other processes were first until the deadline" })
-        }
         // Otherwise a process that is slower than the others would never win.
         if (time - tryingSince > patience) {
           const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)

@@ -146,12 +146,12 @@ describe("the count is exact", () => {
       const other = yield* own
       yield* other.consume(call)
       const { go, limiter, stopped } = yield* stopping("add")
-      const late = yield* Effect.fork(Effect.isSuccess(limiter.consume(call)))
+      const late = yield* Effect.fork(passed(limiter, call, 1))
       yield* stopped
       expect(yield* passed(other, call, 10)).toBe(9)
       yield* TestClock.adjust("11 seconds")
       yield* go
-      expect(yield* Fiber.join(late)).toBe(false)
+      expect(yield* Fiber.join(late)).toBe(0)
       expect(yield* passed(other, call, 10)).toBe(0)
     }).pipe(inCluster)
   )
