@@ -414,10 +414,7 @@ const program = Effect.gen(function* () {
   // A complete run names what could not be measured.
   const shown = args.only.length === 0 ? checks : checks.filter(({ measured }) => measured !== undefined)
   yield* print(`\n${Report.checkTable(shown)}\n\nload average after ${(loadavg()[0] ?? 0).toFixed(2)}`)
-  if (args.page) {
-    const ofHeadline = results.find(({ name }) => name === headline.name)
-    yield* Effect.sync(() => Page.write(printed, ofHeadline))
-  }
+  if (args.page) yield* Effect.sync(() => Page.write(printed, results))
   if (args.json) {
     const rows = report.results.map((result) => ({
       ...result,
