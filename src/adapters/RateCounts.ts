@@ -151,7 +151,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
         readAt = triedAt
         const time = Fibers.now(clock)
         // Otherwise a process that is slower than the others would never win.
-        if (time - tryingSince > patience) {
+        if (tries > 0 && time - tryingSince > patience) {
           const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
           yield* db.put(pauseOf(key), until, 1)
         }

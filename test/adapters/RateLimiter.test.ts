@@ -35,7 +35,7 @@ for (const algorithm of algorithms) {
 
   describe(algorithm, () => {
     for (const [name, layer] of servers) {
-      it.scopedLive(`20 of 200 calls of five limiters pass on ${name}`, () =>
+      it.scoped(`20 of 200 calls of five limiters pass on ${name}`, () =>
         Effect.gen(function* () {
           const counts = yield* Effect.forEach(
             [1, 1, 2, 3, 8],
