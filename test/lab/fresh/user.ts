@@ -2,7 +2,7 @@
 import { request } from "node:http"
 import { Effect, Layer, Logger, LogLevel, Predicate, Schedule } from "effect"
 import * as Package from "effect-ghostdb"
-import { Client, Gateway, type GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
+import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.js"
 import type { History, Seen } from "./judge.js"
@@ -128,7 +128,13 @@ const program = Effect.suspend(() => {
   return Effect.forEach(all, Effect.repeat({ while: () => now() < until }), { concurrency: "unbounded" })
 })
 
-await program.pipe(
+/** Five processes that start at once on a busy machine may need several attempts to connect. */
+const connected =
+  "nodes" in work.cache
+    ? Effect.void
+    : Effect.repeat(Effect.delay(GhostDB.ping, "100 millis"), { until: (servers) => servers.length > 0, times: 100 })
+
+await Effect.zipRight(connected, program).pipe(
   Effect.zipRight(tell),
   Effect.provide(layerOf(work.cache)),
   Logger.withMinimumLogLevel(LogLevel.Error),

@@ -6,6 +6,7 @@ import { Effect, Option, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
+import { persisted, textIn } from "../../support/stored.js"
 
 /** Asks the source for the version of a key. */
 export type Load = (key: number) => Effect.Effect<number>
@@ -187,8 +188,8 @@ const families = {
     reads: {
       KeyValueStore: (key) =>
         Effect.map(
-          Effect.flatMap(keyValueStore(key), (store) => store.get("it")),
-          (found) => Option.getOrUndefined(Option.map(found, Number))
+          Effect.flatMap(keyValueStore(key), (store) => textIn(store, "it")),
+          (found) => (found === undefined ? undefined : Number(found))
         )
     },
     writes: {
@@ -202,11 +203,11 @@ const families = {
       /** As `PersistedCache` and persisted resolvers do. */
       Persistence: (key, load) =>
         Effect.gen(function* () {
-          const store = yield* persistence(key)
+          const store = yield* Effect.scoped(persisted(`${key}`))
           const found = yield* store.get("it")
-          if (Option.isSome(found)) return Number(found.value)
+          if (Array.isArray(found)) return Number(found[0])
           const version = yield* load(key)
-          yield* store.set("it", version, Option.none())
+          yield* store.set("it", [version])
           return version
         })
     },
