@@ -131,3 +131,20 @@ describe("a node that was killed", () => {
     })
   )
 })
+
+it.effect("entries with tags outlive a node's restart, unless it may have lost a stamp", () =>
+  Effect.gen(function* () {
+    for (const command of ["put", "flush"]) {
+      const folder = yield* ended(entries)
+      const eraAfter = (folder: string) => Effect.flatMap(start(folder), ({ past, stop }) => Effect.as(stop, past.era))
+      const era = yield* eraAfter(folder)
+      expect(era).toBeTypeOf("string")
+      const node = yield* start(folder)
+      yield* node.send("put", "a", 0)
+      expect(yield* eraAfter(killed(folder))).toBe(era)
+      yield* node.send(command, "\u0001tag:a", { at: 1, id: "a" })
+      expect(yield* eraAfter(killed(folder))).toBeUndefined()
+      yield* node.stop
+    }
+  })
+)

@@ -25,7 +25,7 @@ export interface Work {
   readonly seconds: number
   /** The share of the usual reads and writes in a second. */
   readonly pace: number
-  /** Whether it runs another release, which promises nothing: a half is added to the versions that it loads or reads. */
+  /** Whether it runs another release, which promises nothing: a half is added to what it loads or reads. */
   readonly isOther: boolean
 }
 

@@ -6,6 +6,7 @@ import { Effect, Option, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
+import { fromEither } from "../../../src/model/fromEither.js"
 import { persisted, textIn } from "../../support/stored.js"
 
 /** Asks the source for the version of a key. */
@@ -104,9 +105,10 @@ const families = {
     },
     writes: {
       put: (key, version) => exact.put(`${key}`, version),
-      putMany: (key, version) => Effect.flatMap(exact.putMany([[`${key}`, version]]), (all) => all.get(`${key}`)!),
+      putMany: (key, version) =>
+        Effect.flatMap(exact.putMany([[`${key}`, version]]), (all) => fromEither(all.get(`${key}`)!)),
       delete: (key) => exact.delete(`${key}`),
-      deleteMany: (key) => Effect.flatMap(exact.deleteMany([`${key}`]), (all) => all.get(`${key}`)!)
+      deleteMany: (key) => Effect.flatMap(exact.deleteMany([`${key}`]), (all) => fromEither(all.get(`${key}`)!))
     }
   },
   brief: {

@@ -1,6 +1,6 @@
 /**
  * Simulates a thousand clients and two hundred nodes in virtual time: the peak load on a node, which commands fail, and how long
- * keys go to the wrong node. Clients and nodes are real. The network is only a delay, so that all clients fit into one process.
+ * keys go to the wrong node. Clients and nodes are real. The network is only a delay, so that all fit into one process.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
