@@ -120,7 +120,7 @@ const transform =
       return cx.fail(node, "options that cannot be read")
     }
     const own = `${cx.namespace("effect/SchemaGetter")}.${getter}`
-    const both = `{ decode: ${own}(${cx.text(decode)}), encode: ${own}(${cx.text(encode)}) }`
+    const both = `{\n  decode: ${own}(${cx.text(decode)}),\n  encode: ${own}(${cx.text(encode)})\n}`
     return `${cx.text(from)}.pipe(${member("effect/Schema#decodeTo", cx)}(${cx.text(to)}, ${both}))`
   }
 
