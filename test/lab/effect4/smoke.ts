@@ -119,7 +119,10 @@ await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () =>
     match(await succeed(node, ["quote.js"]), support.firstOutput)
     console.log(`Node.js ${(await succeed(node, ["--version"])).trim()}: README's first program and ${checks} checks`)
   }
-  for (const name of programs.keys()) await succeed(process.execPath, [`${name}.js`])
+  // For the programs that read no nodes file.
+  const listed = readFileSync(join(folder, "gdb.conf"), "utf8").match(/^[^#\s]+/gm) ?? []
+  const env = { GHOSTDB_NODES: listed.join(",") }
+  for (const name of programs.keys()) await support.succeed(process.execPath, [`${name}.js`], folder, env)
   console.log(
     `${programs.size} programs run, of its documents, its examples and releases, and ${compiled.size} more compile`
   )
