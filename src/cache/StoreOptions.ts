@@ -437,7 +437,7 @@ export type CachedOptions<
     /** See {@link StoreKeyOptions.name}. */
     readonly name?: string | undefined
     /** See {@link StoreKeyOptions.version}. */
-    readonly version?: StoreKeyOptions<X>["version"]
+    readonly version?: StoreKeyOptions<X>["version"] | undefined
   }
 
 /**

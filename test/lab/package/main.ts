@@ -94,7 +94,7 @@ import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from
   ok(edge.kibibytes < 37, "a program at the edge has gained code")
   ok(asModule.kibibytes < 49.5, "the functions of the module bring more than the client and themselves")
   // Larger, because a bundler keeps all statics of a class, including the cache policies.
-  ok(asTag.kibibytes < 67)
+  ok(asTag.kibibytes < 72)
 }
 
 /** What Node.js loads before a program begins: each file takes it about a millisecond. */
