@@ -1,6 +1,6 @@
 /**
- * Cache-aside: one run for many callers, stale values during a refresh, remembered absence, one process at a time, tags, and an
- * outage that only makes the program slower.
+ * Cache-aside: one run for many callers, stale values during a refresh, remembered absence, one process at a time,
+ * tags, and an outage that only makes the program slower.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Duration, Effect, Schema } from "effect"

@@ -1,9 +1,10 @@
 /**
- * A Cloudflare Worker with a cache. Each request makes its own client. That costs no round trip, because the `dialect` is given,
- * and a client opens connections only when it needs them. A client shared by requests would remember dead nodes.
+ * A Cloudflare Worker with a cache. Each request makes its own client. That costs no round trip, because the `dialect`
+ * is given, and a client opens connections only when it needs them. A client shared by requests would remember dead
+ * nodes.
  *
- * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:10.0.0.1,10.0.0.2`. It imports the entry points that load
- * no module of Node.js, and its bundle has only the commands that it uses.
+ * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:10.0.0.1,10.0.0.2`. It imports the entry points
+ * that load no module of Node.js, and its bundle has only the commands that it uses.
  */
 import { Console, Effect, Layer, Schema } from "effect"
 import * as Client from "effect-ghostdb/Client"

@@ -1,6 +1,6 @@
 /**
- * Near caches that tell each other what they have written, over a channel of your own, because GhostDB has none. Here it is an
- * Effect `PubSub`; a message broker or a Redis subscription is wrapped the same way, with messages as JSON.
+ * Near caches that tell each other what they have written, over a channel of your own, because GhostDB has none. Here
+ * it is an Effect `PubSub`; a message broker or a Redis subscription is wrapped the same way, with messages as JSON.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Layer, PubSub, Schema, Stream } from "effect"

@@ -1,4 +1,7 @@
-/** A `PersistedCache` of `@effect/experimental`: it looks in memory first, then in the cluster, and then runs the lookup. */
+/**
+ * A `PersistedCache` of `@effect/experimental`: it looks in memory first, then in the cluster, and then runs the
+ * lookup.
+ */
 import { PersistedCache } from "@effect/experimental"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Exit, Layer, PrimaryKey, Schema } from "effect"

@@ -1,6 +1,7 @@
 /**
- * A production client: options from the environment, a cache outage that does not stop the program, metrics, a log line for each
- * node that dies, and a shutdown that waits for running work. In this example the nodes are embedded, and one of them is stopped.
+ * A production client: options from the environment, a cache outage that does not stop the program, metrics, a log line
+ * for each node that dies, and a shutdown that waits for running work. In this example the nodes are embedded, and one
+ * of them is stopped.
  *
  * Configured by `GHOSTDB_NODES_FILE`, `GHOSTDB_TIMEOUT` (such as `300 millis`) and `GHOSTDB_TOKEN`.
  */

@@ -1,6 +1,6 @@
 /**
- * The same cache on Redis or Valkey: only the Layer is another. Near caches learn at once of what others write. Start a server
- * (`redis-server`), or name yours in `REDIS_URL`; without one, the program goes on without its cache.
+ * The same cache on Redis or Valkey: only the Layer is another. Near caches learn at once of what others write. Start a
+ * server (`redis-server`), or name yours in `REDIS_URL`; without one, the program goes on without its cache.
  */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Config, Console, Effect, Layer, Schema } from "effect"

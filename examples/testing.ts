@@ -1,6 +1,7 @@
 /**
- * Tests code that uses the cache, without a server: `GhostDBTest` keeps values in memory, `TestClock` makes them expire, and
- * `TestCluster` stops nodes. This is a plain program; in a test suite, each block is an `it.effect` of `@effect/vitest`.
+ * Tests code that uses the cache, without a server: `GhostDBTest` keeps values in memory, `TestClock` makes them
+ * expire, and `TestCluster` stops nodes. This is a plain program; in a test suite, each block is an `it.effect` of
+ * `@effect/vitest`.
  */
 import { strictEqual } from "node:assert/strict"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"

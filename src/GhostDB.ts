@@ -193,7 +193,7 @@ export const cached: typeof GhostDB.cached = (key, { schema, ...options }) => {
  * {@link GhostDB.cachedFunction} as a function of the module: caches the results of a function by its arguments.
  *
  * @category caching
- * @since 0.2.0
+ * @since 0.1.0
  */
 export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
   named("GhostDB.cachedFunction", given?.prefix, () => {
@@ -206,7 +206,7 @@ export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
  * {@link GhostDB.storeStats} as a value of the module: the numbers of each store.
  *
  * @category caching
- * @since 0.2.0
+ * @since 0.1.0
  */
 export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(tag, (db) => StoreStats.all(db))
 
@@ -534,7 +534,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * const program = Effect.all([rate("EUR", "USD"), rate.refresh("EUR", "USD"), rate.delete("EUR", "USD")])
    *
    * @category caching
-   * @since 0.2.0
+   * @since 0.1.0
    */
   static cachedFunction<
     P extends ReadonlyArray<unknown>,
@@ -574,7 +574,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * the same value. They are also metrics: `ClientMetrics.store`.
    *
    * @category caching
-   * @since 0.2.0
+   * @since 0.1.0
    */
   static readonly storeStats: Effect.Effect<ReadonlyArray<StoreStats.StoreStats>, never, GhostDB> = storeStats
 
@@ -583,7 +583,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * while new ones are loaded.
    *
    * @category caching
-   * @since 0.2.0
+   * @since 0.1.0
    */
   static expireTags(
     tags: Iterable<string>,

@@ -1,10 +1,11 @@
 /**
- * Writes the files that package.json exports, in `dist/install-effect@3/`. Each first imports a module that Effect 3 alone has: where
- * `effect` is missing or is another version, the runtime's message names the importing file, and so what to install. The import is
- * the entry's own, since runtimes resolve what a file itself imports first.
+ * Writes the files that package.json exports, in `dist/install-effect@3/`. Each first imports a module that Effect 3
+ * alone has: where `effect` is missing or is another version, the runtime's message names the importing file, and so
+ * what to install. The import is the entry's own, since runtimes resolve what a file itself imports first.
  *
- * Bundlers and most runtimes get the modules as they are, and load or keep what a program uses. Node.js needs a millisecond for each of
- * 200 modules, which a function that starts cold would wait for. It gets those of the main entry point as one file.
+ * Bundlers and most runtimes get the modules as they are, and load or keep what a program uses. Node.js needs a
+ * millisecond for each of 200 modules, which a function that starts cold would wait for. It gets those of the main
+ * entry point as one file.
  *
  * The edition for Effect 4 gives its folder, and a module that Effect 4 alone has, as arguments.
  */
@@ -50,8 +51,8 @@ await build({
     {
       name: "one-file",
       setup({ onLoad, onResolve }) {
-        // Each entry point, and each module that is loaded when it is needed, needs the main one. So they share one file, and not one
-        // for each set of them.
+        // Each entry point, and each module that is loaded when it is needed, needs the main one. So they share one
+        // file, and not one for each set of them.
         onResolve({ filter: /./ }, ({ kind, path, resolveDir }) =>
           kind === "entry-point" || (kind === "dynamic-import" && path.startsWith("."))
             ? { path: resolve(resolveDir, path), namespace: "entry" }

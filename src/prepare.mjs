@@ -1,6 +1,6 @@
 /**
- * Builds the package where it is installed from a git URL, which has no `dist`. npm and Yarn 1 run it there, and pnpm runs `prepack`.
- * In a clone, `npm ci` stays quick.
+ * Builds the package where it is installed from a git URL, which has no `dist`. npm and Yarn 1 run it there, and pnpm
+ * runs `prepack`. In a clone, `npm ci` stays quick.
  */
 import { spawnSync } from "node:child_process"
 import process from "node:process"

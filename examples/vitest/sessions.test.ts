@@ -1,4 +1,7 @@
-/** Tests code that uses the cache, without a server: `GhostDBTest` keeps values in memory, `TestClock` makes them expire. */
+/**
+ * Tests code that uses the cache, without a server: `GhostDBTest` keeps values in memory, `TestClock` makes them
+ * expire.
+ */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Option, Schema, TestClock } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"

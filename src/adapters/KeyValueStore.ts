@@ -30,18 +30,18 @@ export interface KeyValueStoreOptions {
 
 /**
  * A store under a prefix of the cluster. It is a cache: nodes drop values when they are full or restart.
- * - Strings and bytes are returned as they were set; `get` of bytes returns their base64, `getUint8Array` of a string its
- *   UTF-8.
+ * - Strings and bytes are returned as they were set; `get` of bytes returns their base64, `getUint8Array` of a string
+ *   its UTF-8.
  * - `clear` removes all values of this prefix, for all processes, and nothing else: see the format below.
  * - `size` and `isEmpty` fail with `BadArgument`: GhostDB cannot count the keys of a prefix.
  * - `modify` is a `get` and a `set`, and not atomic.
  * - An outage is a `SystemError`. If the client fails open, it counts as a miss, and a `set` is dropped.
- * - An invalid key, or a string that is not well-formed Unicode, is a `BadArgument`. If the cluster does not store a value
- *   because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`.
+ * - An invalid key, or a string that is not well-formed Unicode, is a `BadArgument`. If the cluster does not store a
+ *   value because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`.
  *
- * A value is stored as `{ "generation", "value", "expiresAt" }`, its `value` a string, or `{ "base64": <string> }` for bytes,
- * under keys that no other store has. The generation is the store's current id, which `clear` changes. So every command also
- * reads that id from its node, and a `set` during a `clear` is lost with the other values.
+ * A value is stored as `{ "generation", "value", "expiresAt" }`, its `value` a string, or `{ "base64": <string> }` for
+ * bytes, under keys that no other store has. The generation is the store's current id, which `clear` changes. So every
+ * command also reads that id from its node, and a `set` during a `clear` is lost with the other values.
  *
  * @example
  * import { KeyValueStore } from "@effect/platform"

@@ -25,21 +25,21 @@ export interface PersistenceOptions {
 }
 
 /**
- * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`. It is a cache: nodes drop
- * values when they are full or restart.
+ * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`. It is a cache: nodes
+ * drop values when they are full or restart.
  *
  * - TTLs are exact, by the `Clock`.
  * - `clear` removes all values of one store, for all processes, and nothing else.
- * - A value that the cluster does not store, and an outage, is a `PersistenceBackingError`. If the client fails open, an
- *   outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a failed
- *   `setMany` has already stored remain.
+ * - A value that the cluster does not store, and an outage, is a `PersistenceBackingError`. If the client fails open,
+ *   an outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a
+ *   failed `setMany` has already stored remain.
  *
  * A value is stored as `{ "generation", "value", "expiresAt" }`, under keys that no other store has. The generation is
- * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during a
- * `clear` is lost with the other values.
+ * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during
+ * a `clear` is lost with the other values.
  *
- * What a fiber sets within a minute after it found no value counts as loaded, as `PersistedCache` does: it does not replace what
- * another process has written since.
+ * What a fiber sets within a minute after it found no value counts as loaded, as `PersistedCache` does: it does not
+ * replace what another process has written since.
  *
  * @category constructors
  * @since 0.1.0

@@ -40,12 +40,12 @@ export interface CachedOptions<
 }
 
 /**
- * A resolver that looks a batch of requests up in a store, passes the missing ones to the given resolver as one batch, and
- * stores the successes. Failures are not stored. A request whose lookup fails, for any reason, is passed to the given
- * resolver.
+ * A resolver that looks a batch of requests up in a store, passes the missing ones to the given resolver as one batch,
+ * and stores the successes. Failures are not stored. A request whose lookup fails, for any reason, is passed to the
+ * given resolver.
  *
- * Requests that fibers make at the same moment also form one batch, without duplicate keys. If the given resolver leaves a
- * request open, only that request is interrupted, as without a cache. If `key` throws, that request dies.
+ * Requests that fibers make at the same moment also form one batch, without duplicate keys. If the given resolver
+ * leaves a request open, only that request is interrupted, as without a cache. If `key` throws, that request dies.
  *
  * @example
  * import { Effect, Request, RequestResolver, Schema } from "effect"

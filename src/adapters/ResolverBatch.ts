@@ -31,7 +31,8 @@ export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, 
 }
 
 /**
- * Looks a batch up, resolves the missing requests, and stores the successes. Requests whose lookup fails are resolved too.
+ * Looks a batch up, resolves the missing requests, and stores the successes. Requests whose lookup fails are resolved
+ * too.
  */
 export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
   ask,

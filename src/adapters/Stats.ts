@@ -14,7 +14,7 @@ import * as Fibers from "../runtime/Fibers.js"
  * The options of {@link layer}.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface StatsOptions {
   /** The longest time between two reports, up to a day. Default 10 seconds. */
@@ -52,7 +52,7 @@ const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOpt
  * const Cache = Stats.layer().pipe(Layer.provideMerge(GhostDBLive("gdb.conf")))
  *
  * @category layers
- * @since 0.2.0
+ * @since 0.1.0
  */
 export const layer = (options: StatsOptions = {}): Layer.Layer<never, never, GhostDB> =>
   Layer.scopedDiscard(start(options))

@@ -6,11 +6,11 @@ import * as Fibers from "../runtime/Fibers.js"
 /**
  * The outcome of a `getOrElse` lookup, or of the work behind it.
  *
- * - `Hit`: a value that has not expired. `Stale`: an expired value, served while it is refreshed. `NegativeHit`: a cached
- *   failure or absence. `Miss`: no usable value, so the effect runs or is awaited. `Shared`: the caller waited for another caller's
- *   work.
- * - `Stored`: the effect's value was stored. `NotStored`: it was not stored, because its `ttl` is 0, the key was written
- *   meanwhile, or it is too large.
+ * - `Hit`: a value that has not expired. `Stale`: an expired value, served while it is refreshed. `NegativeHit`: a
+ *   cached failure or absence. `Miss`: no usable value, so the effect runs or is awaited. `Shared`: the caller waited
+ *   for another caller's work.
+ * - `Stored`: the effect's value was stored. `NotStored`: it was not stored, because its `ttl` is 0, the key was
+ *   written meanwhile, or it is too large.
  * - `Refreshed` and `RefreshFailed`: a background refresh ended.
  * - `TimedOut`: a caller stopped waiting for the effect because of its `timeout`.
  * - `Outage`: no node served a command, and the caller continued without the cache.

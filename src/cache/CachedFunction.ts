@@ -14,7 +14,7 @@ import type { Written } from "./StoreOptions.js"
  * that the options add, and `Self` is `GhostDB` unless it is {@link CachedFunction.bound}.
  *
  * @category models
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = never, R = never, G = never> {
   /** The cached result for these arguments; if there is none, the function runs, once for all callers. */

@@ -1,20 +1,29 @@
 /**
  * The states of a call, and all its transitions. Pure: the effects around them are in `Calls`.
  *
- * A lookup goes from `looking` to `ended`; a load from `loading` to `storing` and `ended`, or to `refused` on its way. A write of the
- * key detaches either.
+ * A lookup goes from `looking` to `ended`; a load from `loading` to `storing` and `ended`, or to `refused` on its way.
+ * A write of the key detaches either.
  */
 
 export type CallState =
-  /** It reads the entry. Callers of that moment join it: a later one may have begun after a write that the server carries out first. */
+  /**
+   * It reads the entry. Callers of that moment join it: a later one may have begun after a write that the server
+   * carries out first.
+   */
   | { readonly _tag: "looking"; readonly moment: number }
   /** It runs the effect, or is about to. Callers join it until a time, in milliseconds of the monotonic clock. */
   | { readonly _tag: "loading"; readonly joinableUntil: number; readonly hasBegun: boolean }
   /** It has loaded the value, which is being stored. Nobody joins it any more. */
   | { readonly _tag: "storing" }
-  /** The key was written while the value was loaded, perhaps elsewhere: the value is only for callers that began before that. */
+  /**
+   * The key was written while the value was loaded, perhaps elsewhere: the value is only for callers that began before
+   * that.
+   */
   | { readonly _tag: "refused" }
-  /** This process has written the key, or another call has taken its place: nobody joins it, and its value is not stored. */
+  /**
+   * This process has written the key, or another call has taken its place: nobody joins it, and its value is not
+   * stored.
+   */
   | { readonly _tag: "detached"; readonly wasStoring: boolean }
   /** Those that wait for it have its result; without one, they look for themselves. */
   | { readonly _tag: "ended"; readonly result: unknown; readonly isOutdated: boolean }

@@ -1,6 +1,6 @@
 /**
- * Single flight: callers of one key share work. The first caller leads: it runs the work in its own fiber and context, or in the
- * background. If it is interrupted, those that wait look for themselves.
+ * Single flight: callers of one key share work. The first caller leads: it runs the work in its own fiber and context,
+ * or in the background. If it is interrupted, those that wait look for themselves.
  *
  * Only this module changes a call. Its states are those of `CallState`.
  */
@@ -58,11 +58,14 @@ export interface Call {
 }
 
 /**
- * A class, not a literal: V8 puts literals that live through a request among the long-lived objects, where they keep all that they
- * refer to.
+ * A class, not a literal: V8 puts literals that live through a request among the long-lived objects, where they keep
+ * all that they refer to.
  */
 class OwnedCall implements Call {
-  /** Created with the first caller that waits: most calls have none, and creating it costs as much as everything else here. */
+  /**
+   * Created with the first caller that waits: most calls have none, and creating it costs as much as everything else
+   * here.
+   */
   audience: Audience | undefined = undefined
   isShared = false
   /** Another call for the same key. */
@@ -196,8 +199,8 @@ export class Calls implements Guest {
   }
 
   /**
-   * Runs `work` once for the keys that no other caller works on, and ends their calls with its results, which are in their order. An
-   * interruption ends them without any. What others do is left to {@link join}.
+   * Runs `work` once for the keys that no other caller works on, and ends their calls with its results, which are in
+   * their order. An interruption ends them without any. What others do is left to {@link join}.
    */
   lead<A, E, R>(
     clock: Clock.Clock,
@@ -235,8 +238,8 @@ export class Calls implements Guest {
   }
 
   /**
-   * Runs `work` in the background, unless such a call is already in flight. If it is interrupted, or reaches its limit, it ends without
-   * a result. The call ends with the last caller that waits for it, unless it is a refresh.
+   * Runs `work` in the background, unless such a call is already in flight. If it is interrupted, or reaches its limit,
+   * it ends without a result. The call ends with the last caller that waits for it, unless it is a refresh.
    */
   background<A, R>(
     clock: Clock.Clock,
@@ -276,8 +279,8 @@ export class Calls implements Guest {
   }
 
   /**
-   * Waits for calls, for each until a time of the monotonic clock. A call that did not end by then, or that waits for this caller, is
-   * still in another state than `ended`.
+   * Waits for calls, for each until a time of the monotonic clock. A call that did not end by then, or that waits for
+   * this caller, is still in another state than `ended`.
    */
   join(
     clock: Clock.Clock,
@@ -419,7 +422,9 @@ export class Calls implements Guest {
     return storing
   }
 
-  /** Stops callers from joining the work in flight. If another caller then runs its own, the older value is not stored. */
+  /**
+   * Stops callers from joining the work in flight. If another caller then runs its own, the older value is not stored.
+   */
   retire(): void {
     for (const key of this.#calls.keys()) this.#retire(key)
   }
@@ -431,8 +436,8 @@ export class Calls implements Guest {
   }
 
   /**
-   * The call that a caller joins: one that loads the value, or for a lookup one that has just begun to read the entry. Whoever wants a
-   * value that is being stored waits for that, and looks again.
+   * The call that a caller joins: one that loads the value, or for a lookup one that has just begun to read the entry.
+   * Whoever wants a value that is being stored waits for that, and looks again.
    */
   #joinable(
     clock: Clock.Clock,
@@ -474,7 +479,10 @@ export class Calls implements Guest {
       : wait
   }
 
-  /** Waits for the end of work; none if the work is lost. The caller resumes in its own request, whichever request completes it. */
+  /**
+   * Waits for the end of work; none if the work is lost. The caller resumes in its own request, whichever request
+   * completes it.
+   */
   #await(ended: Deferred.Deferred<void>): Effect.Effect<Option.Option<void>> {
     const wait = Fibers.stay(Deferred.await(ended))
     if (!this.shared.isolatesCallers) return Effect.asSome(wait)
@@ -482,7 +490,10 @@ export class Calls implements Guest {
     return Effect.timeoutOption(Effect.interruptible(here), this.shared.deadline)
   }
 
-  /** A caller leaves a call in flight. One that did so by choice still wants the result; otherwise the last one ends a background call. */
+  /**
+   * A caller leaves a call in flight. One that did so by choice still wants the result; otherwise the last one ends a
+   * background call.
+   */
   #leave(left: Call, waiter: Waiter, byChoice: boolean): Effect.Effect<void> {
     const call = owned(left)
     const audience = audienceOf(call)
@@ -494,7 +505,8 @@ export class Calls implements Guest {
   }
 
   #add(call: OwnedCall): OwnedCall {
-    // A map whose keys come and go copies its table again and again, and an old table keeps all later ones from being collected.
+    // A map whose keys come and go copies its table again and again, and an old table keeps all later ones from being
+    // collected.
     if (++this.#added > 1024 + 2 * this.#calls.size) {
       this.#calls = new Map(this.#calls)
       this.#added = 0

@@ -45,11 +45,17 @@ export interface Shared {
    * a key whose server has none or does not answer. `isExact`: the entries say themselves when they end, so that a
    * server may keep an old one until the load is over.
    */
-  fences?: ((keys: ReadonlyArray<string>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>) | undefined
+  fences?:
+    | ((keys: ReadonlyArray<string>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>)
+    | undefined
   /** The server of a key, and for how many milliseconds it keeps the entry, if it has one and says so. */
-  locate?: ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>) | undefined
+  locate?:
+    | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
+    | undefined
   /** Opens other connections to the nodes, for requests that are held: commands must not wait behind those. */
-  connect?: ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>) | undefined
+  connect?:
+    | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)
+    | undefined
 }
 
 /** Part of `Transport.Connections`. */

@@ -100,8 +100,8 @@ export const make = <A, I, R>(
 }
 
 /**
- * The value of an effect that decodes; none if the options treat a decoding error, or a decoder that throws, as a miss. With
- * `"fail"`, errors are kept.
+ * The value of an effect that decodes; none if the options treat a decoding error, or a decoder that throws, as a miss.
+ * With `"fail"`, errors are kept.
  */
 export const recoverDecode = <A, R>(
   onDecodeError: OnDecodeError,
@@ -129,7 +129,10 @@ export const entryOf = <A, R>({ format }: Entries<A, R>, json: Json): EntryForma
   staleSince: Number.POSITIVE_INFINITY
 })
 
-/** The entries that were read. Each stamp that may have invalidated them is read once; if it cannot be, they get its error. */
+/**
+ * The entries that were read. Each stamp that may have invalidated them is read once; if it cannot be, they get its
+ * error.
+ */
 export const examine = <A, R>(
   db: GhostDBService,
   entries: Entries<A, R>,
@@ -237,7 +240,10 @@ export const getMany = <A, R>(
 ): Effect.Effect<ReadonlyArray<Either.Either<Option.Option<A>, Errors>>, never, R> =>
   Effect.flatMap(entries.reading(db, ManyKeys.of(db).get(keys)), (read) => valuesOf(db, entries, read, clock))
 
-/** The values of what was read. Reuses the array: JSON that has been decoded can be collected, which saves a sixth of the time. */
+/**
+ * The values of what was read. Reuses the array: JSON that has been decoded can be collected, which saves a sixth of
+ * the time.
+ */
 const valuesOf = <A, R>(
   db: GhostDBService,
   entries: Entries<A, R>,

@@ -45,7 +45,9 @@ export interface Format {
   readonly fresh: (json: Json, clock: Clock.Clock) => unknown
   readonly read: (json: Json) => Either.Either<StoredEntry, ParseResult.ParseError>
   readonly write: (entry: StoredEntry & { readonly json: Json }) => Json
-  /** The TTL for the server, of an entry that lives this long and is served stale for some time. Times in milliseconds. */
+  /**
+   * The TTL for the server, of an entry that lives this long and is served stale for some time. Times in milliseconds.
+   */
   readonly ttl: (livesFor: number, staleFor: number) => Ttl
 }
 

@@ -12,8 +12,8 @@ export interface Missed {
 }
 
 /**
- * The fences of keys that are about to be loaded, in their order. Where the lookups gave none, it asks for them, in one operation.
- * `isExact`: see `Door.Shared.fences`.
+ * The fences of keys that are about to be loaded, in their order. Where the lookups gave none, it asks for them, in one
+ * operation. `isExact`: see `Door.Shared.fences`.
  */
 export const of = (
   db: GhostDBService,

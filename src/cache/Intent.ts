@@ -15,8 +15,8 @@ interface Storing {
 export interface Intent {
   readonly storing?: Storing | undefined
   /**
-   * The latest value is needed. The read bypasses near caches, and in a raft cluster it goes to the leader even if reads may
-   * go to any node.
+   * The latest value is needed. The read bypasses near caches, and in a raft cluster it goes to the leader even if
+   * reads may go to any node.
    */
   readonly fresh?: boolean | undefined
   /** The maximum number of milliseconds that a near cache holds the value: the store knows its TTL. */

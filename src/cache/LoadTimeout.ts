@@ -2,7 +2,8 @@ import * as Schema from "effect/Schema"
 import { shown } from "../model/shown.js"
 
 /**
- * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is stored.
+ * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is
+ * stored.
  *
  * @category errors
  * @since 0.1.0

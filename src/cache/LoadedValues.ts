@@ -96,7 +96,9 @@ const storeValues = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, value
     return outcomes
   })
 
-/** Whether a value equals the one before it. Undefined unless that ended by its age, which a longer TTL would change. */
+/**
+ * Whether a value equals the one before it. Undefined unless that ended by its age, which a longer TTL would change.
+ */
 const compared = ({ found, json, previous }: Write): boolean | undefined =>
   previous === undefined || found === undefined || found.isEnded || Number.isFinite(found.staleSince)
     ? undefined

@@ -1,14 +1,14 @@
 /**
  * A guard against stampedes across processes: one process computes while the others wait for the value that it stores.
  *
- * The lock of a key is an entry of its own, `{ "token": <random>, "until": <milliseconds since the epoch> }`, made by `add`.
- * Its deadline is part of the value because the server expires entries late, and every `get` extends their TTL. When the
- * deadline has passed by the `Clock` of a process that wants the lock, the holder counts as dead: that process deletes the
- * entry and adds its own. If several processes do that, the `add` decides.
+ * The lock of a key is an entry of its own, `{ "token": <random>, "until": <milliseconds since the epoch>
+ * }`, made by `add`. Its deadline is part of the value because the server expires entries late, and every `get` extends
+ * their TTL. When the deadline has passed by the `Clock` of a process that wants the lock, the holder counts as dead:
+ * that process deletes the entry and adds its own. If several processes do that, the `add` decides.
  *
- * This is not mutual exclusion, for which GhostDB has no command. Two processes compute at the same time when the holder
- * takes longer than its lease, when a delete meant for a dead holder's lock hits that of its successor, when clocks differ by
- * more than the lease, when the lock's node fails over, and when a process has waited long enough.
+ * This is not mutual exclusion, for which GhostDB has no command. Two processes compute at the same time when the
+ * holder takes longer than its lease, when a delete meant for a dead holder's lock hits that of its successor, when
+ * clocks differ by more than the lease, when the lock's node fails over, and when a process has waited long enough.
  */
 
 import * as Clock from "effect/Clock"
@@ -33,8 +33,8 @@ export interface LockOptions {
   /** The time after which a holder counts as dead: longer than the effect should ever take. Default 10 seconds. */
   readonly lease?: DurationLike | ShortText | undefined
   /**
-   * How long other processes wait for the value, including the nodes' response times, before they compute it themselves.
-   * Default 5 seconds.
+   * How long other processes wait for the value, including the nodes' response times, before they compute it
+   * themselves. Default 5 seconds.
    */
   readonly wait?: DurationLike | ShortText | undefined
   /** When waiting processes look again. Default: every 50 milliseconds, give or take a fifth. */
@@ -94,8 +94,8 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
       added = true
       const result = yield* db.add(lockKey, { token, until: now + lease }, Ttl.forServer(lease))
       if (result === "STORED") return true
-      // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the client
-      // fails open in an outage: there is nothing to wait for.
+      // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the
+      // client fails open in an outage: there is nothing to wait for.
       const after = yield* db.get(lockKey)
       return Option.isNone(after) || isOwn(after)
     }),
@@ -119,8 +119,8 @@ export interface Locked<A, E, R, E2, R2, E3> {
 const isOutage = (error: { readonly _tag: string }): error is NoMoreServers => error._tag === "NoMoreServers"
 
 /**
- * Computes when it is this process's turn, unless another process has stored an answer. The answer is looked up repeatedly
- * while others hold the lock, and once more after its release. After `wait`, the value is computed anyway.
+ * Computes when it is this process's turn, unless another process has stored an answer. The answer is looked up
+ * repeatedly while others hold the lock, and once more after its release. After `wait`, the value is computed anyway.
  */
 export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>({
   compute,

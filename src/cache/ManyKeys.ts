@@ -35,7 +35,9 @@ export interface Entry {
   readonly fence?: Fence | undefined
 }
 
-/** Each command gives the results in the order of the keys, and never fails as a whole. The caller may modify the array. */
+/**
+ * Each command gives the results in the order of the keys, and never fails as a whole. The caller may modify the array.
+ */
 export interface ManyKeys {
   /** Whether they are made of a service that was written by hand. It may read other keys and servers than it writes. */
   readonly isByHand?: true | undefined
@@ -164,7 +166,9 @@ export const somes = <K, A, E>(
   return Either.right(values)
 }
 
-/** The results of effects, in their order. Effects that are already results, as with synchronous schemas, need no fiber. */
+/**
+ * The results of effects, in their order. Effects that are already results, as with synchronous schemas, need no fiber.
+ */
 export const eithers = <A, E, R>(
   effects: ReadonlyArray<Effect.Effect<A, E, R>>
 ): Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R> =>

@@ -1,12 +1,12 @@
 /**
  * The entries of one adapter's store, which can be cleared all at once, although GhostDB cannot list keys.
  *
- * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null> }`. It is
- * valid only while its generation is the `id` of the store's stamp: see Stamps. `clear` makes a new stamp. Losing the stamp,
- * to an eviction or a restart, loses entries but never revives any.
+ * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null>
+ * }`. It is valid only while its generation is the `id` of the store's stamp: see Stamps. `clear` makes a new stamp.
+ * Losing the stamp, to an eviction or a restart, loses entries but never revives any.
  *
- * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are overwritten,
- * expire, or are evicted. Every command also reads the stamp from its node.
+ * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are
+ * overwritten, expire, or are evicted. Every command also reads the stamp from its node.
  */
 
 import * as Cause from "effect/Cause"
@@ -36,8 +36,8 @@ import * as SafeDecode from "./SafeDecode.js"
 import * as Stamps from "./Stamps.js"
 
 /**
- * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client fails
- * open, an outage counts as a miss, and writes are dropped.
+ * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client
+ * fails open, an outage counts as a miss, and writes are dropped.
  */
 export interface Namespace {
   readonly get: (key: string) => Effect.Effect<Option.Option<unknown>, NoMoreServers | KeyError>
@@ -85,8 +85,8 @@ const storable = (key: string, value: unknown): Json => {
 }
 
 /**
- * A namespace of the client, in its own part of the key space. With `refills`, a value that a fiber sets after it found none counts as
- * loaded, and does not replace what another process has written since.
+ * A namespace of the client, in its own part of the key space. With `refills`, a value that a fiber sets after it found
+ * none counts as loaded, and does not replace what another process has written since.
  */
 export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Refills): Namespace => {
   const { failsOpen } = PerClient.of(db)
@@ -115,7 +115,8 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
     stamp: Option.Option<Stamps.Stamp>
   ) =>
     Effect.gen(function* () {
-      // Whoever clears the namespace later makes another one. In an outage nobody does, since that would end all values.
+      // Whoever clears the namespace later makes another one. In an outage nobody does, since that would end all
+      // values.
       const current = Option.isSome(stamp)
         ? stamp
         : yield* Effect.option(Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation)))

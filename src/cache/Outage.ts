@@ -24,7 +24,10 @@ interface LoggedWarning {
 
 const warnings = /* @__PURE__ */ PerClient.slot(() => new Map<string, LoggedWarning>())
 
-/** Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the last. */
+/**
+ * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
+ * last.
+ */
 const warn = (db: GhostDBService, message: string, reason: string): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
     const now = Fibers.now(clock)

@@ -1,6 +1,6 @@
 /**
- * Values that a program loads by itself, as `PersistedCache` does: it finds nothing under a key, and the same fiber sets the key a moment
- * later. Another process may have written it meanwhile, and then the value may be an old one.
+ * Values that a program loads by itself, as `PersistedCache` does: it finds nothing under a key, and the same fiber
+ * sets the key a moment later. Another process may have written it meanwhile, and then the value may be an old one.
  */
 import type * as Fiber from "effect/Fiber"
 import type { Fence } from "../model/Fence.js"

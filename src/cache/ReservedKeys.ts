@@ -1,6 +1,6 @@
 /**
- * Keys that this package adds to those of its users. They begin with a control character, so that no user chooses one of them
- * by accident.
+ * Keys that this package adds to those of its users. They begin with a control character, so that no user chooses one
+ * of them by accident.
  */
 import * as Cause from "effect/Cause"
 import { shown } from "../model/shown.js"

@@ -37,8 +37,8 @@ export const withoutValue = <A, R>(
 }
 
 /**
- * Decodes untrusted JSON. It decodes when it is called, and returns the result directly if the schema is synchronous. If a
- * decoder of the user's throws, the effect dies.
+ * Decodes untrusted JSON. It decodes when it is called, and returns the result directly if the schema is synchronous.
+ * If a decoder of the user's throws, the effect dies.
  */
 export const decoder = <A, I, R>(
   schema: Schema.Schema<A, I, R>

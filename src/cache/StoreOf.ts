@@ -46,11 +46,12 @@ export type StoreWriteMany<A, R, W extends Written, K = string, O = never> = [W]
   : (entries: Iterable<readonly [key: K, value: A]>, options?: { readonly ttl?: Ttl | ShortText | undefined } | O) => R
 
 /**
- * Loads the values of many keys, in any order, and leaves out keys that have none. It returns pairs, a `Map`, or a record
- * by key; or it is `{ rows, key }`: a function that returns the values alone, and one that tells the key of each.
+ * Loads the values of many keys, in any order, and leaves out keys that have none. It returns pairs, a `Map`, or a
+ * record by key; or it is `{ rows, key }`: a function that returns the values alone, and one that tells the key of
+ * each.
  *
  * @category models
- * @since 0.2.0
+ * @since 0.1.0
  */
 export type Loader<K, A, E = never, R = never> =
   | ((
@@ -62,9 +63,9 @@ export type Loader<K, A, E = never, R = never> =
     }
 
 /**
- * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G` the
- * errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error of a wrong one, whose
- * key includes the store's prefix. `Self` is `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
+ * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G`
+ * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error of a wrong
+ * one, whose key includes the store's prefix. `Self` is `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
  *
  * @category models
  * @since 0.1.0
@@ -83,10 +84,11 @@ export interface StoreOf<
   /** The value of a key. None if there is no value, it has expired, or it is a cached failure. */
   readonly get: (key: K) => Effect.Effect<Option.Option<A>, NoMoreServers | KE | E, Self | R>
   /**
-   * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone surrogate,
-   * is a `ParseError` that names the key and the path. @see GhostDBService.put
+   * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone
+   * surrogate, is a `ParseError` that names the key and the path. @see GhostDBService.put
    *
-   * @param ttl a TTL, or `{ ttl, tags, extraTags }`. Default: the store's. `NOT_STORED` if the store's is a function and returns 0
+   * @param ttl a TTL, or `{ ttl, tags, extraTags }`. Default: the store's. `NOT_STORED` if the store's is a function
+   * and returns 0
    */
   readonly put: StoreWrite<
     A,
@@ -98,8 +100,8 @@ export interface StoreOf<
   /**
    * Stores a value if the key has no entry. @see GhostDBService.add
    *
-   * With exact expiry, an entry that has expired or is a cached failure is replaced: two callers that do that at the same
-   * time can both get `STORED`, and the later value stays.
+   * With exact expiry, an entry that has expired or is a cached failure is replaced: two callers that do that at the
+   * same time can both get `STORED`, and the later value stays.
    */
   readonly add: StoreWrite<
     A,
@@ -117,8 +119,8 @@ export interface StoreOf<
   /** {@link StoreOf.getMany}, but only the keys that have a value. Fails as a whole with the first key's error. */
   readonly getSomes: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, A>, NoMoreServers | KE | E, Self | R>
   /**
-   * {@link StoreOf.put} for many keys, as one operation: each key's result, or its error. The last of several entries for a
-   * key is stored.
+   * {@link StoreOf.put} for many keys, as one operation: each key's result, or its error. The last of several entries
+   * for a key is stored.
    */
   readonly putMany: StoreWriteMany<
     A,
@@ -142,11 +144,12 @@ export interface StoreOf<
   /**
    * Cache-aside: returns the cached value of a key, or runs the effect and stores its value.
    *
-   * - Callers of a key in this process share one lookup and one run of the effect. The first caller's effect runs, in its
-   *   context; if that caller is interrupted, the next caller's effect runs instead. So callers of one key must pass
-   *   equivalent effects. The others get copies of the value; parts that the schema passes through unchanged are frozen.
-   * - A write of the key takes precedence over a run in flight: the run's value is not stored, and later callers do not get it. On
-   *   GhostDB's own servers this holds for writes of this process.
+   * - Callers of a key in this process share one lookup and one run of the effect. The first caller's effect runs, in
+   *   its context; if that caller is interrupted, the next caller's effect runs instead. So callers of one key must
+   *   pass equivalent effects. The others get copies of the value; parts that the schema passes through unchanged are
+   *   frozen.
+   * - A write of the key takes precedence over a run in flight: the run's value is not stored, and later callers do not
+   *   get it. On GhostDB's own servers this holds for writes of this process.
    * - A function instead of an effect gets the previous value as an `Option`, not the key. Only where a text or a
    *   number is made of that argument does it stand for the key.
    * - A failure of the effect is not cached, unless `failure` says so; then it is the answer until its TTL ends.
@@ -173,10 +176,11 @@ export interface StoreOf<
     Self | R | R2 | Types.NoInfer<FR>
   >
   /**
-   * {@link StoreOf.getOrElse} for many keys with one loader. The loader gets the missing keys and returns the values that it
-   * has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has the values by key, in the order of the keys. Concurrent callers of
-   * the same keys share lookups and runs, including those of `getOrElse`. Fails as a whole with the first key's error. A
-   * failure of the loader is cached, as the option `failure` says, if it was asked for one key: of several, any may have failed.
+   * {@link StoreOf.getOrElse} for many keys with one loader. The loader gets the missing keys and returns the values
+   * that it has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has
+   * the values by key, in the order of the keys. Concurrent callers of the same keys share lookups and runs, including
+   * those of `getOrElse`. Fails as a whole with the first key's error. A failure of the loader is cached, as the option
+   * `failure` says, if it was asked for one key: of several, any may have failed.
    */
   readonly getOrElseMany: <
     E2,
@@ -227,13 +231,13 @@ export interface StoreOf<
    */
   readonly bound: Effect.Effect<StoreOf<never, A, E, R, X, G, W, K, KE>, never, Self>
   /**
-   * Invalidates all entries of the store, for all processes, with one stamp. A defect unless the store is `clearable`. See
-   * `GhostDB.expireTags` for its precision.
+   * Invalidates all entries of the store, for all processes, with one stamp. A defect unless the store is `clearable`.
+   * See `GhostDB.expireTags` for its precision.
    */
   readonly clear: Effect.Effect<void, NoMoreServers | KE, Self>
   /**
-   * {@link StoreOf.get} as a request: the requests of one `Effect.forEach` or `Effect.all` with `batching` are sent to the
-   * cluster together, without duplicate keys.
+   * {@link StoreOf.get} as a request: the requests of one `Effect.forEach` or `Effect.all` with `batching` are sent to
+   * the cluster together, without duplicate keys.
    */
   readonly request: (key: K) => Effect.Effect<Option.Option<A>, NoMoreServers | KE | E, Self | R>
 }

@@ -45,8 +45,8 @@ export interface TimeoutOptions<H extends DurationLike | ShortText | undefined =
    */
   readonly soft?: DurationLike | ShortText | undefined
   /**
-   * A caller waits this long for the effect, and then fails with `LoadTimeout`. The effect continues in the background for at
-   * most a minute, and its value is stored. Default: no limit.
+   * A caller waits this long for the effect, and then fails with `LoadTimeout`. The effect continues in the background
+   * for at most a minute, and its value is stored. Default: no limit.
    */
   readonly hard?: H
 }
@@ -78,13 +78,13 @@ export interface FreshnessOptions<
   K = string
 > {
   /**
-   * The TTL of all values, or a function of a value and its key: shorter for an absence, for instance. With 0, `getOrElse` returns the
-   * value and does not store it. Default -1: values never expire.
+   * The TTL of all values, or a function of a value and its key: shorter for an absence, for instance. With 0,
+   * `getOrElse` returns the value and does not store it. Default -1: values never expire.
    */
   readonly ttl?: Ttl | ShortText | ((value: A, key: K) => Ttl | ShortText) | undefined
   /**
-   * The maximum share, from 0 to 1, by which a TTL is shortened at random, so that entries stored together do not expire
-   * together. Default 0.
+   * The maximum share, from 0 to 1, by which a TTL is shortened at random, so that entries stored together do not
+   * expire together. Default 0.
    */
   readonly jitter?: number | undefined
   /** How long callers wait for the effect. Default: no limit. */
@@ -96,36 +96,36 @@ export interface FreshnessOptions<
    */
   readonly lock?: boolean | LockOptions | undefined
   /**
-   * `"fail"`: a stored value that does not decode is a `ParseError`. `"miss"`: it counts as a miss, so that old entries do
-   * not break a deploy that changes the schema. Default `"fail"`, because that does not hide a wrong schema.
+   * `"fail"`: a stored value that does not decode is a `ParseError`. `"miss"`: it counts as a miss, so that old entries
+   * do not break a deploy that changes the schema. Default `"fail"`, because that does not hide a wrong schema.
    */
   readonly onDecodeError?: D
   /**
-   * `"run"`: when no node serves the lookup, the effect runs anyway and its value is not stored; each outage is counted, and
-   * logged at most once a minute. `"fail"`: a lookup or a store that no node serves is a `NoMoreServers`. Default `"run"`,
-   * because an application should work without its cache.
+   * `"run"`: when no node serves the lookup, the effect runs anyway and its value is not stored; each outage is
+   * counted, and logged at most once a minute. `"fail"`: a lookup or a store that no node serves is a `NoMoreServers`.
+   * Default `"run"`, because an application should work without its cache.
    */
   readonly onOutage?: O
 }
 
 /**
- * Options that need exact expiry: a server expires entries late, and every read restarts their TTL, so that a stale entry
- * might never expire.
+ * Options that need exact expiry: a server expires entries late, and every read restarts their TTL, so that a stale
+ * entry might never expire.
  *
  * @category options
  * @since 0.1.0
  */
 export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
   /**
-   * How long an expired value is still served, while one refresh runs in the background. After that, callers run the effect.
-   * A refresh runs in its own scope, with the other services of the caller that started it. It ends after a minute at most,
-   * or with the client's layer. Default: not at all.
+   * How long an expired value is still served, while one refresh runs in the background. After that, callers run the
+   * effect. A refresh runs in its own scope, with the other services of the caller that started it. It ends after a
+   * minute at most, or with the client's layer. Default: not at all.
    */
   readonly staleFor?: DurationLike | ShortText | undefined
   /**
-   * Refreshes a value in the background before it expires, so that no caller waits and processes need no coordination. The
-   * probability grows as the expiry approaches, and with the duration of the effect (XFetch: Vattani et al. 2015). A number
-   * is its `beta`: more than 1 refreshes earlier. Default `false`.
+   * Refreshes a value in the background before it expires, so that no caller waits and processes need no coordination.
+   * The probability grows as the expiry approaches, and with the duration of the effect (XFetch: Vattani et al. 2015).
+   * A number is its `beta`: more than 1 refreshes earlier. Default `false`.
    */
   readonly refreshAhead?: boolean | number | undefined
   /** Caches failures of the effect. A failure never replaces a value that may still be served. Default: none. */
@@ -149,7 +149,7 @@ export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
  * The options of a store's `put`, `add`, `putMany` and `addMany`; the store's are the defaults.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface PutOptions<A, X extends Expiry = Expiry, K = string> {
   /** The TTL of the values. */
@@ -164,7 +164,7 @@ export interface PutOptions<A, X extends Expiry = Expiry, K = string> {
  * How entries are ended before their time.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface ExpireOptions<X extends Expiry = "exact"> {
   /**
@@ -178,7 +178,7 @@ export interface ExpireOptions<X extends Expiry = "exact"> {
  * The type of an option for a store with this expiry, if the option needs exact expiry.
  *
  * @category types
- * @since 0.2.0
+ * @since 0.1.0
  */
 export type IfExact<X extends Expiry, T> = X extends "exact" ? T : NeedsExactExpiry
 
@@ -186,7 +186,7 @@ export type IfExact<X extends Expiry, T> = X extends "exact" ? T : NeedsExactExp
  * The error of a wrong key, unless the store has a schema for its keys; `KI` is the encoded side of that.
  *
  * @category types
- * @since 0.2.0
+ * @since 0.1.0
  */
 export type KeyErrorOf<KI> = [KI] extends [never] ? KeyError : never
 
@@ -259,18 +259,19 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
    */
   readonly version?: IfExact<Types.NoInfer<X>, "auto" | (string & {}) | number> | undefined
   /**
-   * `"server"` stores only the value's JSON, which other SDKs can read; real servers expire it late, and every read restarts
-   * its TTL.
+   * `"server"` stores only the value's JSON, which other SDKs can read; real servers expire it late, and every read
+   * restarts its TTL.
    *
-   * `"exact"` stores `{ "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null> }`, which expires exactly by
-   * the `Clock`; the server keeps it for a minute longer. Processes that share entries should have synchronized clocks.
+   * `"exact"` stores `{ "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null>
+   * }`, which expires exactly by the `Clock`; the server keeps it for a minute longer. Processes that share entries
+   * should have synchronized clocks.
    *
    * Default `"server"`.
    */
   readonly expiry?: X | undefined
   /**
-   * Whether the store can be cleared: `clear` invalidates all its entries, for all processes. Each lookup then also reads the
-   * store's stamp. Needs exact expiry and a prefix. Default `false`.
+   * Whether the store can be cleared: `clear` invalidates all its entries, for all processes. Each lookup then also
+   * reads the store's stamp. Needs exact expiry and a prefix. Default `false`.
    */
   readonly clearable?: boolean | undefined
 }
@@ -308,8 +309,8 @@ export type OutageError<O extends OnOutage | undefined> = O extends "fail" ? NoM
 export type TimeoutError<H extends DurationLike | ShortText | undefined> = [H] extends [undefined] ? never : LoadTimeout
 
 /**
- * Rejects, with a type that explains why, a schema whose encoded side is not JSON. A function that is generic in the schema
- * needs it in its own signature:
+ * Rejects, with a type that explains why, a schema whose encoded side is not JSON. A function that is generic in the
+ * schema needs it in its own signature:
  *
  * @example
  * import type { Schema } from "effect"
@@ -334,8 +335,8 @@ export interface NotJsonEncoded<Why extends string = string> {
 }
 
 /**
- * What a store's writes accept. `"instances"`: only instances of a `Schema.Class`, because similar plain objects cannot be
- * encoded. `"values"`: all values of the type.
+ * What a store's writes accept. `"instances"`: only instances of a `Schema.Class`, because similar plain objects cannot
+ * be encoded. `"values"`: all values of the type.
  *
  * @category types
  * @since 0.1.0
@@ -358,9 +359,9 @@ export type WrittenOf<A, S> = S extends {
   : Written
 
 /**
- * Rejects, with a type that explains why, a plain object instead of an instance of `A`. The compiler compares the members of
- * types: those of a `Schema.Class` instance are read-only, those of an object literal or a spread copy are not. It cannot
- * detect plain objects whose members are declared read-only, or that are nested in a value.
+ * Rejects, with a type that explains why, a plain object instead of an instance of `A`. The compiler compares the
+ * members of types: those of a `Schema.Class` instance are read-only, those of an object literal or a spread copy are
+ * not. It cannot detect plain objects whose members are declared read-only, or that are nested in a value.
  *
  * @category types
  * @since 0.1.0
@@ -444,7 +445,7 @@ export type CachedOptions<
  * What `GhostDB.cachedFunction` needs besides the options of a store.
  *
  * @category options
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface FunctionOptions<P, PI> {
   /** The schema of the arguments, a `Schema.Tuple`. Their JSON is the key. */

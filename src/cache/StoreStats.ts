@@ -10,7 +10,7 @@ import * as PerClient from "./PerClient.js"
  * The numbers of one store's `getOrElse`, `getOrElseMany` and cached function, since the client was made.
  *
  * @category models
- * @since 0.2.0
+ * @since 0.1.0
  */
 export interface StoreStats {
   /** The store's `name`. */
@@ -45,7 +45,12 @@ export class Recorder {
     this.#metrics = ClientMetrics.store(store)
   }
 
-  report(type: CacheEvent["type"], key: string, clock: Clock.Clock, of?: Pick<CacheEvent, "took" | "isUnchanged">): void {
+  report(
+    type: CacheEvent["type"],
+    key: string,
+    clock: Clock.Clock,
+    of?: Pick<CacheEvent, "took" | "isUnchanged">
+  ): void {
     const { listeners, registry } = this.shared
     sumOf(type)?.unsafeUpdate(1, registry)
     const isHit = type === "Hit" || type === "Stale" || type === "NegativeHit"

@@ -87,7 +87,9 @@ export const put = <A, R>(
 ): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
   write(db, commands, "put", entries, values, freshness)
 
-/** {@link put} for keys without an entry. One that has expired or was invalidated, and a cached failure, is replaced. */
+/**
+ * {@link put} for keys without an entry. One that has expired or was invalidated, and a cached failure, is replaced.
+ */
 export const add = <A, R>(
   db: GhostDBService,
   commands: ManyKeys.ManyKeys,

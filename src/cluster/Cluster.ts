@@ -1,6 +1,6 @@
 /**
- * The cluster of one client: its state in one place, and the parts that keep it up to date. The rules are pure functions in
- * `ClusterState`; the effects around them are here.
+ * The cluster of one client: its state in one place, and the parts that keep it up to date. The rules are pure
+ * functions in `ClusterState`; the effects around them are here.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -30,13 +30,13 @@ export interface Cluster
     Pick<Handover.Handover, "protocolFor"> {
   readonly state: StateRef.StateRef
   /**
-   * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader until
-   * it confirms that.
+   * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
+   * until it confirms that.
    */
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
-   * An idle connection to the node was closed. A restart of the node would now go unnoticed, so it is asked again whether it
-   * leads.
+   * An idle connection to the node was closed. A restart of the node would now go unnoticed, so it is asked again
+   * whether it leads.
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to those that are not in it. */

@@ -68,9 +68,9 @@ export interface ClusterState {
 }
 
 /**
- * `down`: the node cannot be reached. `suspect`: it was reached, but did not answer correctly. `redirect`: the node works,
- * but another one must be asked. `refusal`: the node lives, and refuses this request. `local`: not the node's fault. Of the last
- * two, nothing is counted against the node, and the command fails.
+ * `down`: the node cannot be reached. `suspect`: it was reached, but did not answer correctly. `redirect`: the node
+ * works, but another one must be asked. `refusal`: the node lives, and refuses this request. `local`: not the node's
+ * fault. Of the last two, nothing is counted against the node, and the command fails.
  */
 export type FaultClass = "down" | "suspect" | "redirect" | "refusal" | "local"
 
@@ -93,8 +93,8 @@ const classes: { readonly [R in FailureReason]: FaultClass } = {
 export const classify = ({ reason, status }: Fault): FaultClass => (status === undefined ? classes[reason] : "refusal")
 
 /**
- * Refusals of one moment: a request that came too slowly, on the wrong connection, too early, or as one of too many. Any other
- * refused request would be refused again.
+ * Refusals of one moment: a request that came too slowly, on the wrong connection, too early, or as one of too many.
+ * Any other refused request would be refused again.
  */
 const passing: ReadonlySet<number | undefined> = new Set([408, 421, 425, 429])
 
@@ -247,8 +247,8 @@ const updateReset = (self: ClusterState, previous: NodeState, next: NodeState): 
 }
 
 /**
- * A connection to the node was lost, refused or reset, or the node did not answer. A raft member may have been restarted
- * empty: it no longer counts as the leader until it confirms that.
+ * A connection to the node was lost, refused or reset, or the node did not answer. A raft member may have been
+ * restarted empty: it no longer counts as the leader until it confirms that.
  */
 export const disconnected = (self: ClusterState, node: string): ClusterState => {
   const state = self.nodes.get(node)
@@ -262,8 +262,8 @@ export const mayHaveRestarted = ({ leaderEpoch }: ClusterState, { resetAt }: Nod
   resetAt > leaderEpoch
 
 /**
- * A command failed although the node answers its ping: the node is suspect. After `threshold` such failures in a row it is
- * dead.
+ * A command failed although the node answers its ping: the node is suspect. After `threshold` such failures in a row it
+ * is dead.
  */
 export const suspected = (
   self: ClusterState,
@@ -281,8 +281,8 @@ export const suspected = (
 }
 
 /**
- * A dead node is back. Half-open: one suspect failure before a success kills it again. `dialect` is undefined if the node
- * refuses to tell it.
+ * A dead node is back. Half-open: one suspect failure before a success kills it again. `dialect` is undefined if the
+ * node refuses to tell it.
  */
 export const revived = (
   self: ClusterState,
@@ -310,8 +310,8 @@ const withLeader = (self: ClusterState, leader: string | undefined): ClusterStat
 })
 
 /**
- * A leader search found that the node leads its raft cluster. Its lease ends at `until`. `asked` is the state when the search
- * began: a node that was reset since then does not count as the leader.
+ * A leader search found that the node leads its raft cluster. Its lease ends at `until`. `asked` is the state when the
+ * search began: a node that was reset since then does not count as the leader.
  */
 export const leaderFound = (
   self: ClusterState,

@@ -7,7 +7,8 @@ import type { Connections } from "../transport/Transport.js"
 
 export interface Delays {
   /**
-   * Waits for this number of milliseconds. Ends early if the node is marked dead or leaves the cluster, or the scope closes.
+   * Waits for this number of milliseconds. Ends early if the node is marked dead or leaves the cluster, or the scope
+   * closes.
    */
   readonly delay: (node: string, millis: number) => Effect.Effect<void>
   /** The given connections, extended: whatever ends the requests to a node also ends its delays. */

@@ -1,6 +1,6 @@
 /**
- * Keeps a node that was away from serving old values. While it is, requests for its keys name it to the nodes that stand in for it.
- * Before it is used again, those stop, and it learns what they have written.
+ * Keeps a node that was away from serving old values. While it is, requests for its keys name it to the nodes that
+ * stand in for it. Before it is used again, those stop, and it learns what they have written.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

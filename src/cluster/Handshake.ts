@@ -16,7 +16,9 @@ import type { StateRef } from "./StateRef.js"
 
 /** Why a ping has failed. */
 export interface PingFault extends Fault {
-  /** Whether the ping timed out and the node has sent nothing since it began, not even the reply to an older request. */
+  /**
+   * Whether the ping timed out and the node has sent nothing since it began, not even the reply to an older request.
+   */
   readonly isSilence: boolean
 }
 
@@ -101,7 +103,10 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
-/** Whether a failure took a whole timeout. Other failures leave time for the `retry` schedule, whose last attempt decides. */
+/**
+ * Whether a failure took a whole timeout. Other failures leave time for the `retry` schedule, whose last attempt
+ * decides.
+ */
 export const isTimeout = ({ reason }: Fault): boolean => reason === "AttemptTimeout" || reason === "ConnectTimeout"
 
 /** The number of replies received from a node; always 0 if the transport cannot count them. */

@@ -20,15 +20,15 @@ import { type Claim, hostOf, isBelieved, shortestElection } from "./Votes.js"
 
 export interface LeaderSearch {
   /**
-   * Asks the live raft members for their leader, unless a search has just failed; concurrent callers share one search. None
-   * if there is no leader by `deadline`, in milliseconds of the monotonic clock.
+   * Asks the live raft members for their leader, unless a search has just failed; concurrent callers share one search.
+   * None if there is no leader by `deadline`, in milliseconds of the monotonic clock.
    */
   readonly findLeader: (deadline: number) => Effect.Effect<Option.Option<string>>
   /** The members that refused to be asked in the last search, and how. */
   readonly refusals: () => ReadonlyMap<string, NodeFailure>
   /**
-   * Called for each read that goes to the leader. After half of its lease, asks it in the background whether it still leads.
-   * `now` is in milliseconds of the monotonic clock.
+   * Called for each read that goes to the leader. After half of its lease, asks it in the background whether it still
+   * leads. `now` is in milliseconds of the monotonic clock.
    */
   readonly renewLease: (now: number) => void
 }
@@ -38,7 +38,9 @@ const minSearchInterval = 50
 /** The number of consecutive requests of a search: two pings, the leader's address, and a leader-only command twice. */
 const sequentialRequests = 5
 
-/** Searches over `connections`. If the leader is not live, it may be a dead node that has returned: `revival` finds it. */
+/**
+ * Searches over `connections`. If the leader is not live, it may be a dead node that has returned: `revival` finds it.
+ */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   handshake: Handshake,
@@ -139,7 +141,9 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
-/** Whether the majority of all members still names this raft address. Asking them writes nothing into the cluster's log. */
+/**
+ * Whether the majority of all members still names this raft address. Asking them writes nothing into the cluster's log.
+ */
 const isNamedLeader = (
   members: RaftMembers.RaftMembers,
   isSilent: Suspicion["isSilent"],
@@ -176,8 +180,8 @@ const makeLastLeader = (ref: StateRef, now: () => number) => {
 }
 
 /**
- * Searches for the leader at the addresses that members name: first the one that a majority names, as soon as there is one,
- * then the others. A raft address has a different port than HTTP, so its host decides which nodes are asked first.
+ * Searches for the leader at the addresses that members name: first the one that a majority names, as soon as there is
+ * one, then the others. A raft address has a different port than HTTP, so its host decides which nodes are asked first.
  */
 const followVotes = Effect.fnUntraced(function* (
   members: RaftMembers.RaftMembers,

@@ -24,12 +24,13 @@ export interface Revival {
    */
   readonly probeDead: (deadline: number) => Effect.Effect<void>
   /**
-   * For transports that isolate callers: pings the dead nodes in the caller's request, when the `revive` schedule says so.
+   * For transports that isolate callers: pings the dead nodes in the caller's request, when the `revive` schedule says
+   * so.
    */
   readonly probeInPassing: Effect.Effect<void>
   /**
-   * A node has refused to serve a key: see `Returned` in protocol/. Finds out whether the owner is back, and brings it up to date. Ends by
-   * `deadline`, in milliseconds of the monotonic clock.
+   * A node has refused to serve a key: see `Returned` in protocol/. Finds out whether the owner is back, and brings it
+   * up to date. Ends by `deadline`, in milliseconds of the monotonic clock.
    */
   readonly returned: (node: string, returned: string, deadline: number) => Effect.Effect<void>
 }
@@ -58,8 +59,8 @@ export const make = Effect.fnUntraced(function* (
       Effect.tap((dialect) =>
         settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
       ),
-      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But one that is to be
-      // emptied first, and refuses that, may return old values.
+      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But one that is
+      // to be emptied first, and refuses that, may return old values.
       Effect.catchIf(
         (fault) => settings.onRevival === "keep" && ClusterState.classify(fault) === "refusal",
         () => Effect.succeed(ref.current.nodes.get(node)?.dialect)

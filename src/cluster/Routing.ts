@@ -3,8 +3,8 @@ import * as Ring from "../ring/Ring.js"
 import * as ClusterState from "./ClusterState.js"
 
 /**
- * The destination of a command: a node, or why there is none. `"no leader"`: no leader is known; `"no node"`: no node is
- * live; `"gone"`: the only node that may serve the command is dead or not in the cluster.
+ * The destination of a command: a node, or why there is none. `"no leader"`: no leader is known; `"no node"`: no node
+ * is live; `"gone"`: the only node that may serve the command is dead or not in the cluster.
  */
 export type Route = ClusterState.NodeState | "no leader" | "no node" | "gone"
 
@@ -18,9 +18,9 @@ const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): Cluster
 }
 
 /**
- * The key's live owner; if that is a raft member and the command needs the leader, the leader. For a read, pass the time in
- * milliseconds of the monotonic clock: it only goes to a leader whose lease is still valid. A write needs no lease, because
- * followers reject it.
+ * The key's live owner; if that is a raft member and the command needs the leader, the leader. For a read, pass the
+ * time in milliseconds of the monotonic clock: it only goes to a leader whose lease is still valid. A write needs no
+ * lease, because followers reject it.
  */
 export const route = (
   self: ClusterState.ClusterState,
@@ -51,7 +51,9 @@ export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: st
   return dead
 }
 
-/** Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key. */
+/**
+ * Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key.
+ */
 export const isStandIn = (
   self: ClusterState.ClusterState,
   key: string,
@@ -63,8 +65,8 @@ export const isStandIn = (
   ownerOf(self, key) !== node
 
 /**
- * The node for a read while there is no leader: the key's live owner. If that was reset since the last leader was found, it
- * may lack entries, so another raft member is chosen.
+ * The node for a read while there is no leader: the key's live owner. If that was reset since the last leader was
+ * found, it may lack entries, so another raft member is chosen.
  */
 export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string): Route => {
   const owner = route(self, key, false)

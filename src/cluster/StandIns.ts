@@ -34,8 +34,9 @@ export const maxKeys = 10_000
 const concurrency = 64
 
 /**
- * The writes of a key, of which the latest is last, that have left an old value on their node: the node does not serve the key any
- * more, or another one took a later write. Not those on raft members: a delete there would be one in the whole cluster.
+ * The writes of a key, of which the latest is last, that have left an old value on their node: the node does not serve
+ * the key any more, or another one took a later write. Not those on raft members: a delete there would be one in the
+ * whole cluster.
  */
 const strays = (
   self: ClusterState.ClusterState,

@@ -22,22 +22,27 @@ import type { StateRef } from "./StateRef.js"
 export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
 
 export interface Suspicion {
-  /** Nodes of which a command failed, or did not end in time, and none has succeeded since: the next success must be reported. */
+  /**
+   * Nodes of which a command failed, or did not end in time, and none has succeeded since: the next success must be
+   * reported.
+   */
   readonly suspects: ReadonlySet<string>
   /**
-   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the check's ping.
+   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the check's
+   * ping.
    */
   readonly isSilent: (node: string) => boolean
   /** A command succeeded on the node. */
   readonly succeeded: (node: string) => Effect.Effect<void>
   /**
-   * An attempt on the node timed out. A ping is sent in parallel to the command's next attempt. If that also times out, and
-   * no late reply arrives meanwhile, the node is dead, and all attempts in flight on it end. Does not wait for the ping.
+   * An attempt on the node timed out. A ping is sent in parallel to the command's next attempt. If that also times out,
+   * and no late reply arrives meanwhile, the node is dead, and all attempts in flight on it end. Does not wait for the
+   * ping.
    */
   readonly unanswered: (node: string) => Effect.Effect<void>
   /**
-   * A command failed on the node, including all retries. `dialectUsed` is the dialect of the last attempt, if it was known.
-   * If this waits for a ping, the ping ends by `deadline`, in milliseconds of the monotonic clock.
+   * A command failed on the node, including all retries. `dialectUsed` is the dialect of the last attempt, if it was
+   * known. If this waits for a ping, the ping ends by `deadline`, in milliseconds of the monotonic clock.
    */
   readonly failed: (
     node: string,
@@ -111,7 +116,9 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
   }
 }
 
-/** How servers refuse a request in another dialect: v1 misses its fields, and does not know the commands of the others. */
+/**
+ * How servers refuse a request in another dialect: v1 misses its fields, and does not know the commands of the others.
+ */
 const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
 
 /** {@link Suspicion.failed} */
@@ -143,7 +150,8 @@ const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: V
   const checkSuspect = (node: string, fault: Fault, dialectUsed: Dialect | undefined, deadline: number) =>
     check(node, dialectUsed, deadline, {
       onFailure: (reason) => {
-        // A refusal is an answer. If there was not enough time to send the ping or to answer it, its failure proves nothing.
+        // A refusal is an answer. If there was not enough time to send the ping or to answer it, its failure proves
+        // nothing.
         const faultClass = ClusterState.classify(reason)
         const isNoProof = faultClass === "refusal" || faultClass === "local" || (isTimeout(reason) && !reason.isSilence)
         return isNoProof ? suspect(node, fault) : markDead(node, fault)
@@ -207,7 +215,10 @@ const makeChecks = Effect.fnUntraced(function* (
   const replies = repliesOf(connections)
   const checks = new Map<string, Check>()
 
-  /** A check that belongs to one caller may vanish with it, and then never ends by itself: ignore it after its time limit. */
+  /**
+   * A check that belongs to one caller may vanish with it, and then never ends by itself: ignore it after its time
+   * limit.
+   */
   const current = (node: string): Check | undefined => {
     const check = checks.get(node)
     if (check === undefined || connections.isolatesCallers !== true) return check

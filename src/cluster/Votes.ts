@@ -2,10 +2,15 @@
 import * as NodeAddress from "../model/NodeAddress.js"
 import * as ClusterState from "./ClusterState.js"
 
-/** A restarted member needs at least this many milliseconds to become the leader, with the configuration of real servers. */
+/**
+ * A restarted member needs at least this many milliseconds to become the leader, with the configuration of real
+ * servers.
+ */
 export const shortestElection = 1000
 
-/** For up to this many milliseconds, members may name a leader that is gone. Real servers notice after 1 to 2 seconds. */
+/**
+ * For up to this many milliseconds, members may name a leader that is gone. Real servers notice after 1 to 2 seconds.
+ */
 const followerTimeout = 3000
 
 /** A member's answer to a leader-only command. */
@@ -14,7 +19,9 @@ export interface Claim {
   readonly isEmpty: boolean
 }
 
-/** The last leader that was found, and how many milliseconds ago it stopped being known as the leader; 0 while it is. */
+/**
+ * The last leader that was found, and how many milliseconds ago it stopped being known as the leader; 0 while it is.
+ */
 export interface FormerLeader {
   readonly node: string
   readonly lostFor: number
@@ -59,11 +66,12 @@ export class Votes {
 }
 
 /**
- * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and lead a cluster of
- * its own. So a majority must name its host.
+ * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and
+ * lead a cluster of its own. So a majority must name its host.
  *
- * That is not enough for an empty member that was the leader before: for some seconds the others name it out of habit. It is believed
- * in the first second, when it cannot have been restarted and elected yet, and after three, when the others have noticed.
+ * That is not enough for an empty member that was the leader before: for some seconds the others name it out of habit.
+ * It is believed in the first second, when it cannot have been restarted and elected yet, and after three, when the
+ * others have noticed.
  */
 export const isBelieved = (
   state: ClusterState.ClusterState,

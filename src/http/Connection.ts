@@ -17,8 +17,8 @@ export interface HttpEndpoint extends Dialer {
   /** Counts the bytes that were read and written. */
   readonly onBytes: (read: number, written: number) => void
   /**
-   * A connection could not be made, was reset, was closed by the node without notice, or by this side because it was idle.
-   * Called before its requests fail.
+   * A connection could not be made, was reset, was closed by the node without notice, or by this side because it was
+   * idle. Called before its requests fail.
    */
   readonly onDisconnect: (isIdle: boolean) => void
 }
@@ -27,7 +27,10 @@ export interface HttpEndpoint extends Dialer {
 export interface Owner {
   readonly queue: RequestQueue
   readonly limit: RequestLimit
-  /** Grows whenever replies have been read, or {@link progressBytes} of one that someone waits for, on any of its connections. */
+  /**
+   * Grows whenever replies have been read, or {@link progressBytes} of one that someone waits for, on any of its
+   * connections.
+   */
   replyCount: number
   /** Whether the request checks that the node is alive: its reply is short, so that a long one is none. */
   readonly isUrgent: (request: PendingRequest) => boolean
@@ -47,7 +50,10 @@ export interface Owner {
 
 const readBytes = 64 * 1024
 
-/** This many bytes of a request or reply are progress. Fewer are not: a node that sends single bytes would never be late. */
+/**
+ * This many bytes of a request or reply are progress. Fewer are not: a node that sends single bytes would never be
+ * late.
+ */
 const progressBytes = 64 * 1024
 
 /** A reply is expected within this many times the node's average time. */
@@ -59,7 +65,10 @@ const measuredReplies = 16
 /** How long a connection is idle, in milliseconds, before the system probes whether the node is still there. */
 const keepAliveDelay = 30_000
 
-/** More requests than this go out in two writes: the node answers the first while the second is made, and neither side waits. */
+/**
+ * More requests than this go out in two writes: the node answers the first while the second is made, and neither side
+ * waits.
+ */
 const smallWrite = 32
 
 export class Connection {
@@ -76,7 +85,10 @@ export class Connection {
   private replies = 0
   /** The average time between the latest replies while requests are in flight, in milliseconds. */
   private interval = 0
-  /** Whether there has been a reply since the node was idle. The first one is not measured: it says little about the others. */
+  /**
+   * Whether there has been a reply since the node was idle. The first one is not measured: it says little about the
+   * others.
+   */
   private isMeasured = false
   /** The bytes written that have been counted. */
   private counted = 0
@@ -159,8 +171,8 @@ export class Connection {
   }
 
   /**
-   * How many more requests the node can answer in half an `attemptTimeout`. With more, a slow node answers all of them too
-   * late.
+   * How many more requests the node can answer in half an `attemptTimeout`. With more, a slow node answers all of them
+   * too late.
    */
   private get roomInTime(): number {
     const most = this.interval === 0 ? Number.POSITIVE_INFINITY : this.endpoint.attemptTimeout / 2 / this.interval
@@ -215,11 +227,11 @@ export class Connection {
 
   /**
    * Ends requests that have taken too long, and returns the earliest deadline in flight. An attempt times out after
-   * `attemptTimeout` without progress: no reply to it or to an earlier request, no {@link progressBytes} of a reply that someone
-   * waits for, no requests accepted by the socket. The connection then takes no more requests.
+   * `attemptTimeout` without progress: no reply to it or to an earlier request, no {@link progressBytes} of a reply
+   * that someone waits for, no requests accepted by the socket. The connection then takes no more requests.
    *
-   * So a long reply may take until its request's deadline. If it is not complete by then, it was no progress after all: its
-   * attempt has timed out, and so have those that waited behind it.
+   * So a long reply may take until its request's deadline. If it is not complete by then, it was no progress after all:
+   * its attempt has timed out, and so have those that waited behind it.
    */
   expire(tick: Tick): number {
     const { attemptTimeout } = this.endpoint
@@ -300,8 +312,8 @@ export class Connection {
   }
 
   /**
-   * Closes the connection if no request has used it for `idleTimeout` milliseconds. Returns when to look again: infinite once
-   * it is closed.
+   * Closes the connection if no request has used it for `idleTimeout` milliseconds. Returns when to look again:
+   * infinite once it is closed.
    */
   closeIfIdle(now: number, idleTimeout: number): number {
     if (!this.isReady || this.inFlight.length > 0) return now + idleTimeout
@@ -407,7 +419,9 @@ export class Connection {
     this.fail(this.isReady ? closedByNode : { ...closedByNode, reason: "Unreachable" })
   }
 
-  /** The node closes the connection. If it announced that, or requests are in flight, the node may have a request limit. */
+  /**
+   * The node closes the connection. If it announced that, or requests are in flight, the node may have a request limit.
+   */
   private noteLimit(announced: boolean): void {
     if (!this.closed && (announced || this.inFlight.length > 0)) this.owner.limit.closedAfter(this.replies, announced)
   }

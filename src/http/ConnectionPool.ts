@@ -4,9 +4,9 @@ import { RequestLimit } from "./RequestLimit.js"
 import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.js"
 
 /**
- * The connections to one node, and the requests that wait for them. The body of a request is made only when it is written.
- * Requests are written in order, as soon as a connection has fewer than `pipelining` requests in flight and its socket takes
- * bytes.
+ * The connections to one node, and the requests that wait for them. The body of a request is made only when it is
+ * written. Requests are written in order, as soon as a connection has fewer than `pipelining` requests in flight and
+ * its socket takes bytes.
  */
 export class ConnectionPool implements Owner {
   readonly queue = new RequestQueue()
@@ -113,8 +113,8 @@ export class ConnectionPool implements Owner {
   }
 
   /**
-   * Requests on one connection wait for each other. If the node answers some and not others, one without an answer would hold up
-   * all that follow: for a while, they are spread over more connections.
+   * Requests on one connection wait for each other. If the node answers some and not others, one without an answer
+   * would hold up all that follow: for a while, they are spread over more connections.
    */
   onBlocked(): void {
     this.isSpread = true

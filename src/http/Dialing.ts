@@ -17,9 +17,9 @@ export interface Dialer {
 const headStart = 250
 
 /**
- * One connection to a host that may have several addresses, of which some may be dead. They are tried in their order, each a little
- * after the last one or as soon as that has failed, and none is given up: the first that is ready wins. Node.js would drop each
- * address but the last after 250 ms.
+ * One connection to a host that may have several addresses, of which some may be dead. They are tried in their order,
+ * each a little after the last one or as soon as that has failed, and none is given up: the first that is ready wins.
+ * Node.js would drop each address but the last after 250 ms.
  */
 export class Dialing {
   private readonly sockets = new Set<Net.Socket>()

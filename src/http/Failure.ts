@@ -1,6 +1,6 @@
 /**
- * Why a request has no reply, with the reasons of `FailureReason`. `detail` is a few plain words, and never holds a part of a
- * request or reply.
+ * Why a request has no reply, with the reasons of `FailureReason`. `detail` is a few plain words, and never holds a
+ * part of a request or reply.
  */
 export interface Failure {
   readonly reason:

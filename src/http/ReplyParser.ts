@@ -1,9 +1,9 @@
 /**
  * A strict, incremental parser of pipelined HTTP/1.1 replies (RFC 9112), for the socket transport.
  *
- * It accepts only unambiguous replies: if the end of a reply were uncertain, the next one could answer the wrong request.
- * After the first violation, the connection must be closed. A body that is too large but of known length is not a violation: it
- * is read to its end, so that later replies are not lost.
+ * It accepts only unambiguous replies: if the end of a reply were uncertain, the next one could answer the wrong
+ * request. After the first violation, the connection must be closed. A body that is too large but of known length is
+ * not a violation: it is read to its end, so that later replies are not lost.
  */
 
 import { Buffer, constants, isAscii } from "node:buffer"
@@ -13,7 +13,9 @@ import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead
 export interface ReplyHandler {
   /** A whole reply, for the oldest request without one. What follows the connection's last one is not read. */
   readonly onReply: (status: number, body: string, isLast: boolean) => void
-  /** The reply that is being read is larger than it may be. Its body is discarded, and at its end `onReply` is called. */
+  /**
+   * The reply that is being read is larger than it may be. Its body is discarded, and at its end `onReply` is called.
+   */
   readonly onTooLarge: (detail: string) => void
 }
 
@@ -75,7 +77,9 @@ export class ReplyParser {
   /** Interim replies before the reply, then trailers after it. */
   private interimOrTrailers = 0
 
-  /** `maxBodyBytes` bounds each body. A larger one is discarded, or a violation if its end is unknown or too far away. */
+  /**
+   * `maxBodyBytes` bounds each body. A larger one is discarded, or a violation if its end is unknown or too far away.
+   */
   constructor(
     private readonly handler: ReplyHandler,
     maxBodyBytes: number
@@ -84,8 +88,8 @@ export class ReplyParser {
   }
 
   /**
-   * Parses what was read, and keeps no reference to the buffer. Returns the violation, if any: nothing more can be read from
-   * the connection.
+   * Parses what was read, and keeps no reference to the buffer. Returns the violation, if any: nothing more can be read
+   * from the connection.
    */
   push(read: Buffer): ReplyError | undefined {
     try {
@@ -101,9 +105,9 @@ export class ReplyParser {
   }
 
   /**
-   * The connection is closed, or broken if `isBroken`. That completes a body that lasts until then, and what has been read of a
-   * refusal (a status of 400 to 499): servers break the connection if they have not read all of the request that they refuse. Any
-   * other reply stays incomplete.
+   * The connection is closed, or broken if `isBroken`. That completes a body that lasts until then, and what has been
+   * read of a refusal (a status of 400 to 499): servers break the connection if they have not read all of the request
+   * that they refuse. Any other reply stays incomplete.
    */
   end(isBroken = false): void {
     const { status } = this.head
@@ -258,7 +262,8 @@ export class ReplyParser {
     const end = Math.min(chunk.length, at + this.remaining)
     const length = end - at
     if (!this.discarding && this.size + length > this.body.length) {
-      // Room for the announced size. At least doubled, so that a body of many small chunks is not copied with each of them.
+      // Room for the announced size. At least doubled, so that a body of many small chunks is not copied with each of
+      // them.
       const doubled = Math.min(2 * this.body.length, this.maxBodyBytes)
       const larger = Buffer.allocUnsafe(Math.max(this.size + this.remaining, doubled))
       this.body.copy(larger, 0, 0, this.size)

@@ -1,6 +1,6 @@
 /**
- * How many requests a connection to the node may carry, as observed so far: some servers close a connection after a certain
- * number of requests, with or without announcing it. Requests beyond the limit would be lost or sent twice.
+ * How many requests a connection to the node may carry, as observed so far: some servers close a connection after a
+ * certain number of requests, with or without announcing it. Requests beyond the limit would be lost or sent twice.
  */
 export class RequestLimit {
   /** Infinite until a connection was closed by the node while requests were in flight on it. */
@@ -16,7 +16,10 @@ export class RequestLimit {
     this.announced = announced
   }
 
-  /** A connection has had as many replies as the limit allows, and the last one does not close it. Returns whether that lifts it. */
+  /**
+   * A connection has had as many replies as the limit allows, and the last one does not close it. Returns whether that
+   * lifts it.
+   */
   isOutlived(): boolean {
     if (this.announced) this.lift()
     return this.announced

@@ -16,8 +16,8 @@ export type Payload = string | Uint8Array
 export interface Tick {
   readonly now: number
   /**
-   * Since when the process was blocked: a deadline that has passed meanwhile says nothing about the node. Infinite if it was
-   * not blocked.
+   * Since when the process was blocked: a deadline that has passed meanwhile says nothing about the node. Infinite if
+   * it was not blocked.
    */
   readonly blockedSince: number
 }
@@ -90,9 +90,9 @@ export class PendingRequest {
 const none: ReadonlyArray<string> = []
 
 /**
- * A request that a node must carry out after others, whose replies are not reported. All of them go into one write on one
- * connection, which the node serves in order. Where there is never room for so many, each is sent when the one before it is
- * answered. It stands in the pipeline once for each of them.
+ * A request that a node must carry out after others, whose replies are not reported. All of them go into one write on
+ * one connection, which the node serves in order. Where there is never room for so many, each is sent when the one
+ * before it is answered. It stands in the pipeline once for each of them.
  */
 export class LaterRequest extends PendingRequest {
   private sentInPart: RequestQueue | undefined
@@ -180,11 +180,11 @@ export class RequestQueue {
   }
 
   /**
-   * Takes the requests of the next write, `most` at most, and appends them to `inFlight`. Bodies are made now and not kept:
-   * garbage collections would copy strings that live until the reply. The node takes `interval` milliseconds for each
-   * request. One that would be answered too late, behind those in flight, is not sent, so that it does not delay others that
-   * can be answered. With nothing in flight, a request is always sent: the node may be faster now. One with {@link
-   * PendingRequest.earlier} requests may take more than `most`, up to the connection's `room`.
+   * Takes the requests of the next write, `most` at most, and appends them to `inFlight`. Bodies are made now and not
+   * kept: garbage collections would copy strings that live until the reply. The node takes `interval` milliseconds for
+   * each request. One that would be answered too late, behind those in flight, is not sent, so that it does not delay
+   * others that can be answered. With nothing in flight, a request is always sent: the node may be faster now. One with
+   * {@link PendingRequest.earlier} requests may take more than `most`, up to the connection's `room`.
    */
   take(most: number, now: number, inFlight: Deque<PendingRequest>, interval = 0, room = most): Packet | undefined {
     let requests = 0

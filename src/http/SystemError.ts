@@ -30,8 +30,8 @@ const isOutOfPorts = (error: object): boolean =>
   !error.address.includes(":")
 
 /**
- * Turns an error of the operating system, or of a library that wraps one, into the failure of a connection. `otherwise` is
- * the reason for codes that are not about connecting.
+ * Turns an error of the operating system, or of a library that wraps one, into the failure of a connection. `otherwise`
+ * is the reason for codes that are not about connecting.
  */
 export const failureOfSystemError = (error: unknown, otherwise: Failure["reason"] = "Reset"): Failure => {
   for (let cause = error, depth = 0; typeof cause === "object" && cause !== null && depth < 5; depth++) {

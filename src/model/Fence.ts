@@ -1,8 +1,8 @@
 import * as Option from "effect/Option"
 
 /**
- * What a server hands out before a program loads a value from its source. The loaded value is stored with it: if the key was written
- * meanwhile, by whomever, the value may be an old one, and the server refuses it.
+ * What a server hands out before a program loads a value from its source. The loaded value is stored with it: if the
+ * key was written meanwhile, by whomever, the value may be an old one, and the server refuses it.
  */
 export class Fence {
   /** Set when the server has refused the value: it is only for callers that began before the write. */
@@ -11,8 +11,8 @@ export class Fence {
   constructor(readonly text: string) {}
 
   /**
-   * Since when a node of this package knows of all writes, in milliseconds since the epoch; NaN for other servers. Where it has no
-   * stamp, one from before may have been lost.
+   * Since when a node of this package knows of all writes, in milliseconds since the epoch; NaN for other servers.
+   * Where it has no stamp, one from before may have been lost.
    */
   get since(): number {
     return Number.parseInt(this.text, 10)

@@ -15,9 +15,9 @@ import { escaped, shown } from "./shown.js"
 import { DurationLike, type ShortText } from "./Ttl.js"
 
 /**
- * How connections are encrypted if `protocol` is `"https"`, over sockets: other transports leave that to the platform. PEM texts,
- * not file names; in one line, as environment variables hold them, their line feeds are spelt `\n`. One that cannot be used is a
- * defect of the layer.
+ * How connections are encrypted if `protocol` is `"https"`, over sockets: other transports leave that to the platform.
+ * PEM texts, not file names; in one line, as environment variables hold them, their line feeds are spelt `\n`. One that
+ * cannot be used is a defect of the layer.
  *
  * @category options
  * @since 0.1.0
@@ -52,8 +52,8 @@ export interface GhostDBOptions {
    */
   readonly replicas?: number | undefined
   /**
-   * When to try the same node again after a failed attempt; its input is the failure. Consulted only once an attempt has
-   * failed. Default: twice, after about 20 and 40 ms.
+   * When to try the same node again after a failed attempt; its input is the failure. Consulted only once an attempt
+   * has failed. Default: twice, after about 20 and 40 ms.
    */
   readonly retry?: Schedule.Schedule<unknown, NodeFailure> | undefined
   /**
@@ -83,8 +83,9 @@ export interface GhostDBOptions {
    */
   readonly idleTimeout?: DurationLike | ShortText | undefined
   /**
-   * The most requests in flight on one connection, over sockets. Further requests wait in this client, in order; the time of their
-   * attempt has not begun. Default 256: enough for 25,000 commands a second with a node that is 10 ms away.
+   * The most requests in flight on one connection, over sockets. Further requests wait in this client, in order; the
+   * time of their attempt has not begun. Default 256: enough for 25,000 commands a second with a node that is 10 ms
+   * away.
    */
   readonly pipelining?: number | undefined
   /**
@@ -93,10 +94,10 @@ export interface GhostDBOptions {
    */
   readonly onRevival?: "keep" | "flush" | undefined
   /**
-   * Whether `put` overwrites. Published servers keep the old entry beside the new one, and later expire or evict both with it; so
-   * a `delete` goes out with each `put`. `false` saves that: for programs that never put a key again before it has expired or
-   * was deleted. Nodes of this package replace by themselves, in one request, unless `dialect` keeps the client from asking them.
-   * Default `true`.
+   * Whether `put` overwrites. Published servers keep the old entry beside the new one, and later expire or evict both
+   * with it; so a `delete` goes out with each `put`. `false` saves that: for programs that never put a key again before
+   * it has expired or was deleted. Nodes of this package replace by themselves, in one request, unless `dialect` keeps
+   * the client from asking them. Default `true`.
    */
   readonly overwrites?: boolean | undefined
   /** Sent with every request, for instance to an authenticating proxy. Default: none. */
@@ -137,8 +138,9 @@ export interface GhostDBOptions {
    */
   readonly pollInterval?: DurationLike | ShortText | undefined
   /**
-   * For how long a `GhostDBLive` waits for a nodes file or URL that is not there when the program starts; meanwhile, the log
-   * says so. `"0 seconds"` fails at once. With `failOpen`, the program does not wait: it starts without nodes. Default 15 seconds.
+   * For how long a `GhostDBLive` waits for a nodes file or URL that is not there when the program starts; meanwhile,
+   * the log says so. `"0 seconds"` fails at once. With `failOpen`, the program does not wait: it starts without nodes.
+   * Default 15 seconds.
    */
   readonly nodesTimeout?: DurationLike | ShortText | undefined
   /**

@@ -1,6 +1,6 @@
 /**
- * The errors of the package. Commands fail with {@link NoMoreServers} or {@link KeyError}, layers that read a nodes file
- * with {@link NodesFileError}.
+ * The errors of the package. Commands fail with {@link NoMoreServers} or {@link KeyError}, layers that read a nodes
+ * file with {@link NodesFileError}.
  */
 import * as Schema from "effect/Schema"
 import { escaped, quoted, shown } from "./shown.js"
@@ -18,8 +18,8 @@ import { escaped, quoted, shown } from "./shown.js"
  * - `ReplyTooLarge`: a reply of more than `maxReplyBytes`.
  * - `QueueTimeout`: the command's `deadline` passed while its request waited in this client, behind others for the
  *   node.
- * - `Overloaded`: this client could not send, or read the reply, in time: it is out of file descriptors, or its event loop
- *   was blocked.
+ * - `Overloaded`: this client could not send, or read the reply, in time: it is out of file descriptors, or its event
+ *   loop was blocked.
  *
  * The last four are not counted against the node, and neither is a refused request.
  *
@@ -64,9 +64,9 @@ export const NodeFailure = Schema.Struct({
   /** For people: a few words, such as the code of a system error. May be empty. */
   detail: Schema.String,
   /**
-   * The HTTP status, 400 to 499, of a reply that refuses this request: 401 for wrong credentials, 429 for too many requests.
-   * The node, or a proxy in front of it, is alive, so nothing is counted against it. 400 also stands for a node's
-   * `INVALID_REQUEST_ERR`. Absent in all other failures.
+   * The HTTP status, 400 to 499, of a reply that refuses this request: 401 for wrong credentials, 429 for too many
+   * requests. The node, or a proxy in front of it, is alive, so nothing is counted against it. 400 also stands for a
+   * node's `INVALID_REQUEST_ERR`. Absent in all other failures.
    */
   status: Schema.optionalWith(Schema.Number, { exact: true })
 })
@@ -90,7 +90,8 @@ export type Fault = Omit<NodeFailure, "node">
 const isSlowClient = (reason: FailureReason): boolean => reason === "QueueTimeout" || reason === "Overloaded"
 
 /**
- * Whether a failure's detail is about encryption, such as `ERR_SSL_WRONG_VERSION_NUMBER` or `SELF_SIGNED_CERT_IN_CHAIN`.
+ * Whether a failure's detail is about encryption, such as `ERR_SSL_WRONG_VERSION_NUMBER` or
+ * `SELF_SIGNED_CERT_IN_CHAIN`.
  *
  * @internal
  */

@@ -73,7 +73,9 @@ export interface GhostDBService extends DataCommands {
    * emptied.
    */
   readonly flush: Effect.Effect<FlushResult, NoMoreServers>
-  /** Asks every configured node, the dead ones included, and lists those that answer, in the order of the nodes file. */
+  /**
+   * Asks every configured node, the dead ones included, and lists those that answer, in the order of the nodes file.
+   */
   readonly ping: Effect.Effect<ReadonlyArray<string>>
   /**
    * The number of entries in a node; none if the node is not in the cluster or is a v1 server. For a raft member it is
@@ -93,13 +95,17 @@ export interface GhostDBService extends DataCommands {
 }
 
 /**
- * The service with every command. One that came after release 0.1.0 is optional in {@link GhostDBService}, since programs implement
- * that; here it is required, so that the compiler asks for it in each client and policy of this package.
+ * The service with every command. One that came after release 0.1.0 is optional in {@link GhostDBService}, since
+ * programs implement that; here it is required, so that the compiler asks for it in each client and policy of this
+ * package.
  */
 export type CompleteService = Required<GhostDBService>
 
 /** The commands on one key, none of them optional. */
 export type CompleteCommands = Required<DataCommands>
 
-/** Completes a service that a program may have written itself: a command that it lacks is made here of those that it has. */
+/**
+ * Completes a service that a program may have written itself: a command that it lacks is made here of those that it
+ * has.
+ */
 export const complete = (db: GhostDBService): CompleteService => db

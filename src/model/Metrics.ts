@@ -4,8 +4,8 @@ import * as Schema from "effect/Schema"
 const Count = Schema.optionalWith(Schema.Number, { default: () => 0, nullable: true })
 
 /**
- * System metrics of a node at the end of an interval: the Go runtime's `MemStats`, sizes in bytes. A field that the server
- * leaves out is 0, a missing `Timestamp` the empty string.
+ * System metrics of a node at the end of an interval: the Go runtime's `MemStats`, sizes in bytes. A field that the
+ * server leaves out is 0, a missing `Timestamp` the empty string.
  *
  * @category models
  * @since 0.1.0

@@ -60,10 +60,11 @@ export const DurationLike = { parse, toMillis: durationMillis } as const
 
 /**
  * How long an entry lives. A number is whole **seconds**, 1 or more, and -1 is forever; a `Duration`, or its text as in
- * `"5 minutes"` or `"5m"`, is rounded up to whole seconds. Anything else (a fraction, 0, NaN, more than 2^53-1) is a defect.
+ * `"5 minutes"` or `"5m"`, is rounded up to whole seconds. Anything else (a fraction, 0, NaN, more than 2^53-1) is a
+ * defect.
  *
- * GhostDB's own servers expire entries late: they look for those whose time is over every 300 seconds by default, and each read
- * restarts an entry's time.
+ * GhostDB's own servers expire entries late: they look for those whose time is over every 300 seconds by default, and
+ * each read restarts an entry's time.
  *
  * @category models
  * @since 0.1.0

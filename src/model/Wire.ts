@@ -52,8 +52,8 @@ export const withheld: Reply = { status: 0, body: "" }
 const maxLevels = 9_998
 
 /**
- * Whether a value is nested too deeply for published servers, which would carry out something else. `JSON.stringify` writes half as
- * many levels, or any number: that depends on the release of Node.js.
+ * Whether a value is nested too deeply for published servers, which would carry out something else. `JSON.stringify`
+ * writes half as many levels, or any number: that depends on the release of Node.js.
  */
 export const isTooDeep = (value: unknown): boolean => {
   try {

@@ -15,8 +15,8 @@ const stack = (): string => {
 }
 
 /**
- * Where the package was called, by the stack: its first frame outside the package, whose code is in modules or in the one file that
- * Node.js loads (`entries.mjs`). Empty if that is unknown, as in a program's own bundle.
+ * Where the package was called, by the stack: its first frame outside the package, whose code is in modules or in the
+ * one file that Node.js loads (`entries.mjs`). Empty if that is unknown, as in a program's own bundle.
  */
 const place = (): string => {
   const [, own = "", ...frames] = stack()

@@ -1,6 +1,7 @@
 /**
- * A value that all copies of this package in a process share, whatever their releases: a workspace may install two, and a hot reload
- * loads another. The name stands for the value's shape. A later release may add members; a change needs a new name.
+ * A value that all copies of this package in a process share, whatever their releases: a workspace may install two, and
+ * a hot reload loads another. The name stands for the value's shape. A later release may add members; a change needs a
+ * new name.
  */
 export const perProcess = <A>(name: string, make: () => A): A => {
   const id = Symbol.for(`effect-ghostdb/${name}`)

@@ -1,7 +1,7 @@
 /**
  * Watches a cluster from outside: each node is probed separately, with its own timeout, so that a frozen node delays no
- * other. State, dialect, round trip and entries are measured here. The rows of metrics come from the servers, and are fetched
- * when a new one can be available.
+ * other. State, dialect, round trip and entries are measured here. The rows of metrics come from the servers, and are
+ * fetched when a new one can be available.
  *
  * @example
  * import { Effect, Stream } from "effect"

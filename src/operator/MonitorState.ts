@@ -304,7 +304,8 @@ export const quantile = (values: ReadonlyArray<number>, q: number): number => {
 }
 
 /**
- * The minimum, the median and the 99th percentile of a node's last round trips, in milliseconds; `NaN` if there are none.
+ * The minimum, the median and the 99th percentile of a node's last round trips, in milliseconds; `NaN` if there are
+ * none.
  *
  * @category functions
  * @since 0.1.0

@@ -1,4 +1,6 @@
-/** Requests to single nodes, for monitors and operators of a cluster. Their results never change the state of a client. */
+/**
+ * Requests to single nodes, for monitors and operators of a cluster. Their results never change the state of a client.
+ */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -48,7 +50,10 @@ export interface Pong {
  */
 export interface Probe {
   readonly ping: (node: string) => Effect.Effect<Pong, Fault>
-  /** The number of entries on the node; none if the dialect has no such command. Of raft members, only the leader answers. */
+  /**
+   * The number of entries on the node; none if the dialect has no such command. Of raft members, only the leader
+   * answers.
+   */
   readonly nodeSize: (node: string, dialect: Dialect) => Effect.Effect<Option.Option<number>, Fault>
   /** Empties the node. Of raft members, only the leader can do it. */
   readonly flush: (node: string, dialect: Dialect) => Effect.Effect<FlushResult, Fault>
@@ -88,7 +93,9 @@ export const make = Effect.fnUntraced(function* ({
     detail: `no answer within ${Duration.format(Duration.decode(limit))}`
   }
 
-  /** Whether a node that has broken off an exchange over HTTP answers over TLS, if only to say that it trusts nobody. */
+  /**
+   * Whether a node that has broken off an exchange over HTTP answers over TLS, if only to say that it trusts nobody.
+   */
   const speaksTls = (node: string) =>
     transport.connect({ ...settings, protocol: "https", headers: {}, attemptTimeout: limit * 0.9 }).pipe(
       Effect.flatMap((encrypted) => request(encrypted, node, Dialects.ping)),

@@ -25,8 +25,8 @@ const distinct = <R extends Row>(all: ReadonlyArray<R>): ReadonlyArray<R> =>
   all.filter((row, i) => row.Timestamp !== all[i - 1]?.Timestamp)
 
 /**
- * The growth of a counter per second, from each row to the next. If a counter has decreased, the server was restarted and
- * counts from 0. `NaN` if a time is unknown.
+ * The growth of a counter per second, from each row to the next. If a counter has decreased, the server was restarted
+ * and counts from 0. `NaN` if a time is unknown.
  *
  * @category functions
  * @since 0.1.0

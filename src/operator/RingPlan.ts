@@ -206,7 +206,8 @@ export interface Evenness {
 }
 
 /**
- * How even the shares of these nodes are with each number of replicas. All clients of a cluster must use the same number.
+ * How even the shares of these nodes are with each number of replicas. All clients of a cluster must use the same
+ * number.
  *
  * @category functions
  * @since 0.1.0

@@ -35,8 +35,9 @@ export interface Greeting {
 }
 
 /**
- * The handshake: a {@link ping} that also asks whether the node replaces entries, and for a fence. Only a node that does takes notice,
- * and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never see them.
+ * The handshake: a {@link ping} that also asks whether the node replaces entries, and for a fence. Only a node that
+ * does takes notice, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never
+ * see them.
  */
 export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   command: "ping",

@@ -1,6 +1,6 @@
 /**
- * How nodes of this package learn what was written while they were away. A request for a key whose owners cannot be reached names
- * them; `server/node/Absences.ts` says what a node does with that.
+ * How nodes of this package learn what was written while they were away. A request for a key whose owners cannot be
+ * reached names them; `server/node/Absences.ts` says what a node does with that.
  */
 
 import type { Fault } from "../model/GhostDBError.js"

@@ -1,6 +1,6 @@
 /**
- * Keeps a loaded value from replacing a newer one. Before a program reads its source, it claims the key; the value is stored only if
- * what lay under the key then is still there. So a write by any program counts, and costs nothing more.
+ * Keeps a loaded value from replacing a newer one. Before a program reads its source, it claims the key; the value is
+ * stored only if what lay under the key then is still there. So a write by any program counts, and costs nothing more.
  *
  * A claim is a list: `MGET`, by which this package reads, takes it for a miss, and `SET` and `UNLINK` end it.
  */
@@ -36,7 +36,10 @@ class Script {
   }
 }
 
-/** What lies under the key, in a few characters: a claim, or the hash of an entry; nil for what is none of this package's. */
+/**
+ * What lies under the key, in a few characters: a claim, or the hash of an entry; nil for what is none of this
+ * package's.
+ */
 const look = `
 local kind = redis.call('TYPE', KEYS[1]).ok
 local found = nil
@@ -80,7 +83,9 @@ const isForbidden = (fault: Fault): boolean =>
 /** The claims of one client. */
 export class Claims {
   private readonly client = randomUUID()
-  /** Fences are good for the servers that gave them: one that takes over may have a claim that was removed elsewhere. */
+  /**
+   * Fences are good for the servers that gave them: one that takes over may have a claim that was removed elsewhere.
+   */
   private run = 0
   private count = 0
   isForbidden = false
@@ -91,7 +96,10 @@ export class Claims {
     this.run++
   }
 
-  /** Claims a key before its value is loaded; see {@link Shared.fences} for `isExact`. The reply is a fence, if there can be one. */
+  /**
+   * Claims a key before its value is loaded; see {@link Shared.fences} for `isExact`. The reply is a fence, if there
+   * can be one.
+   */
   claim(connection: ServerConnection, key: string, isExact: boolean, time: number, onReply: OnReply): void {
     const { client, run } = this
     const args = [`${mark}${client}:${this.count++}`, `${lifetime}`, ...(isExact ? ["exact"] : [])]
@@ -135,7 +143,10 @@ export class Claims {
     })
   }
 
-  /** The fence of a key that could not be claimed. In an outage it never holds: the value may be old when the server is back. */
+  /**
+   * The fence of a key that could not be claimed. In an outage it never holds: the value may be old when the server is
+   * back.
+   */
   afterFailure({ failures }: NoMoreServers): Fence | undefined {
     if (!failures.some(isForbidden)) return broken()
     this.isForbidden = true

@@ -1,7 +1,7 @@
 /**
- * What a client has written a moment ago. Replication does not wait for writes, and a server may start again from an older
- * snapshot: then it lacks the last ones, and answers with what they replaced. Whenever that is possible, these keys are doubtful:
- * each is compared with what was written before it is used, and removed if it is something else.
+ * What a client has written a moment ago. Replication does not wait for writes, and a server may start again from an
+ * older snapshot: then it lacks the last ones, and answers with what they replaced. Whenever that is possible, these
+ * keys are doubtful: each is compared with what was written before it is used, and removed if it is something else.
  */
 import { crc32 as crc32OfBytes } from "node:zlib"
 import type { JsonText } from "../model/Wire.js"
@@ -26,7 +26,9 @@ const size = 1 << 14
 /** Ends a key: no UTF-8 text has this byte. */
 const end = 0xff
 
-/** Writes of up to five seconds as bytes: the garbage collector would copy tens of thousands of strings again and again. */
+/**
+ * Writes of up to five seconds as bytes: the garbage collector would copy tens of thousands of strings again and again.
+ */
 class Chunk {
   private readonly bytes: Buffer
   private length = 0

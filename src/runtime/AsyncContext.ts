@@ -1,7 +1,7 @@
 /**
- * The `AsyncLocalStorage` context in which a program serves a request: there it keeps the user, the tenant, the trace. The
- * runtime hands it on to what is made in it (promises, timers, sockets). So what one request makes and another one wakes would
- * go on with the wrong one.
+ * The `AsyncLocalStorage` context in which a program serves a request: there it keeps the user, the tenant, the trace.
+ * The runtime hands it on to what is made in it (promises, timers, sockets). So what one request makes and another one
+ * wakes would go on with the wrong one.
  *
  * No import of `node:async_hooks`: this module also runs where it does not exist, and then does nothing.
  */
@@ -24,8 +24,8 @@ const lookUp = (): ResourceClass | undefined => {
 }
 
 /**
- * The context of no request. This module may be loaded in a request, which a resource made then would keep: its stores are
- * removed. They are the members that are not numbers, and the one with that name.
+ * The context of no request. This module may be loaded in a request, which a resource made then would keep: its stores
+ * are removed. They are the members that are not numbers, and the one with that name.
  */
 const makeOutside = (Resource: ResourceClass): Resource => {
   const outside = new Resource("effect-ghostdb")
@@ -53,6 +53,8 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
   return (a) => here.runInAsyncScope(f, undefined, a)
 }
 
-/** Calls `f` in the context of no request, for what outlives the one that needs it first: connections, timers, fibers. */
+/**
+ * Calls `f` in the context of no request, for what outlives the one that needs it first: connections, timers, fibers.
+ */
 export const outside = <A>(f: () => A): A =>
   nowhere === undefined ? f() : nowhere.runInAsyncScope(f, undefined, undefined)

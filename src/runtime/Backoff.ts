@@ -8,8 +8,8 @@ import * as Fibers from "./Fibers.js"
 /** The successive delays of a schedule. */
 export interface Backoff<In> {
   /**
-   * Waits for the schedule's next delay, but never beyond the deadline (milliseconds of the monotonic clock), and without an
-   * interruption. Returns false immediately if the schedule has ended.
+   * Waits for the schedule's next delay, but never beyond the deadline (milliseconds of the monotonic clock), and
+   * without an interruption. Returns false immediately if the schedule has ended.
    */
   readonly next: (input: In, deadline: number) => Effect.Effect<boolean>
   /** When the next delay ends, by the same clock, for callers that do not wait; undefined if the schedule has ended. */
@@ -17,8 +17,8 @@ export interface Backoff<In> {
 }
 
 /**
- * Runs a schedule from its start. A `ScheduleDriver` does the same, but by the wall clock, which may be changed, and always
- * sleeps for the whole delay. `delay` waits for this number of milliseconds, or less if something ends the wait.
+ * Runs a schedule from its start. A `ScheduleDriver` does the same, but by the wall clock, which may be changed, and
+ * always sleeps for the whole delay. `delay` waits for this number of milliseconds, or less if something ends the wait.
  */
 export const make = <In>(
   schedule: Schedule.Schedule<unknown, In>,

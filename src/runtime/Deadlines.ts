@@ -1,6 +1,6 @@
 /**
- * Ends waits at their deadlines. With tens of thousands of callers, a fiber and a timer for each would take more memory than
- * the callers.
+ * Ends waits at their deadlines. With tens of thousands of callers, a fiber and a timer for each would take more memory
+ * than the callers.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -14,8 +14,8 @@ import * as Fibers from "./Fibers.js"
 /** Callbacks at given times. */
 export interface Deadlines {
   /**
-   * Calls `late` at `deadline` (milliseconds of the monotonic clock), or up to one millisecond later if it shares a timer; immediately
-   * if that has passed. Returns a function that cancels it.
+   * Calls `late` at `deadline` (milliseconds of the monotonic clock), or up to one millisecond later if it shares a
+   * timer; immediately if that has passed. Returns a function that cancels it.
    */
   readonly add: (deadline: number, late: () => void) => () => void
 }
@@ -26,8 +26,8 @@ interface Timer {
 }
 
 /**
- * Starts without deadlines. After the scope closes, no callback runs. Callbacks of the same millisecond share a timer, unless they are
- * `isolated`.
+ * Starts without deadlines. After the scope closes, no callback runs. Callbacks of the same millisecond share a timer,
+ * unless they are `isolated`.
  */
 export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.Return<Deadlines, never, Scope.Scope> {
   const clock = yield* Effect.clock

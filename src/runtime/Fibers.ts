@@ -1,7 +1,7 @@
 /**
- * Effects and their fibers, as this version of Effect has them: which services a fiber has, who waits for a reply, and in which
- * `AsyncLocalStorage` context a fiber goes on, see {@link AsyncContext}. Effect resumes a fiber in the context of whoever wakes it. So a
- * wait that others end must go through this module, and so must a fiber that no caller owns.
+ * Effects and their fibers, as this version of Effect has them: which services a fiber has, who waits for a reply, and
+ * in which `AsyncLocalStorage` context a fiber goes on, see {@link AsyncContext}. Effect resumes a fiber in the context
+ * of whoever wakes it. So a wait that others end must go through this module, and so must a fiber that no caller owns.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -31,7 +31,10 @@ export const isTraced = (fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean =
 export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Clock =>
   Context.get(fiber.currentDefaultServices, Clock.Clock)
 
-/** Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command runs. */
+/**
+ * Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command
+ * runs.
+ */
 export const now = (clock: Clock.Clock): number => Number(clock.unsafeCurrentTimeNanos()) / 1e6
 
 /** The time of an event of a span, in nanoseconds since 1970. Durations are measured by another clock in Effect 4. */
@@ -89,8 +92,8 @@ export const withCaller: <A, E, R = never>(
   )
 
 /**
- * An effect that waits until it is resumed, and continues with the effect passed to `resume`, in the caller's own context. The
- * caller's fiber runs it once.
+ * An effect that waits until it is resumed, and continues with the effect passed to `resume`, in the caller's own
+ * context. The caller's fiber runs it once.
  */
 export const wait = <A, E>(
   _: Caller,

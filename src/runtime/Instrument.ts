@@ -19,7 +19,9 @@ export const counter = (name: string, description: string, labels: Labels = {}):
 export const upDownCounter = (name: string, description: string, labels: Labels): Metric.Metric.Counter<number> =>
   Metric.fromMetricKey(MetricKey.counter(name, { description }).pipe(labelled(labels)))
 
-/** The boundaries of a histogram. Reuse the same object: equal boundaries in different objects make different metrics. */
+/**
+ * The boundaries of a histogram. Reuse the same object: equal boundaries in different objects make different metrics.
+ */
 export const boundaries: (values: Iterable<number>) => MetricBoundaries.MetricBoundaries = MetricBoundaries.fromIterable
 
 /** Observations, counted in the buckets between the boundaries. */

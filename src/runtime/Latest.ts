@@ -7,8 +7,8 @@ import * as Stream from "effect/Stream"
 import * as Fibers from "./Fibers.js"
 
 /**
- * Like a `SubscriptionRef`, but the state is read without an Effect, an update needs no lock, a slow consumer causes no backlog, and
- * the streams end with the scope.
+ * Like a `SubscriptionRef`, but the state is read without an Effect, an update needs no lock, a slow consumer causes no
+ * backlog, and the streams end with the scope.
  */
 export interface Latest<S extends object> {
   readonly current: S

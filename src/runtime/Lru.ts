@@ -1,4 +1,7 @@
-/** A map with room for a limited number of entries, and for a limited sum of their sizes. The least recently used leave first. */
+/**
+ * A map with room for a limited number of entries, and for a limited sum of their sizes. The least recently used leave
+ * first.
+ */
 export class Lru<K, V> {
   // A Map keeps the order of insertion: the first entry is the least recently used.
   readonly #entries = new Map<K, V>()
@@ -36,7 +39,10 @@ export class Lru<K, V> {
     return value
   }
 
-  /** Stores a value as the most recently used. One that is larger than all the room is not stored: the key then has none. */
+  /**
+   * Stores a value as the most recently used. One that is larger than all the room is not stored: the key then has
+   * none.
+   */
   set(key: K, value: V): boolean {
     const size = this.sizeOf(key, value)
     const old = this.#entries.get(key)

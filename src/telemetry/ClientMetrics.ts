@@ -138,7 +138,7 @@ export const cacheAsideShared = /* @__PURE__ */ counter(
  * The counters of one store, `ghostdb.client.store.…` with the label `store`. `StoreStats` says what each counts.
  *
  * @category metrics
- * @since 0.2.0
+ * @since 0.1.0
  */
 export type StoreMetrics = Readonly<
   Record<
@@ -151,7 +151,7 @@ export type StoreMetrics = Readonly<
  * The counters of the store with this `name`. Times are in seconds.
  *
  * @category metrics
- * @since 0.2.0
+ * @since 0.1.0
  */
 export const store = (name: string): StoreMetrics => {
   const own = (what: string, description: string) =>

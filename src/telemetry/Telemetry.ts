@@ -115,8 +115,8 @@ export const batchRecorder = (operation: Operation, registry: Registry | undefin
 }
 
 /**
- * A class and not a literal, which V8 may take for long-lived: it would keep the counts of each batch until a full garbage
- * collection.
+ * A class and not a literal, which V8 may take for long-lived: it would keep the counts of each batch until a full
+ * garbage collection.
  */
 class BatchCounts implements BatchRecorder {
   private readonly outcomes = new Map<string, number>()
@@ -178,7 +178,9 @@ const memoizeNodes = <A>(make: (labels: Labels) => A) => {
   }
 }
 
-/** Requests sent to a node. Nodes after the first 2,000 of the process are counted together, as in OpenTelemetry's SDKs. */
+/**
+ * Requests sent to a node. Nodes after the first 2,000 of the process are counted together, as in OpenTelemetry's SDKs.
+ */
 export const attempts = memoizeNodes((labels) =>
   counter("ghostdb.client.attempts", "Requests sent to a node, retries included", labels)
 )

@@ -16,8 +16,8 @@ const holdsValue = (error: unknown): boolean =>
   Predicate.isTagged(error, "ParseError") && Predicate.isObject(error) && !changed.has(error)
 
 /**
- * The error of a decoder, whose message says what was expected and where, but not what was found: users log errors, and their
- * spans end with them. Its `issue` still has the value.
+ * The error of a decoder, whose message says what was expected and where, but not what was found: users log errors, and
+ * their spans end with them. Its `issue` still has the value.
  */
 export const withoutValue = (error: ParseResult.ParseError): ParseResult.ParseError => {
   if (changed.has(error)) return error
@@ -48,8 +48,9 @@ export const pretty = (cause: Cause.Cause<unknown>): string => {
 }
 
 /**
- * An effect with a span, which `inSpan` makes; what runs within the span goes through the guard. A tracer gets the result with
- * the end of a span: the guard keeps the value to itself, and all but the name of an error whose message holds a key or a value.
+ * An effect with a span, which `inSpan` makes; what runs within the span goes through the guard. A tracer gets the
+ * result with the end of a span: the guard keeps the value to itself, and all but the name of an error whose message
+ * holds a key or a value.
  */
 export const spanned = <A, E, R>(
   inSpan: (guard: (effect: Effect.Effect<A, E, R>) => Effect.Effect<void, E, R>) => Effect.Effect<void, E, R>

@@ -1,9 +1,9 @@
 /**
- * What a node knows of its last writes: whether a key was written since a fence was handed out. The value that a program loaded
- * meanwhile may then be an old one.
+ * What a node knows of its last writes: whether a key was written since a fence was handed out. The value that a
+ * program loaded meanwhile may then be an old one.
  *
- * It keeps a number for each group of keys, and no list of keys. If another key of the group was written, a value is refused for
- * nothing, and loaded once more.
+ * It keeps a number for each group of keys, and no list of keys. If another key of the group was written, a value is
+ * refused for nothing, and loaded once more.
  */
 import { KeyHash } from "./KeyHash.js"
 

@@ -1,6 +1,7 @@
 /**
- * The command `handover`, with which clients bring a node up to date that has been away: they fetch from the others what was written
- * for it, and tell it. It has its own documents, alike in all dialects. `protocol/Handover.ts` is the client's side.
+ * The command `handover`, with which clients bring a node up to date that has been away: they fetch from the others
+ * what was written for it, and tell it. It has its own documents, alike in all dialects. `protocol/Handover.ts` is the
+ * client's side.
  *
  * They speak of durations in milliseconds, so that no two clocks are compared.
  */
@@ -40,7 +41,9 @@ export const requestOf = (body: JsonText): Readonly<Record<string, unknown>> => 
   return isRecord(request) ? request : {}
 }
 
-/** The keys of stamps, which end the entries that were loaded until they were made. `cache/ReservedKeys.ts` makes them. */
+/**
+ * The keys of stamps, which end the entries that were loaded until they were made. `cache/ReservedKeys.ts` makes them.
+ */
 const stampKey = /^\u0001(?:tag|prefix|\w+-generation):/
 
 export const isStamp = (key: string): boolean => key.charCodeAt(0) === 1 && stampKey.test(key)

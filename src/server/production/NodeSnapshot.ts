@@ -1,4 +1,7 @@
-/** The snapshot of a node: read when it starts, written from time to time and when it ends, as long as the file is its own. */
+/**
+ * The snapshot of a node: read when it starts, written from time to time and when it ends, as long as the file is its
+ * own.
+ */
 
 import { randomUUID } from "node:crypto"
 import { access, constants, mkdir, rm } from "node:fs/promises"
@@ -41,13 +44,16 @@ export interface NodeSnapshot {
   readonly past: Past
   /** Must be told of each write. */
   readonly log: WriteLog
-  /** The node serves: from now on its entries are written, for the last time when the scope closes, with what it then knows. */
+  /**
+   * The node serves: from now on its entries are written, for the last time when the scope closes, with what it then
+   * knows.
+   */
   readonly begin: (known: (now: number) => Past) => Effect.Effect<void, never, Scope.Scope>
 }
 
 /**
- * How long the last snapshot may take, so that the process ends before its supervisor kills it, as examples/deploy has it. Gigabytes
- * take half a minute and more: on a cloud's disk, or as entries of a few bytes.
+ * How long the last snapshot may take, so that the process ends before its supervisor kills it, as examples/deploy has
+ * it. Gigabytes take half a minute and more: on a cloud's disk, or as entries of a few bytes.
  */
 const lastSnapshotTime = Duration.seconds(100)
 
@@ -202,7 +208,10 @@ export const make = ({
     if (owner === undefined) yield* restore
     yield* logged(checkOwner)
 
-    /** Begins to record the writes since the snapshot that is there: one for which that fails would bring back old values. */
+    /**
+     * Begins to record the writes since the snapshot that is there: one for which that fails would bring back old
+     * values.
+     */
     const record = (id: string) =>
       recordFor(id).pipe(
         Effect.map((made) => {

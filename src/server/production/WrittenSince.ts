@@ -1,9 +1,10 @@
 /**
- * Which keys were written since a snapshot, in a file beside it: a node that was killed leaves out their entries, which may be old.
+ * Which keys were written since a snapshot, in a file beside it: a node that was killed leaves out their entries, which
+ * may be old.
  *
- * A bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a write to the file, which the
- * system keeps when the process is killed. If the machine stopped as well, nobody knows how much of the file reached the disk: then
- * all keys count as written.
+ * A bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a write to the
+ * file, which the system keeps when the process is killed. If the machine stopped as well, nobody knows how much of the
+ * file reached the disk: then all keys count as written.
  */
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"

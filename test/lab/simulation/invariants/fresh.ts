@@ -31,7 +31,9 @@ const isRepeated = ({ executions, seen }: History, { read: [key, version] }: Old
   const [, , , answeredAt = 0, writer] = seen.writes.find((write) => write[0] === key && write[1] === version) ?? []
   const puts = executions.filter(({ command, process }) => command === "put" && process === writer)
   const own = puts.filter(({ time }) => time <= answeredAt).at(-1)
-  return puts.some((put) => put.time > answeredAt && put.key === own?.key && put.value === own?.value && put.isAbandoned)
+  return puts.some(
+    (put) => put.time > answeredAt && put.key === own?.key && put.value === own?.value && put.isAbandoned
+  )
 }
 
 /** Whether an old value is within the bounds of the promise, which `src/cache/README.md` lists. */

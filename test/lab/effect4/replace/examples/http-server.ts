@@ -1,6 +1,6 @@
 /**
- * An HTTP server whose routes are cached: a cached quote is served even while the service behind it is down. This example
- * requests a few quotes from itself, and then ends.
+ * An HTTP server whose routes are cached: a cached quote is served even while the service behind it is down. This
+ * example requests a few quotes from itself, and then ends.
  */
 import { createServer } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"

@@ -1,4 +1,7 @@
-/** Spans and metrics of the client, exported by OpenTelemetry: here to a server that prints them, in an app to a collector. */
+/**
+ * Spans and metrics of the client, exported by OpenTelemetry: here to a server that prints them, in an app to a
+ * collector.
+ */
 import { createServer } from "node:http"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Layer } from "effect"

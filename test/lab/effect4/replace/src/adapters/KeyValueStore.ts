@@ -25,15 +25,15 @@ export interface KeyValueStoreOptions {
 }
 
 /**
- * A store under a prefix of the cluster, in the same format as in the edition for Effect 3. It is a cache: nodes drop values when
- * they are full or restart.
+ * A store under a prefix of the cluster, in the same format as in the edition for Effect 3. It is a cache: nodes drop
+ * values when they are full or restart.
  * - `get` of bytes returns their base64, `getUint8Array` of a string its UTF-8.
  * - `clear` removes all values of this prefix, for all processes.
  * - `size`, `isEmpty`, `keys`, and `clearPrefix` with a prefix that is not empty, fail: GhostDB cannot list keys.
  * - `modify` is a `get` and a `set`, and not atomic.
- * - Failures are a `KeyValueStoreError` with its `method`, `key` and `cause`: a `NoMoreServers`, a `KeyError`, or none if the
- *   cluster does not store a value because it is over `maxRequestBytes`. If the client fails open, an outage counts as a miss,
- *   and a `set` is dropped.
+ * - Failures are a `KeyValueStoreError` with its `method`, `key` and `cause`: a `NoMoreServers`, a `KeyError`, or none
+ *   if the cluster does not store a value because it is over `maxRequestBytes`. If the client fails open, an outage
+ *   counts as a miss, and a `set` is dropped.
  */
 export const make = ({
   prefix,

@@ -23,11 +23,12 @@ export interface PersistenceOptions {
 }
 
 /**
- * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format as in the
- * edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all processes.
- * - A value that the cluster does not store, and an outage, is a `PersistenceError`. If the client fails open, an outage counts
- *   as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a failed `setMany` has
- *   already stored remain.
+ * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format
+ * as in the edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all
+ * processes.
+ * - A value that the cluster does not store, and an outage, is a `PersistenceError`. If the client fails open, an
+ *   outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a
+ *   failed `setMany` has already stored remain.
  */
 export const make = ({
   prefix = ""

@@ -1,9 +1,9 @@
 /**
- * Replaced because a fiber of Effect 4 has references, and a tracer only if one was provided; does not show whether it is
- * interrupted, while a canceller costs almost nothing; and keeps its own `AsyncLocalStorage` context, whoever resumes or interrupts
- * it. A fork still starts in the context of its caller. References have no rule for forks, so that forked fibers would inherit values.
- * An `Exit`, not an `Either`, is an effect, and is what schemas return. The time in nanoseconds is the wall clock's there, while the
- * sources measure by the monotonic clock.
+ * Replaced because a fiber of Effect 4 has references, and a tracer only if one was provided; does not show whether it
+ * is interrupted, while a canceller costs almost nothing; and keeps its own `AsyncLocalStorage` context, whoever
+ * resumes or interrupts it. A fork still starts in the context of its caller. References have no rule for forks, so
+ * that forked fibers would inherit values. An `Exit`, not an `Either`, is an effect, and is what schemas return. The
+ * time in nanoseconds is the wall clock's there, while the sources measure by the monotonic clock.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -27,7 +27,10 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
 
-/** Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command runs. */
+/**
+ * Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command
+ * runs.
+ */
 export const now = (clock: Clock.Clock): number => Number(clock.monotonicTimeNanosUnsafe()) / 1e6
 
 /** The time of an event of a span, in nanoseconds since 1970. */
@@ -87,7 +90,8 @@ export const withCaller = <A, E, R = never>(
 ): Effect.Effect<A, E, R> => Effect.withFiber((fiber) => f(fiber, { isWaiting: true }))
 
 /**
- * An effect that waits until it is resumed, and continues with the effect passed to `resume`. The caller's fiber runs it once.
+ * An effect that waits until it is resumed, and continues with the effect passed to `resume`. The caller's fiber runs
+ * it once.
  */
 export const wait = <A, E>(
   caller: Caller,

@@ -1,4 +1,6 @@
-/** Replaced because Effect 4 has no metric keys: a metric has attributes, and each update looks it up in the registry. */
+/**
+ * Replaced because Effect 4 has no metric keys: a metric has attributes, and each update looks it up in the registry.
+ */
 import * as Metric from "effect/Metric"
 
 export type Labels = Readonly<Record<string, string>>

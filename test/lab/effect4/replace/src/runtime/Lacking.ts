@@ -19,8 +19,8 @@ export const disconnect = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect
   )
 
 /**
- * Interrupts a fiber, if there is one, after the current code. Effect 4 would do it at once, and call the fiber's observers
- * before the next line runs.
+ * Interrupts a fiber, if there is one, after the current code. Effect 4 would do it at once, and call the fiber's
+ * observers before the next line runs.
  */
 export const interruptLater = (fiber: Fiber.Fiber<unknown, unknown> | undefined): void =>
   queueMicrotask(() => fiber?.interruptUnsafe())
@@ -33,7 +33,9 @@ const afterwards = Context.make(
   })
 )
 
-/** Opens a latch. Waiting fibers resume after the current code; Effect 4 would resume them before the next line runs. */
+/**
+ * Opens a latch. Waiting fibers resume after the current code; Effect 4 would resume them before the next line runs.
+ */
 export const openLater = (latch: Latch.Latch): void => {
   if (!latch.isOpen()) Effect.runForkWith(afterwards)(latch.open)
 }
@@ -65,7 +67,9 @@ export const mapAccumEffect =
       (state, value) => Effect.map(f(state, value), ([next, mapped]) => [next, [mapped]] as const)
     )
 
-/** Continues with another stream after a failure or a defect. Effect 4's `catchCause` would also catch an interruption. */
+/**
+ * Continues with another stream after a failure or a defect. Effect 4's `catchCause` would also catch an interruption.
+ */
 export const catchFailure =
   <E, B, E2, R2>(f: (cause: Cause.Cause<E>) => Stream.Stream<B, E2, R2>) =>
   <A, R>(self: Stream.Stream<A, E, R>): Stream.Stream<A | B, E2, R | R2> =>
