@@ -65,7 +65,8 @@ export const space = (
 
 /** Whether near caches must not hold the key, because only its current value matters. */
 export const isVolatile = (key: string): boolean =>
-  key.startsWith(lockPrefix) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
+  key.charCodeAt(0) === 1 &&
+  (key.startsWith(lockPrefix) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key))
 
 /** Whether the key is that of a stamp that usually does not exist: near caches also hold its absence. */
 export const isStamp = (key: string): boolean => key.startsWith(tagPrefix) || key.startsWith(prefixPrefix)

@@ -134,9 +134,11 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
         options === undefined ? freshness : Freshness.ofWrite(given, freshness, ofWrite<A>(given, options, name))
       return withClient(parts, (db) => run(db, own))
     })
-  const one = (name: string, write: typeof Writes.put) => (id: K, value: A, options?: unknown) =>
-    withOptions(name, id, options, (db, own) =>
-      ManyKeys.only(write(db, ManyKeys.oneByOne(db), entries, [{ key: keyOf(id), id, value }], own))
+  const put = (id: K, value: A, options?: unknown) =>
+    withOptions("put", id, options, (db, own) => Writes.putOne(db, entries, { key: keyOf(id), id, value }, own))
+  const add = (id: K, value: A, options?: unknown) =>
+    withOptions("add", id, options, (db, own) =>
+      ManyKeys.only(Writes.add(db, ManyKeys.oneByOne(db), entries, [{ key: keyOf(id), id, value }], own))
     )
   const many = (name: string, write: typeof Writes.put) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
     withOptions(name, undefined, { ...options }, (db, own) => {
@@ -146,8 +148,8 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       return Effect.map(results, (results) => ManyKeys.zip(distinct.keys(), results))
     })
   return {
-    put: one("put", Writes.put),
-    add: one("add", Writes.add),
+    put,
+    add,
     putMany: many("putMany", Writes.put),
     addMany: many("addMany", Writes.add)
   }

@@ -26,6 +26,9 @@ import * as Stamps from "./Stamps.js"
 import * as StoreStats from "./StoreStats.js"
 import * as Versions from "./Versions.js"
 
+/** Of values that were not loaded. */
+const given = { start: undefined, took: 0 }
+
 const write = <A, R>(
   db: GhostDBService,
   commands: ManyKeys.ManyKeys,
@@ -34,7 +37,7 @@ const write = <A, R>(
   values: ReadonlyArray<Keyed<A>>,
   freshness: Freshness.Freshness<A>
 ): Effect.Effect<Array<Either.Either<StoreResult, Errors>>, never, R> =>
-  Effect.flatMap(prepare(db, entries, values, freshness, { start: undefined, took: 0 }), (prepared) => {
+  Effect.flatMap(prepare(db, entries, values, freshness, given), (prepared) => {
     const results: Array<Either.Either<StoreResult, Errors>> = []
     const writes: Array<Prepared["entry"]> = []
     const places: Array<number> = []
@@ -86,6 +89,20 @@ export const put = <A, R>(
   freshness: Freshness.Freshness<A>
 ): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
   write(db, commands, "put", entries, values, freshness)
+
+/** {@link put} of one value, which has no results to sort. */
+export const putOne = <A, R>(
+  db: GhostDBService,
+  entries: Entries<A, R>,
+  one: Keyed<A>,
+  freshness: Freshness.Freshness<A>
+): Effect.Effect<StoreResult, Errors, R> =>
+  Effect.flatMap(prepare(db, entries, [one], freshness, given), ([exit]): Effect.Effect<StoreResult, Errors> => {
+    if (exit !== undefined && Exit.isFailure(exit)) return Effect.failCause(exit.cause)
+    if (exit?.value === undefined) return Effect.succeed("NOT_STORED")
+    const { key, ttl, value } = exit.value.entry
+    return reporting(db, [key], db.put<Json>(key, value, ttl))
+  })
 
 /**
  * {@link put} for keys without an entry. One that has expired or was invalidated, and a cached failure, is replaced.
