@@ -24,8 +24,11 @@ const maxCharacters = 4 * 1024 * 1024
 const maxOfAll = 1.5 * maxCharacters
 const checkedAfter = maxCharacters / 8
 
-/** How long a client has to tell an owner what was written, before another one does. */
-const lease = 2000
+/**
+ * How long a client has to tell an owner what was written, before another one does. If it fails or ends, the owner is
+ * not used for that long; if two tell it, the owner only drops those keys again.
+ */
+const leaseFor = (characters: number): number => 200 + (2000 * characters) / maxCharacters
 
 /** How often it asks a client to tell an owner what was written: the writer may have ended, or be cut off. */
 const reminderInterval = 500
@@ -135,14 +138,15 @@ export class Absences {
   lend(address: string, now: number): Takeover | undefined {
     const owner = this.#owner(address)
     const { lent } = owner
+    if (lent !== undefined && now < lent.until) return undefined
+    // The first client may only be slow: if it has all, its word still counts.
+    const id = lent !== undefined && owner.written?.size === 0 ? lent.id : ++this.#lent
     if (lent !== undefined) {
-      if (now < lent.until) return undefined
       if (lent.written === null) forget(owner)
       else for (const key of lent.written) add(owner, key)
     }
     const { characters, written } = owner
-    const id = ++this.#lent
-    owner.lent = written?.size === 0 ? undefined : { id, until: now + lease, written, characters }
+    owner.lent = written?.size === 0 ? undefined : { id, until: now + leaseFor(characters), written, characters }
     owner.written = new Set()
     owner.characters = 0
     return { id, written }

@@ -149,8 +149,8 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff(
     "a node serves before it was told what it missed",
     "src/server/CacheNode.ts",
-    "if (!handover.isSettled) return returned()",
-    ""
+    "if (!handover.isSettled) return returned()\n      if (absent",
+    "if (absent"
   ),
   switchedOff(
     "a stand-in does not record writes",
