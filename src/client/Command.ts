@@ -86,8 +86,8 @@ export const keyError = (key: string): KeyError | undefined => {
 
 /**
  * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses
- * the key: the command is not sent. A read from the leader renews its lease. A write to a stand-in without fences is
- * remembered, to be deleted there later; `write` makes its request, which shows whether it is too large to be sent.
+ * the key: the command is not sent. A read from the leader renews its lease. A write to a stand-in that may have no
+ * fences is remembered, to be deleted there later; `write` makes its request, which shows whether it is too large.
  */
 export const prepare = (
   { cluster, protocols, settings }: Environment,
@@ -97,7 +97,7 @@ export const prepare = (
   now: number,
   write: ToRequest<unknown> | undefined
 ): Protocol.Protocol | undefined => {
-  const protocol = protocols[to?.fences === true ? "fenced" : "plain"][dialect]
+  const protocol = protocols[to?.fences === false ? "plain" : "fenced"][dialect]
   if (key === "" && !protocol.allowsEmptyKey) return undefined
   if (to === undefined) return protocol
   if (dialect === "raft") {
@@ -105,15 +105,15 @@ export const prepare = (
     return protocol
   }
   if (cluster.state.current.counts.dead === 0) return protocol
-  if (to.fences === true) return cluster.protocolFor(protocol, to, key)
   if (
+    to.fences !== true &&
     write !== undefined &&
     Routing.isStandIn(cluster.state.current, key, to) &&
     oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
   ) {
     cluster.writing(key, to.node)
   }
-  return protocol
+  return cluster.protocolFor(protocol, to, key)
 }
 
 // Requests and replies

@@ -136,7 +136,7 @@ export const make = (
 
   /** The first client asks all nodes; the others only those that they have used, perhaps after that. */
   const handOver = Effect.fnUntraced(function* (owner: string, terms: Terms) {
-    if (ref.current.nodes.get(owner)?.fences !== true) return
+    if (ref.current.nodes.get(owner)?.fences === false) return
     const { standIns } = absenceOf(owner)
     const isBehind = yield* ask(owner, Messages.isBehind(awayFor(owner)))
     const others = ref.current.nodes.states.filter(
@@ -189,7 +189,7 @@ export const make = (
       ),
     protocolFor: (protocol, { fences, node }, key) => {
       const state = ref.current
-      if (state.counts.dead === 0 || fences !== true || protocol.dialect === "raft") return protocol
+      if (state.counts.dead === 0 || fences === false || protocol.dialect === "raft") return protocol
       const owners =
         key === undefined
           ? state.nodes.states.flatMap(({ death, node }) => (death === undefined ? [] : [node]))

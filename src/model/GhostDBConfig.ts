@@ -110,7 +110,6 @@ export interface GhostDBOptions {
   readonly maxReplyBytes?: number | undefined
   /**
    * The dialect of the nodes; `"auto"` finds it by a ping at a node's first use and at each revival. Default `"auto"`.
-   * Leave it so for nodes of this package: without that ping, one that returns may serve what was replaced meanwhile.
    */
   readonly dialect?: Dialect | "auto" | undefined
   /**

@@ -17,9 +17,12 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
 /** The same for nodes of this package, which have fences. */
 export const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
-/** The protocol of a node that has said whether it has fences. */
+/**
+ * The protocol of a node. With a configured dialect it is not asked whether it has fences, and gets the requests of one
+ * that does: other servers ignore the members that they do not know.
+ */
 export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
-  (hasFences === true ? fenced : protocols)[dialect]
+  (hasFences === false ? protocols : fenced)[dialect]
 
 const isV2 = Schema.is(envelopes.v2)
 

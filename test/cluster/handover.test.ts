@@ -1,6 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule, TestClock } from "effect"
-import { CacheNode, Client, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
+import { CacheNode, Client, type Dialect, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
+import { Absences } from "../../src/server/node/Absences.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
@@ -14,19 +15,26 @@ const getAll = (db: GhostDBService) => Effect.forEach(keys, db.get)
 const values = (found: ReadonlyArray<Option.Option<unknown>>) => new Set(found.flatMap((one) => Option.toArray(one)))
 
 /** A cluster without a client that would notice anything on its own, and a node that owns some of the keys. */
-const world = Effect.gen(function* () {
-  const cluster = yield* TestCluster
-  const owner = Ring.owner(Ring.make(cluster.nodes, { replicas }), keys[0]!)!
-  const others = cluster.nodes.filter((node) => node !== owner)
-  const isOwn = (key: string) => Ring.owner(Ring.make(cluster.nodes, { replicas }), key) === owner
-  return { cluster, isOwn, owner, others, client: cluster.client(options) }
-})
+const worldOf = (dialect: Dialect | "auto") =>
+  Effect.gen(function* () {
+    const cluster = yield* TestCluster
+    const owner = Ring.owner(Ring.make(cluster.nodes, { replicas }), keys[0]!)!
+    const others = cluster.nodes.filter((node) => node !== owner)
+    const isOwn = (key: string) => Ring.owner(Ring.make(cluster.nodes, { replicas }), key) === owner
+    return { cluster, isOwn, owner, others, client: cluster.client({ ...options, dialect }) }
+  })
 
 const run = <A, E>(dialect: "v1" | "v2", test: Effect.Effect<A, E, TestCluster | import("effect").Scope.Scope>) =>
   test.pipe(Effect.scoped, Effect.provide(TestCluster.layer({ dialect, client: { metrics: false } })))
 
-for (const dialect of ["v1", "v2"] as const) {
-  describe(`a ${dialect} node that was away, with the entries that it had`, () => {
+for (const [dialect, configured] of [
+  ["v1", "auto"],
+  ["v2", "auto"],
+  ["v1", "v1"],
+  ["v2", "v2"]
+] as const) {
+  const world = worldOf(configured)
+  describe(`a ${dialect} node that was away with its entries, for clients with dialect: "${configured}"`, () => {
     it.effect("serves nothing that was replaced meanwhile, though who replaced it has ended", () =>
       run(
         dialect,
@@ -142,6 +150,24 @@ for (const dialect of ["v1", "v2"] as const) {
       )
     )
 
+    it.effect("is emptied by such a flush too if its stand-ins have restarted, and forgotten its return", () =>
+      run(
+        dialect,
+        Effect.gen(function* () {
+          const { client, cluster, others, owner } = yield* world
+          const [unaware, other] = [yield* client, yield* client]
+          yield* cluster.stop(owner)
+          yield* getAll(unaware)
+          yield* cluster.start(owner, { keep: true })
+          yield* putAll(other, "old")
+          yield* TestClock.adjust("1 second")
+          for (const node of others) yield* Effect.zipRight(cluster.stop(node), cluster.start(node))
+          expect(yield* unaware.flush).toBe("FLUSHED")
+          expect(yield* other.get(keys[0]!)).toEqual(Option.none())
+        })
+      )
+    )
+
     it.effect("drops them if a node that stood in has lost what it knew", () =>
       run(
         dialect,
@@ -181,3 +207,28 @@ it.scoped("a node learns from other clients what one wrote that could not reach 
     expect(values(yield* getAll(reader))).toEqual(new Set(["new"]))
   })
 )
+
+describe("what a client has fetched for an owner, and has not passed on", () => {
+  const lent = (count: number) => {
+    const absences = new Absences()
+    for (let i = 0; i < count; i++) absences.wrote("a 0", `key:${i}`, 0)
+    return { absences, first: absences.lend("a", 0)! }
+  }
+
+  it("goes to the next client soon if it is little, and later if it is much", () => {
+    expect(lent(3).absences.lend("a", 100)).toBeUndefined()
+    expect(lent(3).absences.lend("a", 300)?.written?.size).toBe(3)
+    expect(lent(90_000).absences.lend("a", 1500)).toBeUndefined()
+    expect(lent(90_000).absences.lend("a", 2500)?.written?.size).toBe(90_000)
+  })
+
+  it("counts as told when the slow client reports, unless more was fetched since", () => {
+    for (const isMore of [false, true]) {
+      const { absences, first } = lent(3)
+      if (isMore) absences.wrote("a 0", "key:0", 10)
+      absences.lend("a", 3000)
+      absences.told("a", first.id)
+      expect(absences.isIdle).toBe(!isMore)
+    }
+  })
+})
