@@ -88,6 +88,7 @@ export class Network {
 /** One direction of a connection: messages arrive in order, each after the link's delay. */
 class Channel {
   private lastAt = 0
+  private isBroken = false
   private held: Array<() => void> = []
   private readonly resume = () => {
     const { held } = this
@@ -105,12 +106,15 @@ class Channel {
   ) {}
 
   send(arrive: () => void): void {
+    // TCP delivers nothing beyond a gap.
+    if (this.isBroken) return
     if (this.held.length > 0 || this.link.cut[this.direction] > 0) {
       this.held.push(arrive)
       this.link.healed.add(this.resume)
       return
     }
     if (this.network.random.chance(this.link.loss[this.direction])) {
+      this.isBroken = true
       this.lost()
       return
     }

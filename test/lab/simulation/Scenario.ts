@@ -5,6 +5,8 @@ import type { Garbage } from "./SimulatedNode.js"
 
 /** A client and its options. Times are in milliseconds. */
 export interface ClientPlan {
+  /** Absent if it asks the nodes. */
+  readonly dialect?: Dialect
   readonly name: string
   readonly startsAt: number
   readonly attemptTimeout: number

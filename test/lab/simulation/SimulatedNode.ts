@@ -23,8 +23,16 @@ export interface Execution {
   readonly answer: string | undefined
   readonly status: number
   readonly message: string | undefined
+  /** The request of a `handover`. */
+  readonly handover: Handover | undefined
   /** Whether the client had given up the connection. */
   readonly isAbandoned: boolean
+}
+
+interface Handover {
+  readonly Written?: ReadonlyArray<string> | null
+  readonly IsBack?: boolean
+  readonly Known?: number
 }
 
 /** A request that a node received while it was frozen, or that it answered with garbage. */
@@ -73,6 +81,7 @@ interface Keyed {
 interface Document extends Keyed {
   readonly Gobj?: Keyed
   readonly Message?: string
+  readonly Returned?: string
 }
 
 /** The parts of a request or a reply that the invariants need. */
@@ -283,7 +292,7 @@ export class SimulatedNode {
     }
     const { Key: key, Value: value } = read(body)
     const reply = this.cache.unsafeHandle(command, body, this.clock.unsafeCurrentTimeMillis())
-    const { Message: message, Value: answer } = read(reply.body)
+    const { Message: message, Returned: returned, Value: answer } = read(reply.body)
     this.executed({
       time: this.time.now,
       node: this.address,
@@ -293,7 +302,13 @@ export class SimulatedNode {
       value: this.jsonOf(value),
       answer: this.jsonOf(answer),
       status: reply.status,
-      message,
+      message:
+        command === "handover"
+          ? `${body} ${reply.body.trim()}`
+          : returned === undefined
+            ? message
+            : `Returned ${returned}`,
+      handover: command === "handover" ? JSON.parse(body) : undefined,
       isAbandoned: connection.socket.destroyed
     })
     const closesAfter = this.behaviour.closesAfter

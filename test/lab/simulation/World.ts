@@ -191,6 +191,7 @@ class Member {
       leaderLease: Duration.millis(plan.leaderLease),
       idleTimeout: Duration.millis(plan.idleTimeout),
       failover: plan.failover,
+      dialect: plan.dialect,
       metrics: false,
       revive
     } as const

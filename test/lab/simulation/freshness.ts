@@ -120,17 +120,19 @@ export const generate = (seed: number): Scenario => {
     })
   }
   operations.push(...lastReads(clients, [...new Set(keys)], worksAt, operations.length))
+  const faults = [
+    ...troublesOf(seed, { clients, nodes }, span),
+    ...(random.chance(0.5) ? faultsOf(seed, nodes, clients, healedAt) : [])
+  ]
+  const isDialectFixed = faults.every(({ _tag }) => _tag !== "upgraded")
   return {
     seed,
     replicas: 20,
     raft: { electionTime: 1000, leaseTime: 500, replicationDelay: 20 },
     nodes,
-    clients,
+    clients: clients.map((plan) => (isDialectFixed && random.chance(0.2) ? { ...plan, dialect } : plan)),
     operations,
-    faults: [
-      ...troublesOf(seed, { clients, nodes }, span),
-      ...(random.chance(0.5) ? faultsOf(seed, nodes, clients, healedAt) : [])
-    ],
+    faults,
     healedAt,
     worksAt,
     closedAt: worksAt + 10_000

@@ -1,4 +1,5 @@
 /** Promises about values that are read and written. */
+import { keptForOthers } from "../../../../src/server/node/Absences.js"
 import type { Execution } from "../SimulatedNode.js"
 import { isTroubled, troubles } from "../Troubles.js"
 import { attemptOf, type Entry, type History } from "../World.js"
@@ -63,6 +64,25 @@ const isOneLife = (history: History, read: Entry, last: Entry, key: string): boo
   return !lost.some((time) => time >= from - 1 && time <= until)
 }
 
+/**
+ * Whether the node that served both had to drop the entry, which may have been replaced elsewhere: it was told so; or it
+ * stood in for a node that has returned; or it was away while another one, which may have stood in, had trouble too.
+ */
+const isHandedOver = (history: History, read: Entry, last: Entry, key: string): boolean => {
+  const [from, until] = [last.began, read.ended ?? read.began]
+  const served = ownerThroughout(history, read.operation.client, key, from, until)
+  const standsIn = served !== ownerByFile(history, key)
+  return history.executions.some(({ handover, node, process, time }) => {
+    if (handover === undefined || node !== served || time < from || time > until) return false
+    const { IsBack, Known, Written } = handover
+    if (Written !== undefined) return Written?.some((one) => one === key || (standsIn && one === keptForOthers)) ?? true
+    if (Known === undefined) return standsIn && IsBack === true
+    const isUnsure = (other: string) =>
+      other !== node && isTroubled(troubles(history.scenario), process, other, 0, time)
+    return standsIn || [...history.nodes.keys()].some(isUnsure)
+  })
+}
+
 /** How long a client may read from a deposed leader, in milliseconds: for a lease, until it asks again. */
 const leaderIsKnownAfter = 8000
 
@@ -119,6 +139,7 @@ export const aReadIsNotOlderThanTheLastAcknowledgedWrite: Invariant = (history) 
       if (value === undefined || last === undefined) return []
       if (flushes.some((time) => time >= last.began && time <= (read.ended ?? read.began))) return []
       if (!(isReplica ? isOneLeadership(history, read, last) : isOneLife(history, read, last, key))) return []
+      if (value === null && isHandedOver(history, read, last, key)) return []
       return isExplained(history, writes, last, value) ? [] : [`${line(read)}, after ${line(last)}`]
     })
   })
