@@ -48,7 +48,8 @@ const jsonHead = (length: number): string => {
   const known = jsonHeads[length]
   if (known !== undefined) return known
   const head = replyHead(200, jsonType, length)
-  if (length < jsonHeads.length) jsonHeads[length] = head
+  // A copy is one piece, where each write of the original would put its parts together.
+  if (length < jsonHeads.length) jsonHeads[length] = structuredClone(head)
   return head
 }
 
@@ -269,8 +270,9 @@ export class Pipeline {
 
   /** The head at this place, {@link unfinished}, or undefined if it is not a usual one. */
   private headAt(text: string, at: number): RequestHead | undefined {
-    // Most heads are the same as the one before.
-    if (this.lastHead !== undefined && text.startsWith(this.lastHead.text, at)) return this.lastHead
+    // Most heads are the same as the one before. V8's `startsWith` would compare them character by character.
+    const { lastHead } = this
+    if (lastHead !== undefined && text.slice(at, at + lastHead.text.length) === lastHead.text) return lastHead
     const end = text.indexOf(endOfHead, at)
     if (end === -1) {
       const isUsual = text.length - at <= maxHeadLength && "POST /".startsWith(text.slice(at, at + 6))
