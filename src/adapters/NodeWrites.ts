@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { Line } from "../cache/Door.js"
-import { parse } from "../model/Wire.js"
+import { parse } from "../model/JsonCodec.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 /** For how long a reply is trusted, in milliseconds from when its request was sent. */

@@ -1,4 +1,5 @@
 /** Resolves a batch of requests, identified by their keys, with a cache in front. */
+
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -6,7 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import * as Calls from "../cache/Calls.js"
-import * as Fences from "../cache/Fences.js"
+import * as ManyKeys from "../cache/ManyKeys.js"
 import * as Marks from "../cache/Marks.js"
 import * as Outage from "../cache/Outage.js"
 import * as PerClient from "../cache/PerClient.js"
@@ -69,7 +70,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
       return { request, key, call: calls.watch(key), fence }
     })
     yield* Effect.gen(function* () {
-      const fences = ttl === 0 ? [] : yield* Fences.of(db, begun, false)
+      const fences = ttl === 0 ? [] : yield* ManyKeys.fences(db, begun, false)
       const start = yield* Marks.begin(db, ttl === 0 || missing.length === unserved.size ? [] : stamps)
       const results = new Map(yield* ask(missing))
       const found = begun.flatMap((one, at) => {

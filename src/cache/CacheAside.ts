@@ -14,13 +14,13 @@ import * as Fence from "../model/Fence.js"
 import { KeyError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import * as JsonCodec from "../model/JsonCodec.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import type { CacheEvent } from "./CacheEvents.js"
 import * as Calls from "./Calls.js"
 import * as Entries from "./Entries.js"
 import type { Found } from "./EntryFormat.js"
-import * as ExactJson from "./ExactJson.js"
 import type { Freshness } from "./Freshness.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
@@ -290,7 +290,7 @@ const judgeEntry = <A, E, R>(
   isOwn: boolean
 ): Effect.Effect<Step<A, E>, never, R> => {
   const { clock, entries, freshness, source } = caller
-  if (!isOwn) ExactJson.freeze(found.json)
+  if (!isOwn) JsonCodec.freeze(found.json)
   const decide = (random: number) => Entries.decide(entries, freshness, found, clock, source.isMany, random)
   return Effect.matchCauseEffect(freshness.refreshAhead > 0 ? Effect.flatMap(Random.next, decide) : decide(1), {
     onFailure: (cause) => Effect.succeed(answer<A, E>(Exit.failCause(cause))),
@@ -311,7 +311,7 @@ const judgeEntry = <A, E, R>(
 /** Whoever loaded a value gets the value itself, the others get copies. */
 const copyOf = <A, R>(entries: Entries.Entries<A, R>, key: string, ran: { readonly value: A; readonly json?: Json }) =>
   Effect.flatMap(ran.json === undefined ? entries.encode(key, ran.value) : Effect.succeed(ran.json), (json) => {
-    ExactJson.freeze(json)
+    JsonCodec.freeze(json)
     return entries.decode(json)
   })
 

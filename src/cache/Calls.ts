@@ -13,10 +13,12 @@ import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
 import type { Fence } from "../model/Fence.js"
+import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CallState from "./CallState.js"
 import { type Door, type Guest, type Shared, version, type Write, type WriteOptions } from "./Door.js"
 import * as Intent from "./Intent.js"
+import * as ManyKeys from "./ManyKeys.js"
 import * as PerClient from "./PerClient.js"
 
 /** What a call is: it reads the entry, loads a value that is missing, or one that is to replace an old one. */
@@ -173,6 +175,26 @@ export const of: (door: Door) => Calls = /* @__PURE__ */ PerClient.slot((shared)
   shared.guests.push(calls)
   return calls
 })
+
+/** Stores entries, of which some may have fences. A service written by hand has no argument for those. */
+export const putFenced = (
+  db: GhostDBService,
+  entries: ReadonlyArray<ManyKeys.Entry>
+): ReturnType<ManyKeys.ManyKeys["put"]> => {
+  const many = ManyKeys.of(db)
+  if (many.isByHand !== true) return many.put(entries)
+  const calls = of(PerClient.of(db))
+  return Effect.acquireUseRelease(
+    Effect.sync(() =>
+      entries.flatMap(({ fence, key }) => (fence === undefined ? [] : { call: calls.watch(key), fence }))
+    ),
+    (fenced) => calls.store(fenced, () => many.put(entries)),
+    (fenced) =>
+      Effect.sync(() => {
+        for (const { call } of fenced) calls.end(call)
+      })
+  )
+}
 
 /** The work in flight of one client. */
 export class Calls implements Guest {
@@ -350,14 +372,26 @@ export class Calls implements Guest {
     owned(call).state = CallState.refuse(call.state)
   }
 
-  /** Stores the values of calls together: `store` gets those whose keys were not written meanwhile. */
+  /** Stores the entries of calls together, unless their keys were written meanwhile. The answers are by key. */
+  put(
+    db: GhostDBService,
+    results: ReadonlyArray<Stored & { readonly entry: ManyKeys.Entry }>
+  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<StoreResult>>> {
+    const { put, putLoaded } = ManyKeys.of(db)
+    const write = (wanted: typeof results) => {
+      const entries = wanted.map(({ entry, fence }) => ({ ...entry, fence }))
+      const keys = entries.map(({ key }) => key)
+      return Effect.map((putLoaded ?? put)(entries), (answers) => ManyKeys.zip(keys, answers))
+    }
+    return putLoaded === undefined ? this.store(results, write) : this.#whileStoring(results, write)
+  }
+
+  /** {@link put} by any commands, through any decorators: the client learns from their intent what they are. */
   store<C extends Stored, A, E, R>(
     results: ReadonlyArray<C>,
     store: (wanted: ReadonlyArray<C>) => Effect.Effect<A, E, R>
   ): Effect.Effect<A, E, R> {
-    return Effect.suspend(() => {
-      const wanted = results.filter(({ call }) => CallState.isWanted(call.state))
-      this.loaded(wanted)
+    return this.#whileStoring(results, (wanted) => {
       const fences = new Map(wanted.map(({ call, fence }) => [call.key, fence]))
       const storing = { client: this.shared, fences, isOver: false }
       return Effect.ensuring(
@@ -365,6 +399,21 @@ export class Calls implements Guest {
         Effect.sync(() => {
           // A wrapper of the client may leave fibers behind that write later.
           storing.isOver = true
+        })
+      )
+    })
+  }
+
+  #whileStoring<C extends Stored, A, E, R>(
+    results: ReadonlyArray<C>,
+    store: (wanted: ReadonlyArray<C>) => Effect.Effect<A, E, R>
+  ): Effect.Effect<A, E, R> {
+    return Effect.suspend(() => {
+      const wanted = results.filter(({ call }) => CallState.isWanted(call.state))
+      this.loaded(wanted)
+      return Effect.ensuring(
+        store(wanted),
+        Effect.sync(() => {
           for (const { call, fence } of wanted) if (fence?.isOutdated === true) this.refuse(call)
         })
       )

@@ -1,4 +1,5 @@
 /** The entries of a schema: what is made of values, and what is read back, for any number of keys. */
+
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -12,12 +13,13 @@ import * as Fence from "../model/Fence.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import * as JsonCodec from "../model/JsonCodec.js"
 import { shown } from "../model/shown.js"
+import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Variant } from "./Calls.js"
 import type { Door } from "./Door.js"
 import * as EntryFormat from "./EntryFormat.js"
-import * as ExactJson from "./ExactJson.js"
 import * as Freshness from "./Freshness.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
@@ -54,6 +56,16 @@ export interface Entries<A, R> {
   readonly readFresh: (json: Json, clock: Clock.Clock) => unknown
 }
 
+/** With `expiry: "server"`, an entry is only the JSON of its value. */
+export const plain: EntryFormat.Format = {
+  isExact: false,
+  fresh: (json) => json,
+  read: (json) =>
+    Either.right({ _tag: "Value", json, expiresAt: Number.POSITIVE_INFINITY, ...Marks.none, tags: [], took: 0 }),
+  write: ({ json }) => json,
+  ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
+}
+
 /** The entries of a schema. One stamp invalidates all of them, if it has a key. */
 export const make = <A, I, R>(
   schema: Schema.Schema<A, I, R>,
@@ -79,10 +91,10 @@ export const make = <A, I, R>(
     },
     encode: (key, value) => {
       const check = (json: I): Effect.Effect<Json, ParseResult.ParseError> => {
-        const wrong = ExactJson.unstorable(json)
+        const wrong = JsonCodec.unstorable(json)
         // The compiler has checked that the encoded type is JSON, and `unstorable` that the value is.
         if (wrong === undefined) return Fibers.succeed(json as Json)
-        const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${ExactJson.showPath(wrong.path)}`
+        const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${JsonCodec.showPath(wrong.path)}`
         return Fibers.fail(ParseResult.parseError(new ParseResult.Type(schema.ast, json, message)))
       }
       const encoded = encode(value)
@@ -342,7 +354,7 @@ export const prepare = <A, R>(
   time: LoadTime
 ): Effect.Effect<ReadonlyArray<Exit.Exit<Prepared | undefined, ParseResult.ParseError>>, never, R> =>
   Effect.flatMap(Effect.clock, (clock) => {
-    const { lifetimeOf, refreshAhead, staleFor, tagsOf } = freshness
+    const { fixedTags, lifetimeOf, longest, refreshAhead, staleFor, tagsOf } = freshness
     const took = refreshAhead > 0 ? Math.max(Math.round(time.took), 1) : 0
     type Made = Exit.Exit<(Content & { readonly key: string }) | undefined, ParseResult.ParseError>
     const stamps: Array<string> = []
@@ -350,9 +362,9 @@ export const prepare = <A, R>(
       let lifetime: number
       let tags: ReadonlyArray<string>
       try {
-        lifetime = lifetimeOf(value, id)
+        lifetime = lifetimeOf?.(value, id) ?? longest
         if (lifetime === 0) return Fibers.succeed(Exit.succeed(undefined))
-        tags = tagsOf(value, id)
+        tags = tagsOf?.(value, id) ?? fixedTags
       } catch (defect) {
         return Fibers.succeed(Exit.die(defect))
       }

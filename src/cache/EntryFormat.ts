@@ -51,26 +51,6 @@ export interface Format {
   readonly ttl: (livesFor: number, staleFor: number) => Ttl
 }
 
-/** Values as plain JSON, which the server expires. */
-export const server: Format = {
-  isExact: false,
-  fresh: (json) => json,
-  read: (json) => Either.right(value(json, Number.POSITIVE_INFINITY)),
-  write: ({ json }) => json,
-  ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
-}
-
-/** An entry of a value without metadata other than its expiry. */
-const value = <J>(json: J, expiresAt: number): StoredEntry & { readonly json: J } => ({
-  _tag: "Value",
-  json,
-  expiresAt,
-  loadedAt: Number.NEGATIVE_INFINITY,
-  seen: noTags,
-  tags: noTags,
-  took: 0
-})
-
 const noTags: ReadonlyArray<string> = []
 
 /** The JSON of an entry. Decoding it with a schema of structs would cost more than decoding most values. */

@@ -1,10 +1,12 @@
 /** What a store would make of the JSON under a key, for operators, who do not have the store. Writes nothing. */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { fromEither } from "../model/fromEither.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import { plain } from "./Entries.js"
 import * as EntryFormat from "./EntryFormat.js"
 import * as Freshness from "./Freshness.js"
 import * as Marks from "./Marks.js"
@@ -91,7 +93,7 @@ export const explain = Effect.fnUntraced(function* (
   json: Json,
   prefix: string | undefined
 ) {
-  const format = Either.isRight(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.server
+  const format = Either.isRight(EntryFormat.exact.read(json)) ? EntryFormat.exact : plain
   const { isExact } = format
   const versions = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
   const all: Array<Explained> = []

@@ -20,9 +20,9 @@ import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, 
 
 /** The options of a call, with its store's options as defaults. Times in milliseconds. */
 export interface Freshness<A, F = unknown, R = unknown> {
-  /** Milliseconds, `Infinity` for never, 0 for "do not store". Throws if the `ttl` function throws. */
-  readonly lifetimeOf: (value: A, key: unknown) => number
-  /** The lifetime of all values; `Infinity` if it depends on the value. */
+  /** The lifetime of a value, if `ttl` is a function. Throws if that does. */
+  readonly lifetimeOf: ((value: A, key: unknown) => number) | undefined
+  /** Otherwise that of all values: `Infinity` for never, 0 for "do not store". With such a function it is `Infinity`. */
   readonly longest: number
   readonly jitter: number
   readonly staleFor: number
@@ -34,7 +34,8 @@ export interface Freshness<A, F = unknown, R = unknown> {
   /** How long the absence of a value is remembered; 0 for not at all. */
   readonly absenceLifetime: number
   readonly lock: Lock.LockSettings | undefined
-  readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
+  /** All tags of a value, if some depend on it. */
+  readonly tagsOf: ((value: A, key: unknown) => ReadonlyArray<string>) | undefined
   /** The tags that do not depend on a value: cached failures and absences have them too. */
   readonly fixedTags: ReadonlyArray<string>
   readonly onDecodeError: OnDecodeError
@@ -80,19 +81,19 @@ const checkedTags = (name: string, tags: ReadonlyArray<string>): ReadonlyArray<s
 
 type Tags<A> = Pick<Freshness<A>, "tagsOf" | "fixedTags">
 
-const noTags: Tags<unknown> = { tagsOf: () => noTags.fixedTags, fixedTags: [] }
+const noTags: Tags<unknown> = { tagsOf: undefined, fixedTags: [] }
 
 /** The tags of options: `tags` take the place of the `usual` ones, and `extraTags` join them. */
 const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exact", unknown>, "ttl">): Tags<A> => {
   const of = (name: string, tags: NonNullable<typeof extraTags>): Tags<A> =>
     typeof tags === "function"
       ? { tagsOf: (value, key) => checkedTags(`the ${name} of a value`, tags(value, key)), fixedTags: [] }
-      : { tagsOf: () => tags, fixedTags: checkedTags(name, tags) }
+      : { tagsOf: undefined, fixedTags: checkedTags(name, tags) }
   const own = tags === undefined ? usual : of("tags", tags)
   if (extraTags === undefined) return own
   const extra = of("extraTags", extraTags)
   return {
-    tagsOf: (value, key) => [...new Set([...own.tagsOf(value, key), ...extra.tagsOf(value, key)])],
+    tagsOf: (value, key) => [...new Set([own, extra].flatMap((some) => some.tagsOf?.(value, key) ?? some.fixedTags))],
     fixedTags: [...new Set([...own.fixedTags, ...extra.fixedTags])]
   }
 }
@@ -128,7 +129,7 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Freshness<A, F, 
   const longest = typeof ttl === "function" ? Number.POSITIVE_INFINITY : lifetime(ttl)
   const { fixedTags, tagsOf } = tagsIn<A>(noTags, options)
   return {
-    lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : () => longest,
+    lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : undefined,
     longest,
     jitter,
     staleFor: millis("staleFor", options.staleFor, 0),
@@ -161,7 +162,7 @@ export const ofWrite = <A, F, R>(
   const own = tags === undefined && extraTags === undefined ? usual : ofCall(store, { extraTags, tags })
   if (ttl === undefined) return own
   const longest = Ttl.toMillis(ttl)
-  return { ...own, lifetimeOf: () => longest, longest }
+  return { ...own, lifetimeOf: undefined, longest }
 }
 
 /** A lifetime, shortened by a random share. */

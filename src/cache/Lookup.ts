@@ -1,4 +1,4 @@
-/** What the steps of a lookup pass on: `CacheAside` reads, judges and answers, `Load` loads, `LoadedValues` stores. */
+/** What the steps of a lookup pass on: `CacheAside` reads, judges and answers, `Load` loads and stores. */
 import type * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"

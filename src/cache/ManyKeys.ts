@@ -2,6 +2,7 @@
  * The commands on many keys. A client of this package, decorated or not, runs them as one operation. For a hand-written
  * service they are built from its commands on one key.
  */
+
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -16,6 +17,7 @@ import { perProcess } from "../model/perProcess.js"
 import { shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
+import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 
 /**
@@ -49,6 +51,8 @@ export interface ManyKeys {
   readonly put: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
   readonly add: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
   readonly delete: (keys: ReadonlyArray<string>) => Effect.Effect<Array<KeyResult<DeleteResult>>>
+  /** A `put` of loaded values, which no guest hears of. Only a client itself has it: decorators must see each write. */
+  readonly putLoaded?: ManyKeys["put"] | undefined
 }
 
 // Not a member of the service: code that spreads a service to change one command must change it for many keys as well.
@@ -84,6 +88,32 @@ export const oneByOne = (db: GhostDBService): ManyKeys => {
     add: (entries) => each(entries, ({ key, ttl, value }) => db.add<Json>(key, storable(value), ttl)),
     delete: (keys) => each(keys, db.delete)
   }
+}
+
+/** A key that is about to be loaded, with the fence of its lookup. */
+interface Missed {
+  readonly key: string
+  readonly fence?: Fence | undefined
+}
+
+/**
+ * The fences of keys that are about to be loaded, in their order. Where the lookups gave none, it asks for them, in one
+ * operation. `isExact`: see `Door.Shared.fences`.
+ */
+export const fences = (
+  db: GhostDBService,
+  missed: ReadonlyArray<Missed>,
+  isExact: boolean
+): Effect.Effect<ReadonlyArray<Fence | undefined>> => {
+  const ask = PerClient.of(db).shared.fences
+  // A service written by hand may have read another key, or another server, than it writes.
+  const isByHand = of(db).isByHand === true
+  const without = missed.flatMap(({ fence, key }) => (fence === undefined || isByHand ? [key] : []))
+  if (without.length === 0) return Effect.succeed(missed.map(({ fence }) => fence))
+  return Effect.map(ask === undefined ? Effect.succeed([]) : ask(without, isExact), (found) => {
+    const asked = zip(without, found)
+    return missed.map(({ fence, key }) => (asked.has(key) ? asked.get(key) : fence))
+  })
 }
 
 /** The result of a command on many keys that had only one. */

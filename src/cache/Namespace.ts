@@ -21,11 +21,11 @@ import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import * as JsonCodec from "../model/JsonCodec.js"
 import { shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-import * as ExactJson from "./ExactJson.js"
-import * as Fences from "./Fences.js"
+import * as Calls from "./Calls.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as Outage from "./Outage.js"
@@ -76,11 +76,11 @@ const valueOf = (json: Json, generation: string, now: number): Option.Option<unk
 
 /** Throws on a value that JSON cannot represent exactly (a defect inside an Effect). */
 const storable = (key: string, value: unknown): Json => {
-  const wrong = ExactJson.unstorable(value)
+  const wrong = JsonCodec.unstorable(value)
   // It has just been checked.
   if (wrong === undefined) return value as Json
   throw new Cause.IllegalArgumentException(
-    `the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${ExactJson.showPath(wrong.path)}`
+    `the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${JsonCodec.showPath(wrong.path)}`
   )
 }
 
@@ -126,7 +126,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
         // What is loaded in an outage never holds.
         fence: Either.isRight(found) && generation !== undefined ? Fence.of(found.right) : Fence.broken()
       }))
-      const fences = yield* Fences.of(db, missed, true)
+      const fences = yield* ManyKeys.fences(db, missed, true)
       const foundAt = yield* Clock.currentTimeMillis
       for (const [at, { key }] of missed.entries()) {
         refills.begin(fiber, key, { fence: fences[at], generation: generation ?? "", foundAt })
@@ -173,7 +173,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
       })
       const isLoaded = checked.every(({ refill }) => refill !== undefined)
       const current = isLoaded ? "" : (yield* Stamps.readOrMake(db, space.generation)).id
-      const answers = yield* Fences.put(
+      const answers = yield* Calls.putFenced(
         db,
         checked.map(({ key, refill, ttl, value }) => ({
           key,

@@ -3,9 +3,9 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import { maxDepth } from "../model/JsonCodec.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Withheld from "../telemetry/Withheld.js"
-import { maxDepth } from "./ExactJson.js"
 
 const isPlain = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true

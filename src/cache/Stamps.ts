@@ -22,7 +22,6 @@ import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { Lru } from "../runtime/Lru.js"
 import * as Calls from "./Calls.js"
-import * as Fences from "./Fences.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as PerClient from "./PerClient.js"
@@ -198,7 +197,7 @@ export const renew = (
     const [door, memory, clock] = [PerClient.of(db), memoryOf(db), yield* Effect.clock]
     const startedAt = Fibers.now(clock)
     const fences = keepStale
-      ? yield* Fences.of(
+      ? yield* ManyKeys.fences(
           db,
           keys.map((key) => ({ key })),
           false
@@ -219,7 +218,7 @@ export const renew = (
     yield* heal(db)
     if (Fibers.now(clock) >= startedAt + door.shared.deadline)
       yield* fromEither(Either.all(door.failsOpen ? [] : [...found.values()]))
-    yield* fromEither(Either.all(yield* Intent.run({ startedAt }, Fences.put(db, entries))))
+    yield* fromEither(Either.all(yield* Intent.run({ startedAt }, Calls.putFenced(db, entries))))
     const refused = entries.flatMap(({ fence, key }) => (fence?.isOutdated === true ? key : []))
     if (refused.length > 0) yield* renew(db, refused, keepStale && attempts > 1, attempts - 1)
   })

@@ -9,7 +9,7 @@ import type * as Option from "effect/Option"
 import type * as Schema from "effect/Schema"
 import { fromEither } from "../model/fromEither.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { checked } from "../model/misuse.js"
+import * as misuse from "../model/misuse.js"
 import { escaped } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CacheAside from "./CacheAside.js"
@@ -17,10 +17,11 @@ import { checkOptions, ignoredIn, keepsStale, ofWrite } from "./checkOptions.js"
 import * as Entries from "./Entries.js"
 import * as EntryFormat from "./EntryFormat.js"
 import * as Freshness from "./Freshness.js"
+import { sourceOf } from "./Loader.js"
+import type { Loading, Source } from "./Lookup.js"
 import * as ManyKeys from "./ManyKeys.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SchemaKey from "./SchemaKey.js"
-import * as Sources from "./Sources.js"
 import * as Stamps from "./Stamps.js"
 import * as StoreKeys from "./StoreKeys.js"
 import type { Loader, StoreOf } from "./StoreOf.js"
@@ -65,7 +66,7 @@ export const make = <Self, A, I, E, R, K>(
   const { clearable, expiry, key, name, prefix = "", version } = given
   const stamp = clearable === true ? ReservedKeys.prefix(prefix) : undefined
   const freshness = Freshness.resolve(given)
-  const unversioned = expiry === "exact" ? EntryFormat.exact : EntryFormat.server
+  const unversioned = expiry === "exact" ? EntryFormat.exact : Entries.plain
   const format =
     version === undefined
       ? unversioned
@@ -129,7 +130,7 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     options: unknown,
     run: (db: GhostDBService, freshness: Freshness.Freshness<A>) => Effect.Effect<B, E2, R>
   ) =>
-    checked(name, options !== undefined && typeof id === "string" ? keyOf(id) : undefined, () => {
+    misuse.checked(name, options !== undefined && typeof id === "string" ? keyOf(id) : undefined, () => {
       const own =
         options === undefined ? freshness : Freshness.ofWrite(given, freshness, ofWrite<A>(given, options, name))
       return withClient(parts, (db) => run(db, own))
@@ -167,7 +168,7 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   ): Effect.Effect<B, E2, R2> =>
     call === undefined
       ? run(freshness)
-      : checked(name, typeof id === "string" ? keyOf(id) : undefined, () => {
+      : misuse.checked(name, typeof id === "string" ? keyOf(id) : undefined, () => {
           const ignored = ignoredIn(given, call).filter((option) => !reported.has(option))
           const ran = run(Freshness.ofCall(given, call))
           if (ignored.length === 0) return ran
@@ -185,7 +186,7 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       withOptions("getOrElse", id, call, (own) =>
         withClient(parts, (db, fiber) => {
           const key = keyOf(id)
-          const source = new Sources.One(key, id, entries, effect)
+          const source = new EffectSource(key, id, entries, effect)
           return CacheAside.getOrElse(new CacheAside.Caller(db, entries, own, source, fiber), key)
         })
       ),
@@ -194,7 +195,7 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
         withClient(parts, (db, fiber) => {
           const keys = new Map<K, string>()
           for (const id of ManyKeys.iterable("keys", ids)) keys.set(id, keyOf(id))
-          const source = Sources.many(keys, keyOf, loader)
+          const source = sourceOf(keys, keyOf, loader)
           return CacheAside.getOrElseMany(new CacheAside.Caller(db, entries, own, source, fiber), keys)
         })
       ),
@@ -204,6 +205,50 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       )
   }
 }
+
+/** The argument of `getOrElse`: an effect, or a function that makes it of the previous value. */
+class EffectSource<A, E, R> implements Source<A, E, R> {
+  readonly isMany = false
+  readonly isOwnFailure = true
+
+  constructor(
+    private readonly key: string,
+    private readonly id: unknown,
+    private readonly entries: Entries.Entries<A, R>,
+    private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
+  ) {}
+
+  idOf(): unknown {
+    return this.id
+  }
+
+  load([one]: ReadonlyArray<Loading>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
+    const { effect, entries, id, key } = this
+    const value = Effect.isEffect(effect)
+      ? effect
+      : Effect.flatMap(
+          one?.previous === undefined
+            ? Effect.succeedNone
+            : Effect.orDie(Entries.recoverDecode("miss", entries.decode(one.previous.json))),
+          (previous) =>
+            misuse.effect(
+              "getOrElse takes an effect, or a function that returns one",
+              typeof effect === "function" ? effect(standingFor(id, previous)) : effect
+            )
+        )
+    return Effect.map(value, (value) => new Map([[key, value]]))
+  }
+}
+
+/**
+ * The previous value, which reads as the key where a text or a number is made of it. People take the argument for the
+ * key, and these are the uses that the compiler lets pass: all keys would get the value of one that does not exist.
+ */
+const standingFor = <A>(id: unknown, previous: Option.Option<A>): Option.Option<A> =>
+  Object.create(Object.getPrototypeOf(previous), {
+    ...Object.getOwnPropertyDescriptors(previous),
+    [Symbol.toPrimitive]: { value: () => (typeof id === "object" ? String(id) : id) }
+  })
 
 const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { entries, keyOf, stamp } = parts

@@ -15,7 +15,6 @@ import * as Fibers from "../runtime/Fibers.js"
 import * as Calls from "./Calls.js"
 import { type Entries, type Errors, examine, type Keyed, type Prepared, prepare } from "./Entries.js"
 import type * as EntryFormat from "./EntryFormat.js"
-import * as Fences from "./Fences.js"
 import * as Freshness from "./Freshness.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
@@ -181,10 +180,10 @@ const replace = <M extends { readonly entry: ManyKeys.Entry | undefined }, E, R>
   const door = PerClient.of(db)
   const calls = Calls.of(door)
   const write = Effect.fnUntraced(function* (call: Calls.Call) {
-    const [fence] = yield* Fences.of(db, [{ key }], isExact)
+    const [fence] = yield* ManyKeys.fences(db, [{ key }], isExact)
     const made = yield* make
     const writes = made.entry === undefined ? [] : [{ call, fence: fence && Fence.forWrite(fence), entry: made.entry }]
-    const [answer] = yield* calls.store(writes, (wanted) => ManyKeys.of(db).put(wanted.map(({ entry }) => entry)))
+    const answer = (yield* calls.put(db, writes)).get(key)
     return { ...made, isStored: answer !== undefined && (yield* fromEither(answer)) === "STORED" }
   })
   const watched = Effect.acquireUseRelease(

@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import type { Shared } from "../cache/Door.js"
-import { notJson } from "../cache/ExactJson.js"
 import * as Intent from "../cache/Intent.js"
 import type * as ManyKeys from "../cache/ManyKeys.js"
 import * as ClusterState from "../cluster/ClusterState.js"
@@ -12,10 +11,10 @@ import * as Routing from "../cluster/Routing.js"
 import * as Fence from "../model/Fence.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { CompleteCommands, CompleteService, StoreResult } from "../model/GhostDBService.js"
+import { stringify } from "../model/JsonCodec.js"
 import type { Metrics } from "../model/Metrics.js"
 import { checkTtl, logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
-import { type JsonText, jsonText } from "../model/Wire.js"
 import * as Dialects from "../protocol/Dialects.js"
 import { fencesOf, type OwnRequest } from "../protocol/Handover.js"
 import { entriesOf } from "../protocol/Protocol.js"
@@ -24,19 +23,6 @@ import type * as Telemetry from "../telemetry/Telemetry.js"
 import { type Environment, noMoreServers, now, type ToRequest } from "./Command.js"
 import { routeKey, runKeyed, runOn, runUnkeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
-
-/** The value's JSON text. Throws if it has none (a defect inside an Effect): the compiler normally refuses that. */
-export const stringify = (key: string, value: unknown): JsonText => {
-  let json: string | undefined
-  try {
-    json = JSON.stringify(value)
-  } catch (error) {
-    const [why = ""] = (error instanceof Error ? error.message : String(error)).split("\n")
-    throw notJson(key, why)
-  }
-  if (json === undefined) throw notJson(key, `it is ${typeof value}`)
-  return jsonText(json)
-}
 
 /**
  * Makes the text of a value, which happens when its request is written, perhaps by another caller. Methods of the

@@ -1,7 +1,7 @@
 /** Asks a node of this package, or a gateway, what only the server knows of an entry. */
 import * as Effect from "effect/Effect"
 import { request } from "../cluster/request.js"
-import { isRecord, parse } from "../model/Wire.js"
+import { isRecord, parse } from "../model/JsonCodec.js"
 import { ok } from "../protocol/Decode.js"
 import { greet } from "../protocol/Dialects.js"
 import type { Connections } from "../transport/Transport.js"

@@ -1,7 +1,7 @@
 /** The dialects by name, and the ping that tells them apart. */
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../model/Dialect.js"
-import { isRecord, parse } from "../model/Wire.js"
+import { isRecord, parse } from "../model/JsonCodec.js"
 import { bad, notOk, ok } from "./Decode.js"
 import { envelopes, gobj } from "./Gobj.js"
 import type { Protocol, Request } from "./Protocol.js"

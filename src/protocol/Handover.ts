@@ -4,7 +4,8 @@
  */
 
 import type { Fault } from "../model/GhostDBError.js"
-import { isRecord, type JsonText, parse, type Reply, wrapped } from "../model/Wire.js"
+import { isRecord, parse, wrapped } from "../model/JsonCodec.js"
+import type { JsonText, Reply } from "../model/Wire.js"
 import { bad, notOk, ok } from "./Decode.js"
 import type { Decoded, Protocol, ReplyReader, Request } from "./Protocol.js"
 

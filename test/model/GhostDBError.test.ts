@@ -21,7 +21,8 @@ import {
   NoMoreServers,
   Transport
 } from "effect-ghostdb"
-import { stringOf, textOf } from "../../src/model/Wire.js"
+import { stringOf } from "../../src/model/JsonCodec.js"
+import { textOf } from "../../src/model/Wire.js"
 import { annotationsOf } from "../support/annotations.js"
 import { printed } from "../support/printed.js"
 

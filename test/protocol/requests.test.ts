@@ -1,7 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import { FastCheck, Option } from "effect"
-import { stringOf } from "../../src/model/Wire.js"
+import { stringOf } from "../../src/model/JsonCodec.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
 import { dialects, words } from "./wire.js"
 

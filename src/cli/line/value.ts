@@ -1,8 +1,8 @@
 /** Reads a value that a user has typed as JSON. */
 import * as Effect from "effect/Effect"
 import type { Json } from "../../model/Json.js"
+import { isTooDeep } from "../../model/JsonCodec.js"
 import { shorten } from "../../model/shown.js"
-import { isTooDeep } from "../../model/Wire.js"
 import { UsageError } from "../exit.js"
 import { firstInexact } from "./numbers.js"
 

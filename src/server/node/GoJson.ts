@@ -1,6 +1,6 @@
 /** JSON as Go's `encoding/json` writes it. */
 
-import { stringOf } from "../../model/Wire.js"
+import { stringOf } from "../../model/JsonCodec.js"
 import { JsonDocument } from "./JsonDocument.js"
 
 const document = new JsonDocument(0)

@@ -6,7 +6,8 @@
  * They speak of durations in milliseconds, so that no two clocks are compared.
  */
 import type { Dialect } from "../../model/Dialect.js"
-import { isRecord, type JsonText, parse, stringOf } from "../../model/Wire.js"
+import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
+import type { JsonText } from "../../model/Wire.js"
 import { Absences, keptForOthers } from "./Absences.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace, Write } from "./Keyspace.js"

@@ -4,7 +4,8 @@
  */
 
 import type { Dialect } from "../../model/Dialect.js"
-import { type JsonText, stringOf } from "../../model/Wire.js"
+import { stringOf } from "../../model/JsonCodec.js"
+import type { JsonText } from "../../model/Wire.js"
 import { JsonDocument, nameOf } from "./JsonDocument.js"
 
 /**

@@ -7,7 +7,8 @@ import { Effect, Exit, Layer } from "effect"
 import type { Fault } from "effect-ghostdb"
 import { type Connections, Transport } from "effect-ghostdb/Transport"
 import { failureOfSystemError } from "../../../src/http/SystemError.js"
-import { stringOf, textOf } from "../../../src/model/Wire.js"
+import { stringOf } from "../../../src/model/JsonCodec.js"
+import { textOf } from "../../../src/model/Wire.js"
 
 /** The headers of every request in the benchmark. */
 export const headers = { "content-type": "application/json" }

@@ -8,7 +8,7 @@ import { Client, FetchTransport, GhostDB, type GhostDBOptions, type Json, Socket
 import { layer as overHttpClient } from "effect-ghostdb/HttpClientTransport"
 import { NearCache } from "effect-ghostdb/NearCache"
 import type { Transport } from "effect-ghostdb/Transport"
-import { stringOf } from "../../../src/model/Wire.js"
+import { stringOf } from "../../../src/model/JsonCodec.js"
 import { protocols } from "../../../src/protocol/Dialects.js"
 import { keys, type Load, Person, textOf, valueOf } from "./load.js"
 import type { Contestant, Meter } from "./meter.js"

@@ -1,65 +1,19 @@
-/** The sources of a lookup: what the user has passed to `getOrElse` or to `getOrElseMany`. */
+/** The loader that the user has passed to `getOrElseMany`, in any of its forms, as the source of a lookup. */
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as misuse from "../model/misuse.js"
 import { shown } from "../model/shown.js"
 import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as Calls from "./Calls.js"
-import * as Entries from "./Entries.js"
-import type { Loading, Source } from "./Lookup.js"
+import type { Source } from "./Lookup.js"
 import * as ManyKeys from "./ManyKeys.js"
 import type { Loader } from "./StoreOf.js"
 
-/** The effect of one key, or a function that makes it of the previous value. */
-export class One<A, E, R> implements Source<A, E, R> {
-  readonly isMany = false
-  readonly isOwnFailure = true
-
-  constructor(
-    private readonly key: string,
-    private readonly id: unknown,
-    private readonly entries: Entries.Entries<A, R>,
-    private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
-  ) {}
-
-  idOf(): unknown {
-    return this.id
-  }
-
-  load([one]: ReadonlyArray<Loading>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
-    const { effect, entries, id, key } = this
-    const value = Effect.isEffect(effect)
-      ? effect
-      : Effect.flatMap(
-          one?.previous === undefined
-            ? Effect.succeedNone
-            : Effect.orDie(Entries.recoverDecode("miss", entries.decode(one.previous.json))),
-          (previous) =>
-            misuse.effect(
-              "getOrElse takes an effect, or a function that returns one",
-              typeof effect === "function" ? effect(standingFor(id, previous)) : effect
-            )
-        )
-    return Effect.map(value, (value) => new Map([[key, value]]))
-  }
-}
-
-/**
- * The previous value, which reads as the key where a text or a number is made of it. People take the argument for the
- * key, and these are the uses that the compiler lets pass: all keys would get the value of one that does not exist.
- */
-const standingFor = <A>(id: unknown, previous: Option.Option<A>): Option.Option<A> =>
-  Object.create(Object.getPrototypeOf(previous), {
-    ...Object.getOwnPropertyDescriptors(previous),
-    [Symbol.toPrimitive]: { value: () => (typeof id === "object" ? String(id) : id) }
-  })
-
-/** The loader of many keys. `keys` has each as the user gave it, and with the store's prefix. */
-export const many = <K, A, E, R>(
+/** `keys` has each as the user gave it, and with the store's prefix. */
+export const sourceOf = <K, A, E, R>(
   keys: ReadonlyMap<K, string>,
   keyOf: (id: K) => string,
   loader: Loader<K, A, E, R>

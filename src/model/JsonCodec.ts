@@ -1,11 +1,88 @@
 /**
- * Whether JSON can hold a value: `JSON.stringify` replaces or leaves out what it cannot, without an error. A store
+ * Values as JSON text, and back. `JSON.stringify` replaces or leaves out what it cannot hold, without an error. A store
  * refuses such a value; a plain `put` stores it, and a warning names the place.
  */
 import * as Cause from "effect/Cause"
-import type { Json } from "../model/Json.js"
-import { quoted, shown } from "../model/shown.js"
-import { isTooDeep } from "../model/Wire.js"
+import type { Json } from "./Json.js"
+import { quoted, shown } from "./shown.js"
+import type { JsonText } from "./Wire.js"
+
+// Text
+
+/** The value's JSON text. Throws if it has none (a defect inside an Effect): the compiler normally refuses that. */
+export const stringify = (key: string, value: unknown): JsonText => {
+  let json: string | undefined
+  try {
+    json = JSON.stringify(value)
+  } catch (error) {
+    const [why = ""] = (error instanceof Error ? error.message : String(error)).split("\n")
+    throw notJson(key, why)
+  }
+  if (json === undefined) throw notJson(key, `it is ${typeof value}`)
+  return jsonText(json)
+}
+
+/** From this length on, bytes cost less than a string. */
+const long = 32 * 1024
+
+const encoder = new TextEncoder()
+
+const decoder = new TextDecoder()
+
+/** A JSON text in the form in which it is kept until it is sent. */
+export const jsonText = (json: string): JsonText => (json.length < long ? json : encoder.encode(json))
+
+/** {@link jsonText} as a string again. */
+export const stringOf = (json: JsonText): string => (typeof json === "string" ? json : decoder.decode(json))
+
+export const wrapped = (before: string, json: JsonText, after: string): JsonText => {
+  if (typeof json === "string") return `${before}${json}${after}`
+  const [first, last] = [encoder.encode(before), encoder.encode(after)]
+  const bytes = new Uint8Array(first.length + json.length + last.length)
+  bytes.set(first)
+  bytes.set(json, first.length)
+  bytes.set(last, first.length + json.length)
+  return bytes
+}
+
+/**
+ * Reads one JSON document, or undefined. A server writes two documents in one body after a request that it could not
+ * parse: that is not accepted.
+ */
+export const parse = (body: string): Json | undefined => {
+  try {
+    return JSON.parse(body)
+  } catch {
+    return undefined
+  }
+}
+
+export const isRecord = (u: unknown): u is Readonly<Record<string, unknown>> =>
+  typeof u === "object" && u !== null && !Array.isArray(u)
+
+// What JSON cannot hold
+
+/** Go reads no more levels, of which a request has two around the value. */
+const maxLevels = 9_998
+
+/**
+ * Whether a value is nested too deeply for published servers, which would carry out something else. `JSON.stringify`
+ * writes half as many levels, or any number: that depends on the release of Node.js.
+ */
+export const isTooDeep = (value: unknown): boolean => {
+  try {
+    JSON.stringify(value)
+  } catch (error) {
+    // Not for a cycle.
+    return error instanceof RangeError
+  }
+  let level = [value]
+  for (let depth = 0; level.length > 0; depth++) {
+    if (depth > maxLevels) return true
+    level = level.flatMap((part) => (typeof part === "object" && part !== null ? Object.values(part) : []))
+  }
+  return false
+}
 
 /** A part of a value that would be read back as something else. */
 export interface Flaw {
@@ -117,7 +194,7 @@ export const unstorable = (json: unknown): Flaw | undefined => {
 }
 
 /** The defect of a value that cannot be stored. */
-export const notJson = (key: string, why: string): Cause.IllegalArgumentException =>
+const notJson = (key: string, why: string): Cause.IllegalArgumentException =>
   new Cause.IllegalArgumentException(`the value for the key ${shown(key)} is not JSON: ${why}`)
 
 const none: ReadonlyArray<string> = []
@@ -149,6 +226,8 @@ export class Losses {
     })
   }
 }
+
+// JSON that was read
 
 /** Freezes JSON that several callers share. Not recursive, because the JSON may be deeply nested. */
 export const freeze = (json: Json): void => {
