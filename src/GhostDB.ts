@@ -236,7 +236,7 @@ export const cacheEvents: typeof GhostDB.cacheEvents = /* @__PURE__ */ Stream.un
  * @since 0.1.0
  */
 export const failOpen: typeof GhostDB.failOpen = (self) =>
-  Effect.flatMap(tag, (db) => Effect.provideService(self, tag, FailOpen.wrap(db)))
+  Effect.flatMap(tag, (db) => Effect.provideService(self, tag, FailOpen.of(db)))
 
 /**
  * {@link GhostDB.requireLive} as a function: makes a layer fail if no node answers while it is built.

@@ -1,6 +1,5 @@
 /** The client for Node.js: a nodes file, sockets, and the commands. */
 
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
@@ -12,6 +11,7 @@ import type { Watched } from "./discovery/Watched.js"
 import type { GhostDB } from "./GhostDB.js"
 import * as GhostDBConfig from "./model/GhostDBConfig.js"
 import type { NodesFileError } from "./model/GhostDBError.js"
+import { illegal } from "./model/shown.js"
 import * as SocketTransport from "./transport/SocketTransport.js"
 
 const watch = (
@@ -19,7 +19,7 @@ const watch = (
   { attemptTimeout, failOpen, nodesTimeout, pollInterval }: GhostDBConfig.Settings
 ): Effect.Effect<Watched, NodesFileError> => {
   // For untyped code: the compiler accepts nothing else.
-  if (typeof nodesFile !== "string") return Effect.die(new Cause.IllegalArgumentException(notNodesFile))
+  if (typeof nodesFile !== "string") return Effect.die(illegal(notNodesFile))
   const problem = problemOf(nodesFile)
   if (problem !== undefined) return Effect.fail(problem)
   const poll = Schedule.spaced(pollInterval)

@@ -1,6 +1,5 @@
 /** The client over nodes in memory: the same commands, ring, protocol and failure handling, and no network. */
 
-import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -18,6 +17,7 @@ import type { Fault } from "./model/GhostDBError.js"
 import type { GhostDBService } from "./model/GhostDBService.js"
 import { stringOf } from "./model/JsonCodec.js"
 import { parseAddress } from "./model/NodeAddress.js"
+import { illegal } from "./model/shown.js"
 import type { DurationLike } from "./model/Ttl.js"
 import { type Reply, textOf, withheld } from "./model/Wire.js"
 import * as Fibers from "./runtime/Fibers.js"
@@ -285,7 +285,7 @@ const makeMembers = Effect.fnUntraced(function* (
       const found = members.get(address)
       if (found !== undefined) return Effect.succeed(found)
       const problem = `${JSON.stringify(address)} is not a node of the test cluster, which has ${addresses.join(", ")}`
-      return Effect.die(new Cause.IllegalArgumentException(problem))
+      return Effect.die(illegal(problem))
     })
 
   const listeners = new Set<(address: string) => void>()
@@ -331,7 +331,7 @@ const makeCluster = Effect.fnUntraced(function* (
   const raftAddress = (address: string): Effect.Effect<string> =>
     Effect.flatMap(member(address), ({ node }) =>
       node.raftAddress === undefined
-        ? Effect.die(new Cause.IllegalArgumentException(`${JSON.stringify(address)} is not a raft node`))
+        ? Effect.die(illegal(`${JSON.stringify(address)} is not a raft node`))
         : Effect.succeed(node.raftAddress)
     )
 

@@ -12,7 +12,7 @@ import * as Namespace from "../cache/Namespace.js"
 import * as ReservedKeys from "../cache/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
 
 /**
@@ -133,7 +133,7 @@ export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.
 const toStored = (value: string | Uint8Array): typeof Stored.Type => {
   if (typeof value === "string") return value
   if (ArrayBuffer.isView(value)) return { base64: Encoding.encodeBase64(value) }
-  throw new Cause.IllegalArgumentException(`a value is a string or a Uint8Array, not ${shown(value)}`)
+  throw illegal(`a value is a string or a Uint8Array, not ${shown(value)}`)
 }
 
 const Stored = Schema.Union(Schema.String, Schema.Struct({ base64: Schema.String }))

@@ -56,7 +56,7 @@ export const make = (
   const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes }) => bytes)
   const distrusted = new Lru<string, number>(10_000)
   const ends = new Lru<string, number>(Math.max(capacity, 10_000))
-  let until = Number.POSITIVE_INFINITY
+  let until = Infinity
   return {
     answerUntil: (time) => {
       until = time
@@ -70,10 +70,10 @@ export const make = (
     hold: (key, value, holdFor) => {
       const time = now()
       if ((distrusted.get(key) ?? time) > time) return
-      const end = ends.get(key) ?? Number.POSITIVE_INFINITY
+      const end = ends.get(key) ?? Infinity
       // Real servers expire late. If they still have the entry, this read has restarted its TTL.
       if (end <= time) ends.delete(key)
-      const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Number.POSITIVE_INFINITY)
+      const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
       const bytes = overhead + 2 * key.length + (value._tag === "Some" ? sizeOf(value.value) : 0)
       if (expiresAt > time) held.set(key, { value, expiresAt, bytes })
       else held.delete(key)

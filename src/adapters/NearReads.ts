@@ -25,7 +25,7 @@ export const isNear = (key: string): boolean => typeof key === "string" && !Rese
 
 /** How to read keys with an intent, after this many misses. A `fresh` read must not share an older request. */
 export const asking = (intent: Intent.Intent, misses: number, ask: NearQuery["ask"]): NearQuery => {
-  const { fresh, holdFor = Number.POSITIVE_INFINITY, strict } = intent
+  const { fresh, holdFor = Infinity, strict } = intent
   return {
     variant: fresh === true ? `fresh ${misses}` : strict === true ? "strict" : "",
     holdFor,

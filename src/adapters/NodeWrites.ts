@@ -54,7 +54,7 @@ export const listen = (
       const news = isAnswered ? parse(reply.value.body) : undefined
       if (isNews(news)) {
         After = news.Next
-        if (!news.More) until = line.isInProcess === true ? Number.POSITIVE_INFINITY : sentAt + trustTime
+        if (!news.More) until = line.isInProcess === true ? Infinity : sentAt + trustTime
         report({ _tag: "Told", keys: news.Keys, until, owed: news.Owed })
         const rest = news.More || line.isInProcess === true ? 0 : sentAt + gap - Fibers.now(clock)
         if (rest > 0) yield* Effect.sleep(rest)

@@ -42,7 +42,7 @@ export class NoticeBoard {
   /** The notice that was written last, until it is seen on the board. */
   #posted: readonly [id: string, keys: Keys] | undefined
   readonly #seen = new Map<string, Notice>()
-  #trustedUntil = Number.NEGATIVE_INFINITY
+  #trustedUntil = -Infinity
   readonly #isBoard = Schema.is(
     Schema.Array(Schema.Struct({ id: Schema.String, keys: Schema.NullOr(Schema.Array(Schema.String)) }))
   )

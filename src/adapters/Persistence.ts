@@ -12,6 +12,7 @@ import * as ReservedKeys from "../cache/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { StoreResult } from "../model/GhostDBService.js"
+import { illegal } from "../model/shown.js"
 
 /**
  * The options of a `Persistence` on GhostDB.
@@ -94,7 +95,7 @@ export const layer = (options?: PersistenceOptions): Layer.Layer<Persistence.Bac
 export const layerResult = (options?: PersistenceOptions): Layer.Layer<Persistence.ResultPersistence, never, GhostDB> =>
   Layer.provide(Persistence.layerResult, layer(options))
 
-const millis = Option.match({ onNone: () => Number.POSITIVE_INFINITY, onSome: Duration.toMillis })
+const millis = Option.match({ onNone: () => Infinity, onSome: Duration.toMillis })
 
 const backingError = (method: string) => (cause: unknown) => Persistence.PersistenceBackingError.make(method, cause)
 
@@ -106,10 +107,7 @@ const stored = (method: string, result: Effect.Effect<StoreResult | "OUTAGE", No
     ),
     Effect.filterOrFail(
       (result) => result !== "NOT_STORED",
-      () =>
-        new Cause.IllegalArgumentException(
-          "the cluster did not store the value, which may be larger than maxRequestBytes"
-        )
+      () => illegal("the cluster did not store the value, which may be larger than maxRequestBytes")
     ),
     Effect.mapError(backingError(method)),
     Effect.asVoid

@@ -20,7 +20,7 @@ import * as PerClient from "../cache/PerClient.js"
 import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { Ttl } from "../model/Ttl.js"
+import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 const Count = Schema.Struct({ tokens: Schema.Number, at: Schema.Number, until: Schema.Number })
@@ -111,7 +111,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
   /** Tries to store the successor of a version that was read at `readAt`. Returns it, or the version to go on from. */
   const append = Effect.fnUntraced(function* (key: string, from: Version | undefined, next: Version, readAt: number) {
     const entry = linkOf(key, from)
-    const ttl = Ttl.forServer(Math.max(0, next.count.until - (yield* Clock.currentTimeMillis)))
+    const ttl = ttlForServer(Math.max(0, next.count.until - (yield* Clock.currentTimeMillis)))
     const result = yield* db.add(entry, next, ttl)
     // The entry tells who has won, not the result: a reply may be lost, and GhostDB's own servers may accept two adds.
     const [head, link] = yield* read(db, key, entry)

@@ -31,7 +31,7 @@ interface BucketRequest extends Request {
  * Counts the tokens taken; each makes the window longer. Answers with the count, and the time that the window has left.
  */
 const fixedWindow =
-  ({ limit = Number.POSITIVE_INFINITY, refillRate, tokens }: Request): RateCounts.Change<Answer> =>
+  ({ limit = Infinity, refillRate, tokens }: Request): RateCounts.Change<Answer> =>
   (count, now) => {
     const open = count !== undefined && now < count.until ? count : { tokens: 0, at: now, until: now }
     const taken = open.tokens + tokens
@@ -148,7 +148,9 @@ export const make = Effect.fnUntraced(function* ({
     ).pipe(
       Effect.catchIf(Outage.isOutage, (error) =>
         // The answer to the first call on a key.
-        PerClient.of(db).failsOpen ? Effect.as(Outage.record(db, error), change(undefined, 0)[0]) : Effect.fail(error)
+        PerClient.of(db).failsOpen
+          ? Effect.as(Outage.record(PerClient.of(db), error), change(undefined, 0)[0])
+          : Effect.fail(error)
       )
     )
 

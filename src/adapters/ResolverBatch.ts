@@ -47,7 +47,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
     const { client: db = provided, stamps } = StoreKeys.factsOf(store)
     const calls = Calls.of(PerClient.of(db))
     const lookups = yield* Effect.catchAllDefect(store.getMany(keys), (defect) =>
-      Effect.as(Outage.recordNotRead(db, defect), new Map<K, never>())
+      Effect.as(Outage.recordNotRead(PerClient.of(db), defect), new Map<K, never>())
     )
     const missing: Array<K> = []
     const unserved = new Set<K>()
@@ -60,7 +60,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
       missing.push(key)
       if (lookup !== undefined && Either.isLeft(lookup) && Outage.isOutage(lookup.left)) {
         unserved.add(key)
-        yield* Outage.record(db, lookup.left)
+        yield* Outage.record(PerClient.of(db), lookup.left)
       }
     }
     const begun = missing.map((request) => {
@@ -88,7 +88,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
       yield* Effect.catchAllCause(Marks.since(start, stored), (cause) =>
         Cause.isInterruptedOnly(cause)
           ? Effect.failCause(cause)
-          : Outage.recordNotStored(db, found[0]?.key ?? "", cause)
+          : Outage.recordNotStored(PerClient.of(db), found[0]?.key ?? "", cause)
       )
       for (const [key, result] of results) finish(key, result)
     }).pipe(

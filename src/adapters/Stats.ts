@@ -1,13 +1,13 @@
 /** Shows the numbers of a program's stores in `ghostdb ui` and `ghostdb stores`. */
-import * as Cause from "effect/Cause"
+
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import * as Reports from "../cache/Reports.js"
 import { type GhostDB, tag } from "../GhostDB.js"
-import { shown } from "../model/shown.js"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { illegal, shown } from "../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 /**
@@ -24,10 +24,10 @@ export interface StatsOptions {
 const [minute, day] = [60_000, 86_400_000]
 
 const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOptions) {
-  const millis = DurationLike.toMillis("interval", interval)
+  const millis = durationMillis("interval", interval)
   if (!(millis > 0 && millis <= day)) {
     const problem = `interval must be longer than 0, and a day at most, not ${shown(interval)}`
-    return yield* Effect.die(new Cause.IllegalArgumentException(problem))
+    return yield* Effect.die(illegal(problem))
   }
   const process = crypto.randomUUID().slice(-12)
   const report = Effect.ignore(Reports.write(yield* tag, process, Math.max(3 * millis, minute)))

@@ -335,7 +335,7 @@ const load = <A, E, R>(
 
 /** Until when a caller waits for a call: what is being read ends by itself, a load may have a timeout. */
 const patience = <A, E, R>(caller: Caller<A, E, R>, { call }: Calls.Joined): number => {
-  if (call.kind === "lookup") return Number.POSITIVE_INFINITY
+  if (call.kind === "lookup") return Infinity
   caller.deadline ??= Fibers.now(caller.clock) + caller.freshness.hard
   return caller.deadline
 }

@@ -1,11 +1,11 @@
 /** A function whose results are cached by its arguments: a store whose keys are those arguments. */
-import * as Cause from "effect/Cause"
+
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult } from "../model/GhostDBService.js"
 import * as misuse from "../model/misuse.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import type { StoreOf } from "./StoreOf.js"
 import type { Written } from "./StoreOptions.js"
 
@@ -29,12 +29,12 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
 
 /** How many arguments a schema of them has. Throws unless untyped code gives all that a cached function needs. */
 export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
-  const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
+  const refuse = (problem: string) => illegal(problem)
   if (typeof f !== "function") throw refuse(`it takes a function and its options, not ${shown(f)}`)
   if (typeof prefix !== "string" || prefix === "") throw refuse('each function needs a prefix of its own, as "rate:"')
   const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
   if (!Array.isArray(elements) || !Array.isArray(rest)) throw refuse("args is a Schema.Tuple of the arguments")
-  return rest.length > 0 ? Number.POSITIVE_INFINITY : elements.length
+  return rest.length > 0 ? Infinity : elements.length
 }
 
 export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(

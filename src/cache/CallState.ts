@@ -30,14 +30,14 @@ export type CallState =
 
 export const looking = (moment: number): CallState => ({ _tag: "looking", moment })
 
-export const loading = (joinableUntil: number = Number.POSITIVE_INFINITY): CallState => ({
+export const loading = (joinableUntil: number = Infinity): CallState => ({
   _tag: "loading",
   joinableUntil,
   hasBegun: false
 })
 
 /** Only its end is of interest: nobody joins it. */
-export const alone: CallState = { _tag: "loading", joinableUntil: Number.NEGATIVE_INFINITY, hasBegun: true }
+export const alone: CallState = { _tag: "loading", joinableUntil: -Infinity, hasBegun: true }
 
 const storing: CallState = { _tag: "storing" }
 const refused: CallState = { _tag: "refused" }

@@ -454,7 +454,7 @@ export class Calls implements Guest {
 
   follow(key: string, onEnd: () => void): boolean {
     for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      if (call.state._tag !== "loading" || call.state.joinableUntil !== Number.POSITIVE_INFINITY) continue
+      if (call.state._tag !== "loading" || call.state.joinableUntil !== Infinity) continue
       audienceOf(call).followers.push(onEnd)
       return true
     }
@@ -502,7 +502,7 @@ export class Calls implements Guest {
       if (state._tag === "looking") {
         if (kind === "lookup" && state.moment === moment()) lookup = call
       } else if (state._tag === "loading") {
-        if (state.joinableUntil === Number.POSITIVE_INFINITY || Fibers.now(clock) < state.joinableUntil) {
+        if (state.joinableUntil === Infinity || Fibers.now(clock) < state.joinableUntil) {
           // Until a refresh ends, there is an old value to look at.
           if (kind === "load" || call.kind === "load") return joining(call, state.hasBegun ? "during" : "before")
         } else if (kind === "load") call.state = CallState.detach(state)
@@ -518,7 +518,7 @@ export class Calls implements Guest {
 
   /** Waits for the end of a call, but not for longer than others may join it. */
   #ended(clock: Clock.Clock, call: Call, until: number): Effect.Effect<void> {
-    const last = Math.min(until, call.state._tag === "loading" ? call.state.joinableUntil : Number.POSITIVE_INFINITY)
+    const last = Math.min(until, call.state._tag === "loading" ? call.state.joinableUntil : Infinity)
     const wait = Effect.map(this.#await(audienceOf(call).ended), (ended) => {
       // The work is lost, and with it all other work that its request started for the key.
       if (Option.isNone(ended)) this.#retire(call.key)

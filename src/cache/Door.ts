@@ -2,15 +2,21 @@
  * The door between a client and the cache layer: all that either knows of the other besides the commands.
  *
  * The two may be of different copies of the package, as in a workspace with two releases or after a hot reload. So
- * what stands here keeps its name and meaning, and so do `Intent`, `ManyKeys` and `Fence`, which pass through; what is
- * added is optional. Any other change takes the next {@link version}. A copy that finds no door of its version treats
+ * what stands here keeps its name and meaning, and so do `Intent` and `Fence`, which pass through; what is added is
+ * optional. Any other change takes the next {@link version}. A copy that finds no door of its version treats
  * the client as one written by hand, and is to the other copies as another process.
  */
+
 import type * as Effect from "effect/Effect"
+import type * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
+import type * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { Fence } from "../model/Fence.js"
-import type { Fault } from "../model/GhostDBError.js"
+import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import type { DeleteResult, StoreResult } from "../model/GhostDBService.js"
+import type { Json } from "../model/Json.js"
+import type { Ttl } from "../model/Ttl.js"
 import type { Reply } from "../model/Wire.js"
 import type { Registry } from "../runtime/Registry.js"
 import type { CacheEvent } from "./CacheEvents.js"
@@ -84,4 +90,40 @@ export interface WriteOptions {
   readonly startedAt?: number | undefined
   /** The fences of loaded values, by key. */
   readonly fences?: ReadonlyMap<string, Fence | undefined> | undefined
+}
+
+/**
+ * The result for one key.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export type KeyResult<A> = Either.Either<A, NoMoreServers | KeyError>
+
+/** An entry to store. Its value has been checked to be JSON. */
+export interface Entry {
+  readonly key: string
+  readonly value: unknown
+  readonly ttl: Ttl
+  /** Of a loaded value: it is stored only if the key was not written since. */
+  readonly fence?: Fence | undefined
+}
+
+/**
+ * The commands on many keys. Each gives the results in the order of the keys, and never fails as a whole. The caller may
+ * modify the array.
+ */
+export interface ManyKeys {
+  /** Whether they are made of a service that was written by hand. It may read other keys and servers than it writes. */
+  readonly isByHand?: true | undefined
+  /** `onResult` is called with results that arrive before those of all other keys. */
+  readonly get: (
+    keys: ReadonlyArray<string>,
+    onResult?: (index: number, result: KeyResult<Option.Option<Json>>) => void
+  ) => Effect.Effect<Array<KeyResult<Option.Option<Json>>>>
+  readonly put: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
+  readonly add: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
+  readonly delete: (keys: ReadonlyArray<string>) => Effect.Effect<Array<KeyResult<DeleteResult>>>
+  /** A `put` of loaded values, which no guest hears of. Only a client itself has it: decorators must see each write. */
+  readonly putLoaded?: ManyKeys["put"] | undefined
 }

@@ -60,8 +60,7 @@ export interface Entries<A, R> {
 export const plain: EntryFormat.Format = {
   isExact: false,
   fresh: (json) => json,
-  read: (json) =>
-    Either.right({ _tag: "Value", json, expiresAt: Number.POSITIVE_INFINITY, ...Marks.none, tags: [], took: 0 }),
+  read: (json) => Either.right({ _tag: "Value", json, expiresAt: Infinity, ...Marks.none, tags: [], took: 0 }),
   write: ({ json }) => json,
   ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
 }
@@ -138,7 +137,7 @@ export const entryOf = <A, R>({ format }: Entries<A, R>, json: Json): EntryForma
   json,
   entry: format.read(json),
   isEnded: false,
-  staleSince: Number.POSITIVE_INFINITY
+  staleSince: Infinity
 })
 
 /**

@@ -14,7 +14,7 @@ import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { Json } from "../model/Json.js"
-import { Ttl } from "../model/Ttl.js"
+import { type Ttl, ttlForServer } from "../model/Ttl.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import type { Mark, Verdict } from "./Marks.js"
 
@@ -111,8 +111,8 @@ export const exact: Format = {
     return Either.right({
       _tag: isValue ? "Value" : isAbsence ? "Absence" : "Failure",
       json: isValue ? json.value : json.failure,
-      expiresAt: (isAbsence ? json.absentUntil : json.expiresAt) ?? Number.POSITIVE_INFINITY,
-      loadedAt: json.loadedAt ?? Number.NEGATIVE_INFINITY,
+      expiresAt: (isAbsence ? json.absentUntil : json.expiresAt) ?? Infinity,
+      loadedAt: json.loadedAt ?? -Infinity,
       seen: Array.isArray(json.seen) && isTags(json.seen) ? json.seen : noTags,
       tags: json.tags ?? noTags,
       took: json.took ?? 0
@@ -126,7 +126,7 @@ export const exact: Format = {
     ...(tags.length > 0 ? { tags } : {}),
     ...(took > 0 ? { took } : {})
   }),
-  ttl: (livesFor, staleFor) => Ttl.forServer(livesFor + staleFor)
+  ttl: (livesFor, staleFor) => ttlForServer(livesFor + staleFor)
 }
 
 type Members = { readonly [name: string]: Json }
@@ -148,7 +148,7 @@ export const versionsIn = (json: Json): Members => membersOf(membersOf(json).ver
 export const expiryOf = (json: Json): number => {
   const own = (json: Json) => {
     const { expiresAt, absentUntil: end = expiresAt } = membersOf(json)
-    return typeof end === "number" ? end : Number.POSITIVE_INFINITY
+    return typeof end === "number" ? end : Infinity
   }
   return Object.values(versionsIn(json)).reduce<number>((end, version) => Math.max(end, own(version)), own(json))
 }

@@ -71,7 +71,7 @@ const judge = Effect.fnUntraced(function* (
     { ...entry, stamps: stamps.map(({ key }) => key) },
     ...stamps.map(({ key }, at) => ({ ...entry, seen: entry.seen.slice(at, at + 1), stamps: [key] }))
   ]
-  const [all = { isEnded: false, staleSince: Number.POSITIVE_INFINITY }, ...each] = yield* fromEither(
+  const [all = { isEnded: false, staleSince: Infinity }, ...each] = yield* fromEither(
     Either.all(yield* Marks.judge(db, marks))
   )
   const endedBy = stamps.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {
@@ -81,7 +81,7 @@ const judge = Effect.fnUntraced(function* (
     return isEnded || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isEnded }] : []
   })
   const found = { ...all, json: null, entry: Either.right(entry) }
-  const patient = { refreshAhead: 0, staleFor: Number.POSITIVE_INFINITY }
+  const patient = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.judge(found, yield* Clock.currentTimeMillis, patient, 1)
   return { state: _tag === "Over" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
 })

@@ -1,6 +1,5 @@
 /** How long a value is fresh, and how an entry is judged at a given time. */
 
-import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -11,8 +10,8 @@ import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import type { Json } from "../model/Json.js"
 import { named } from "../model/misuse.js"
-import { shown } from "../model/shown.js"
-import { DurationLike, type ShortText, Ttl } from "../model/Ttl.js"
+import { illegal, shown } from "../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText, Ttl } from "../model/Ttl.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 import * as Lock from "./Lock.js"
 import * as SafeDecode from "./SafeDecode.js"
@@ -57,8 +56,6 @@ export interface AnyOptions<A, F, R>
   readonly failure?: { readonly schema: Schema.Schema<F, Json, R>; readonly ttl: Ttl | ShortText } | undefined
 }
 
-const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
-
 /** A TTL, or 0 for "do not store". */
 const lifetime = (ttl: Ttl | ShortText): number => {
   if (ttl === 0 || (Duration.isDuration(ttl) && Duration.toMillis(ttl) === 0)) return 0
@@ -67,16 +64,16 @@ const lifetime = (ttl: Ttl | ShortText): number => {
 }
 
 const millis = (name: string, duration: DurationLike | ShortText | undefined, otherwise: number): number =>
-  duration === undefined ? otherwise : DurationLike.toMillis(name, duration)
+  duration === undefined ? otherwise : durationMillis(name, duration)
 
 /** Refuses what untyped code may give in place of an object: it would be ignored, or fail without naming the option. */
 const checkObject = (expected: string, given: unknown): void => {
-  if (given !== undefined && !Predicate.isRecord(given)) throw refuse(`${expected}: not ${shown(given)}`)
+  if (given !== undefined && !Predicate.isRecord(given)) throw illegal(`${expected}: not ${shown(given)}`)
 }
 
 const checkedTags = (name: string, tags: ReadonlyArray<string>): ReadonlyArray<string> => {
   if (Array.isArray(tags)) return tags
-  throw refuse(`${name} must be an array, not ${shown(tags)}`)
+  throw illegal(`${name} must be an array, not ${shown(tags)}`)
 }
 
 type Tags<A> = Pick<Freshness<A>, "tagsOf" | "fixedTags">
@@ -114,19 +111,19 @@ const failuresOf = <F, R>({
 /** The options in force. Throws on invalid options (a defect inside an Effect), before anything is looked up. */
 export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Freshness<A, F, R> => {
   const { absenceTtl = 0, failure, jitter = 0, lock, refreshAhead = false, timeout, ttl = Ttl.forever } = options
-  if (!(jitter >= 0 && jitter <= 1)) throw refuse(`jitter is a share from 0 to 1, as 0.1: not ${shown(jitter)}`)
+  if (!(jitter >= 0 && jitter <= 1)) throw illegal(`jitter is a share from 0 to 1, as 0.1: not ${shown(jitter)}`)
   // In untyped code, null is none, too.
   if (timeout !== null) checkObject('timeout is { hard, soft }, as { hard: "5s" }', timeout)
   checkObject("failure is { schema, ttl }", failure)
   if (failure !== undefined && !Predicate.hasProperty(failure, "schema")) {
-    throw refuse("failure is { schema, ttl }: its schema is undefined")
+    throw illegal("failure is { schema, ttl }: its schema is undefined")
   }
-  if (lock === null) throw refuse("lock is true, or { lease, wait }: not null")
+  if (lock === null) throw illegal("lock is true, or { lease, wait }: not null")
   const beta = refreshAhead === true ? 1 : refreshAhead === false ? 0 : refreshAhead
   if (!(beta >= 0 && Number.isFinite(beta))) {
-    throw refuse(`refreshAhead is true, or a number, 0 or more, as 1.5, and not a time: not ${shown(beta)}`)
+    throw illegal(`refreshAhead is true, or a number, 0 or more, as 1.5, and not a time: not ${shown(beta)}`)
   }
-  const longest = typeof ttl === "function" ? Number.POSITIVE_INFINITY : lifetime(ttl)
+  const longest = typeof ttl === "function" ? Infinity : lifetime(ttl)
   const { fixedTags, tagsOf } = tagsIn<A>(noTags, options)
   return {
     lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : undefined,
@@ -135,7 +132,7 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Freshness<A, F, 
     staleFor: millis("staleFor", options.staleFor, 0),
     refreshAhead: beta,
     soft: millis("timeout.soft", timeout?.soft, 0),
-    hard: millis("timeout.hard", timeout?.hard, Number.POSITIVE_INFINITY),
+    hard: millis("timeout.hard", timeout?.hard, Infinity),
     failures: failure && failuresOf(failure),
     absenceLifetime: absenceTtl === 0 ? 0 : named("absenceTtl", undefined, () => lifetime(absenceTtl)),
     lock: lock === undefined || lock === false ? undefined : Lock.resolve(lock === true ? {} : lock),

@@ -57,7 +57,7 @@ export const behind = <A, E, R>(
   missing: ReadonlyArray<Missing>
 ): Effect.Effect<ReadonlyArray<Calls.Joined>, never, R> => {
   const limit = lookup.freshness.hard + backgroundLimit
-  const options = { kind: "load", limit, joinableFor: Number.POSITIVE_INFINITY } as const
+  const options = { kind: "load", limit, joinableFor: Infinity } as const
   return Effect.forEach(missing, (one) =>
     background(lookup, one.key, options, (call) => inTurn(lookup, { ...one, call }))
   )
@@ -89,19 +89,19 @@ export const refresh = <A, E, R>(
       if (outcome?._tag === "Ran") stats.report("Refreshed", key, clock)
       if (outcome?._tag !== "Failed") return Effect.void
       stats.report("RefreshFailed", key, clock)
-      return Outage.recordFailedRefresh(db, outcome.cause)
+      return Outage.recordFailedRefresh(lookup.door, outcome.cause)
     })
   })
 }
 
 /** Starts work that may outlive its caller. It has a scope of its own, since the caller's may close earlier. */
 const background = <A, E, R>(
-  { calls, clock, db, variant }: Lookup<A, E, R>,
+  { calls, clock, door, variant }: Lookup<A, E, R>,
   key: string,
   options: Omit<Calls.BackgroundOptions, "onLimit">,
   work: (call: Calls.Call) => Effect.Effect<Outcome<A, E> | undefined, never, R>
 ): Effect.Effect<Calls.Joined, never, R> =>
-  calls.background(clock, key, variant, { ...options, onLimit: Outage.recordAbandoned(db, key) }, (call) =>
+  calls.background(clock, key, variant, { ...options, onLimit: Outage.recordAbandoned(door, key) }, (call) =>
     Effect.scopedWith((scope) => Effect.provideService(work(call), Scope.Scope, scope))
   )
 
@@ -129,7 +129,7 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
     options: lock,
     lookup: answered,
     compute: (isReachable) => runOne(lookup, latest, isReachable || onOutage === "fail"),
-    onOutage: (error) => (onOutage === "fail" ? Effect.fail(error) : Outage.record(db, error))
+    onOutage: (error) => (onOutage === "fail" ? Effect.fail(error) : Outage.record(lookup.door, error))
   })
   // Otherwise it would wait for a lock of its own.
   return Effect.flatMap(Calls.isWithin(one.key), (isWithin) =>
@@ -155,7 +155,7 @@ const run = <A, E, R>(
     const outage = unserved[0]?.outage
     if (outage !== undefined && freshness.onOutage === "run") {
       for (const { key } of unserved) stats.report("Outage", key, clock)
-      yield* Outage.record(db, outage, unserved.length)
+      yield* Outage.record(lookup.door, outage, unserved.length)
     }
 
     // What tells afterwards whether a key was written, or a tag expired, while the source was asked.
@@ -241,7 +241,7 @@ const storeValues = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, value
       if (Exit.isSuccess(exit) && exit.value !== undefined) writes.push({ ...one, ...exit.value })
       else if (Option.isSome(error)) outcomes.set(one.key, { _tag: "Failed", cause: Cause.die(error.value) })
       else {
-        if (Exit.isFailure(exit)) yield* Outage.recordNotStored(db, one.key, exit.cause)
+        if (Exit.isFailure(exit)) yield* Outage.recordNotStored(lookup.door, one.key, exit.cause)
         unstored.push(one)
       }
     }
@@ -288,7 +288,7 @@ const storeFailure = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, caus
     yield* put(lookup, withoutValues(lookup, load, { _tag: "Failure", json: json.value, lifetime: failures.lifetime }))
   }).pipe(
     Effect.catchAllCause((cause) =>
-      Cause.isInterruptedOnly(cause) ? Effect.interrupt : Outage.recordNotStored(lookup.db, first.key, cause)
+      Cause.isInterruptedOnly(cause) ? Effect.interrupt : Outage.recordNotStored(lookup.door, first.key, cause)
     )
   )
 }
@@ -325,7 +325,8 @@ const put = <A, E, R>(
       if (outage !== undefined) calls.refuse(call)
       return outage ?? []
     })
-    if (outages[0] !== undefined && freshness.onOutage === "run") yield* Outage.record(db, outages[0], outages.length)
+    if (outages[0] !== undefined && freshness.onOutage === "run")
+      yield* Outage.record(lookup.door, outages[0], outages.length)
     const joined = writes.filter(({ call, stamps }) => call.isShared && stamps.length > 0)
     if (joined.length > 0) yield* checkStamps(lookup, joined)
     return answers

@@ -1,11 +1,11 @@
 /** The loader that the user has passed to `getOrElseMany`, in any of its forms, as the source of a lookup. */
+
 import * as Arr from "effect/Array"
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as misuse from "../model/misuse.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as Calls from "./Calls.js"
 import type { Source } from "./Lookup.js"
@@ -57,11 +57,11 @@ const pairsOf = <K, A, E, R>(
   loader: Loader<K, A, E, R>,
   ids: ReadonlyArray<K>
 ): Effect.Effect<ReadonlyArray<readonly [K, A]>, E, R> => {
-  if (Effect.isEffect(loader)) throw new Cause.IllegalArgumentException(`${expected}, not an effect`)
+  if (Effect.isEffect(loader)) throw illegal(`${expected}, not an effect`)
   if (typeof loader !== "function" && Predicate.hasProperty(loader, "rows")) {
     const { key, rows } = loader
     if (typeof key !== "function" || typeof rows !== "function") {
-      throw new Cause.IllegalArgumentException("a loader of rows is { rows: (keys) => effect, key: (row) => key }")
+      throw illegal("a loader of rows is { rows: (keys) => effect, key: (row) => key }")
     }
     return Effect.map(misuse.effect(expected, rows(ids)), (all) =>
       Array.from(ManyKeys.iterable("rows", all), (row) => [key(row), row] as const)
@@ -73,7 +73,7 @@ const pairsOf = <K, A, E, R>(
     const pairs = Arr.fromIterable(ManyKeys.iterable("values [key, value]", values))
     for (const pair of pairs) {
       if (Array.isArray(pair)) continue
-      throw new Cause.IllegalArgumentException(
+      throw illegal(
         `a loader returns pairs [key, value], not ${shown(pair)}; for rows, pass { rows: loader, key: (row) => row.id }`
       )
     }

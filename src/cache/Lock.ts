@@ -18,7 +18,7 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { DurationLike, type ShortText, Ttl } from "../model/Ttl.js"
+import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../model/Ttl.js"
 import * as Intent from "./Intent.js"
 import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
@@ -56,8 +56,8 @@ export const resolve = ({
   poll = defaultPoll,
   wait = "5 seconds"
 }: LockOptions): LockSettings => ({
-  lease: DurationLike.toMillis("lock.lease", lease),
-  wait: DurationLike.toMillis("lock.wait", wait),
+  lease: durationMillis("lock.lease", lease),
+  wait: durationMillis("lock.wait", wait),
   poll
 })
 
@@ -92,7 +92,7 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
         yield* db.delete(lockKey)
       }
       added = true
-      const result = yield* db.add(lockKey, { token, until: now + lease }, Ttl.forServer(lease))
+      const result = yield* db.add(lockKey, { token, until: now + lease }, ttlForServer(lease))
       if (result === "STORED") return true
       // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the
       // client fails open in an outage: there is nothing to wait for.

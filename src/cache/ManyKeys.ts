@@ -3,7 +3,6 @@
  * service they are built from its commands on one key.
  */
 
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type * as Option from "effect/Option"
@@ -13,59 +12,17 @@ import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import type { Json, Storable } from "../model/Json.js"
-import { perProcess } from "../model/perProcess.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
+import type { Entry, KeyResult, ManyKeys } from "./Door.js"
 import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 
-/**
- * The result for one key.
- *
- * @category models
- * @since 0.1.0
- */
-export type KeyResult<A> = Either.Either<A, NoMoreServers | KeyError>
-
-/** An entry to store. Its value has been checked to be JSON. */
-export interface Entry {
-  readonly key: string
-  readonly value: unknown
-  readonly ttl: Ttl
-  /** Of a loaded value: it is stored only if the key was not written since. */
-  readonly fence?: Fence | undefined
-}
-
-/**
- * Each command gives the results in the order of the keys, and never fails as a whole. The caller may modify the array.
- */
-export interface ManyKeys {
-  /** Whether they are made of a service that was written by hand. It may read other keys and servers than it writes. */
-  readonly isByHand?: true | undefined
-  /** `onResult` is called with results that arrive before those of all other keys. */
-  readonly get: (
-    keys: ReadonlyArray<string>,
-    onResult?: (index: number, result: KeyResult<Option.Option<Json>>) => void
-  ) => Effect.Effect<Array<KeyResult<Option.Option<Json>>>>
-  readonly put: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
-  readonly add: (entries: ReadonlyArray<Entry>) => Effect.Effect<Array<KeyResult<StoreResult>>>
-  readonly delete: (keys: ReadonlyArray<string>) => Effect.Effect<Array<KeyResult<DeleteResult>>>
-  /** A `put` of loaded values, which no guest hears of. Only a client itself has it: decorators must see each write. */
-  readonly putLoaded?: ManyKeys["put"] | undefined
-}
-
-// Not a member of the service: code that spreads a service to change one command must change it for many keys as well.
-const attached = /* @__PURE__ */ perProcess("ManyKeys", () => new WeakMap<GhostDBService, ManyKeys>())
-
-/** Attaches commands on many keys to the service. */
-export const attach = (db: GhostDBService, many: ManyKeys): GhostDBService => {
-  attached.set(db, many)
-  return db
-}
+export type { Entry, KeyResult, ManyKeys }
 
 /** A service's commands on many keys. */
-export const of = (db: GhostDBService): ManyKeys => attached.get(db) ?? oneByOne(db)
+export const of = (db: GhostDBService): ManyKeys => PerClient.manyOf(db) ?? oneByOne(db)
 
 const concurrency = 128
 
@@ -137,7 +94,7 @@ export const distinctEntries = <K, A>(entries: Iterable<readonly [key: K, value:
 /** The iterable; throws if it is none, or a string. */
 export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
   if (typeof items !== "string" && Predicate.isIterable(items)) return items
-  throw new Cause.IllegalArgumentException(`many ${what} are an array or another iterable, not ${shown(items)}`)
+  throw illegal(`many ${what} are an array or another iterable, not ${shown(items)}`)
 }
 
 /** {@link ManyKeys.get} as a map, in the order of the keys, without duplicates. */

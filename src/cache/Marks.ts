@@ -25,7 +25,7 @@ export interface Mark {
   readonly seen: ReadonlyArray<string>
 }
 
-export const none: Mark = { loadedAt: Number.NEGATIVE_INFINITY, seen: [] }
+export const none: Mark = { loadedAt: -Infinity, seen: [] }
 
 /** Stamps that were read, by key. */
 export type Known = ReadonlyMap<string, ManyKeys.KeyResult<Stamps.Stamp>>
@@ -41,11 +41,11 @@ export interface LoadStart {
 }
 
 /** For a stamp that could not be read, or may have come during the load. It equals none. */
-const unknown: Stamps.Stamp = { at: Number.NEGATIVE_INFINITY, id: "" }
+const unknown: Stamps.Stamp = { at: -Infinity, id: "" }
 
 const atOnce = /* @__PURE__ */ Effect.map(
   Clock.currentTimeMillis,
-  (at): LoadStart => ({ at, order: Number.POSITIVE_INFINITY, stamps: new Map(), earlier: new Map() })
+  (at): LoadStart => ({ at, order: Infinity, stamps: new Map(), earlier: new Map() })
 )
 
 const loading = /* @__PURE__ */ Fibers.inherited<LoadStart | undefined>(`effect-ghostdb/${version}/Marks`, undefined)
@@ -82,9 +82,7 @@ export const complete = (db: GhostDBService, start: LoadStart, keys: Iterable<st
   const missing = [...new Set(keys)].filter((key) => !stamps.has(key))
   if (missing.length === 0) return Effect.void
   const isEarlier = (key: string, stamp: Stamps.Stamp) =>
-    order === Number.POSITIVE_INFINITY ||
-    stamp.at < at ||
-    (!Stamps.isLack(stamp.id) && Stamps.memoryOf(db).knew(key, order))
+    order === Infinity || stamp.at < at || (!Stamps.isLack(stamp.id) && Stamps.memoryOf(db).knew(key, order))
   return Effect.map(Stamps.readMany(db, missing, true), (found) => {
     for (const [key, read] of found)
       stamps.set(key, Either.isRight(read) && isEarlier(key, read.right) ? read.right : unknown)
@@ -125,7 +123,7 @@ const isComparable = (one: string, other: string) =>
 const verdictOf = (marked: Marked, known: Known, failsOpen: boolean): ManyKeys.KeyResult<Verdict> => {
   const { loadedAt, seen, stamps } = marked
   let isEnded = false
-  let staleSince = Number.POSITIVE_INFINITY
+  let staleSince = Infinity
   for (const [place, key] of stamps.entries()) {
     const read = known.get(key)
     if (read?._tag !== "Right") {

@@ -9,7 +9,6 @@
  * overwritten, expire, or are evicted. Every command also reads the stamp from its node.
  */
 
-import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -22,8 +21,8 @@ import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import * as JsonCodec from "../model/JsonCodec.js"
-import { shown } from "../model/shown.js"
-import { Ttl } from "../model/Ttl.js"
+import { illegal, shown } from "../model/shown.js"
+import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Calls from "./Calls.js"
 import * as Intent from "./Intent.js"
@@ -79,9 +78,7 @@ const storable = (key: string, value: unknown): Json => {
   const wrong = JsonCodec.unstorable(value)
   // It has just been checked.
   if (wrong === undefined) return value as Json
-  throw new Cause.IllegalArgumentException(
-    `the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${JsonCodec.showPath(wrong.path)}`
-  )
+  throw illegal(`the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${JsonCodec.showPath(wrong.path)}`)
 }
 
 /**
@@ -99,7 +96,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
       ? Effect.catchIf(
           Intent.run({ strict: true }, self),
           (error): error is E & NoMoreServers => Outage.isOutage(error),
-          (error) => Effect.as(Outage.record(db, error), answer)
+          (error) => Effect.as(Outage.record(PerClient.of(db), error), answer)
         )
       : self
 
@@ -141,7 +138,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
     const get = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       const results = yield* failsOpen ? Intent.run({ strict: true }, read) : read
       const [outage, ...others] = failsOpen ? outages(results.values()) : []
-      if (outage !== undefined) yield* Outage.record(db, outage, others.length + 1)
+      if (outage !== undefined) yield* Outage.record(PerClient.of(db), outage, others.length + 1)
       const found = (key: string) => {
         const result = results.get(key) ?? absent
         return fromEither(failsOpen && Either.isLeft(result) && Outage.isOutage(result.left) ? absent : result)
@@ -182,7 +179,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
             value,
             expiresAt: Number.isFinite(ttl) ? now + ttl : null
           },
-          ttl: Ttl.forServer(ttl),
+          ttl: ttlForServer(ttl),
           fence: refill?.fence
         }))
       )

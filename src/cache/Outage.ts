@@ -4,11 +4,11 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
 import { escaped, shown } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
 import * as Withheld from "../telemetry/Withheld.js"
+import type { Door } from "./Door.js"
 import * as PerClient from "./PerClient.js"
 
 /** Whether an error is an outage. */
@@ -28,10 +28,10 @@ const warnings = /* @__PURE__ */ PerClient.slot(() => new Map<string, LoggedWarn
  * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
  * last.
  */
-const warn = (db: GhostDBService, message: string, reason: string): Effect.Effect<void> =>
+const warn = (door: Door, message: string, reason: string): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
     const now = Fibers.now(clock)
-    const known = warnings(PerClient.of(db))
+    const known = warnings(door)
     const last = known.get(message)
     if (last !== undefined && now - last.loggedAt < interval) {
       known.set(message, { ...last, suppressed: last.suppressed + 1 })
@@ -44,28 +44,28 @@ const warn = (db: GhostDBService, message: string, reason: string): Effect.Effec
   })
 
 /** No node served `count` commands, and the callers continue without the cache. */
-export const record = (db: GhostDBService, error: NoMoreServers, count = 1): Effect.Effect<void> =>
+export const record = (door: Door, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),
-    warn(db, "GhostDB does not answer: going on without the cache", error.message)
+    warn(door, "GhostDB does not answer: going on without the cache", error.message)
   )
 
 /** A refresh in the background failed; the stale value stays. */
-export const recordFailedRefresh = (db: GhostDBService, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
-  warn(db, "GhostDB cache-aside: a stale value could not be refreshed", Withheld.pretty(cause))
+export const recordFailedRefresh = (door: Door, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
+  warn(door, "GhostDB cache-aside: a stale value could not be refreshed", Withheld.pretty(cause))
 
 /** The effect of a background call did not end in time, and is interrupted. */
-export const recordAbandoned = (db: GhostDBService, key: string): Effect.Effect<void> =>
-  warn(db, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
+export const recordAbandoned = (door: Door, key: string): Effect.Effect<void> =>
+  warn(door, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
 
 /** Entries could not be read because a decoder threw, not because of the nodes. They count as missing. */
-export const recordNotRead = (db: GhostDBService, defect: unknown): Effect.Effect<void> =>
+export const recordNotRead = (door: Door, defect: unknown): Effect.Effect<void> =>
   warn(
-    db,
+    door,
     "GhostDB resolver: a cached batch is unreadable, and is loaded from its source",
     Withheld.pretty(Cause.die(defect))
   )
 
 /** A result could not be stored, but not because of the nodes: its `ttl` is invalid, for instance. */
-export const recordNotStored = (db: GhostDBService, key: string, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
-  warn(db, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
+export const recordNotStored = (door: Door, key: string, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
+  warn(door, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)

@@ -7,7 +7,7 @@ import type { GhostDBService } from "../model/GhostDBService.js"
 import { perProcess } from "../model/perProcess.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
-import { type Door, type Shared, version, type Write, type WriteOptions } from "./Door.js"
+import { type Door, type ManyKeys, type Shared, version, type Write, type WriteOptions } from "./Door.js"
 
 /** Where a service has its door. A decorator that spreads the service has it too. */
 const id = Symbol.for(`effect-ghostdb/${version}`)
@@ -19,14 +19,22 @@ export const make = (settings: Omit<Shared, "guests" | "listeners">): Door => ({
   isNear: false
 })
 
-/** Gives a service its door. */
-export const carry = (db: GhostDBService, door: Door): GhostDBService => Object.assign(db, { [id]: door })
+// Not a member of the service: code that spreads a service to change one command must change it for many keys as well.
+const onMany = /* @__PURE__ */ perProcess("ManyKeys", () => new WeakMap<GhostDBService, ManyKeys>())
 
-const byHand = /* @__PURE__ */ perProcess(`${version}/byHand`, () => new WeakMap<GhostDBService, Door>())
+/** Gives a service its door, and its commands on many keys. */
+export const carry = (db: GhostDBService, door: Door, many: ManyKeys): GhostDBService => {
+  onMany.set(db, many)
+  return Object.assign(db, { [id]: door })
+}
+
+export const manyOf = (db: GhostDBService): ManyKeys | undefined => onMany.get(db)
+
+const byHand = () => perProcess(`${version}/byHand`, () => new WeakMap<GhostDBService, Door>())
 
 /** The door of a service. One that was written by hand gets it at first use, with a client's default deadline. */
 export const of = (db: GhostDBService): Door => {
-  let door: Door | undefined = Reflect.get(db, id) ?? byHand.get(db)
+  let door: Door | undefined = Reflect.get(db, id) ?? byHand().get(db)
   if (door === undefined) {
     door = make({
       scope: undefined,
@@ -35,7 +43,7 @@ export const of = (db: GhostDBService): Door => {
       isolatesCallers: false,
       registry: Registry.global
     })
-    byHand.set(db, door)
+    byHand().set(db, door)
   }
   return door
 }

@@ -2,29 +2,24 @@
  * Keys that this package adds to those of its users. They begin with a control character, so that no user chooses one
  * of them by accident.
  */
-import * as Cause from "effect/Cause"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 
 const mark = "\u0001"
-const lockPrefix = `${mark}lock:`
-const tagPrefix = `${mark}tag:`
-const prefixPrefix = `${mark}prefix:`
-const limitPrefix = `${mark}RateLimiter:`
-const reportPrefix = `${mark}report:`
-const generationKey = new RegExp(`^${mark}\\w+-generation:`)
-const userPrefix = `${mark}key:`
-const ownKey = new RegExp(
-  `^(?:${userPrefix})*${mark}(?:lock|notices|tag|prefix|report|KeyValueStore|Persistence|RateLimiter|\\w+-generation):`
-)
+const tagPrefix = "\u0001tag:"
+const prefixPrefix = "\u0001prefix:"
+const ownKey =
+  /^(?:\u0001key:)*\u0001(?:lock|notices|KeyValueStore|Persistence|tag|prefix|report|RateLimiter|\w+-generation):/
+const overwrittenKey = /^\u0001(?:tag|prefix|report|RateLimiter|\w+-generation):/
+const volatileKey = /^\u0001(?:lock|report|RateLimiter|\w+-generation):/
 
 /** Whether this package gives a key of that form a meaning of its own. */
 export const isOwn = (key: string): boolean => typeof key === "string" && key.charCodeAt(0) === 1 && ownKey.test(key)
 
 /** Where the entry of a user is whose key {@link isOwn}: users' keys never meet the package's. */
-export const ofUser = (key: string): string => (isOwn(key) ? `${userPrefix}${key}` : key)
+export const ofUser = (key: string): string => (isOwn(key) ? `${mark}key:${key}` : key)
 
 /** The key of a key's lock. */
-export const lock = (key: string): string => `${lockPrefix}${key}`
+export const lock = (key: string): string => `${mark}lock:${key}`
 
 /** The key of the entry in which near caches tell each other of their writes. */
 export const notices = "\u0001notices:"
@@ -36,7 +31,7 @@ export const tag = (tag: string): string => `${tagPrefix}${tag}`.toWellFormed()
 export const prefix = (prefix: string): string => `${prefixPrefix}${prefix}`.toWellFormed()
 
 /** The key of the numbers that a process reports; without a process, that of their list. */
-export const report = (process: string): string => `${reportPrefix}${process}`
+export const report = (process: string): string => `${mark}report:${process}`
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {
@@ -53,7 +48,7 @@ export const space = (
 ): Space => {
   for (const name of names) {
     if (typeof name === "string") continue
-    throw new Cause.IllegalArgumentException(`a ${adapter} has a string as its prefix, as "my-app", not ${shown(name)}`)
+    throw illegal(`a ${adapter} has a string as its prefix, as "my-app", not ${shown(name)}`)
   }
   const name = names.map((name) => name.replaceAll("%", "%25").replaceAll(":", "%3A")).join(":")
   return {
@@ -64,16 +59,13 @@ export const space = (
 }
 
 /** Whether near caches must not hold the key, because only its current value matters. */
-export const isVolatile = (key: string): boolean =>
-  key.charCodeAt(0) === 1 &&
-  (key.startsWith(lockPrefix) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key))
+export const isVolatile = (key: string): boolean => key.charCodeAt(0) === 1 && volatileKey.test(key)
 
 /** Whether the key is that of a stamp that usually does not exist: near caches also hold its absence. */
 export const isStamp = (key: string): boolean => key.startsWith(tagPrefix) || key.startsWith(prefixPrefix)
 
 /** Whether the key is one that this package puts again and again, whatever its user does. */
-export const isOverwritten = (key: string): boolean =>
-  isStamp(key) || key.startsWith(reportPrefix) || key.startsWith(limitPrefix) || generationKey.test(key)
+export const isOverwritten = (key: string): boolean => overwrittenKey.test(key)
 
 /** The tag whose stamp has this key, if it is one. */
 export const tagOf = (key: string): string | undefined =>

@@ -39,12 +39,12 @@ const capacity = 10_000
 
 /** Stands for a stamp that is not there. One from until `at` may have been lost. */
 const lackOf = (fence: Fence.Fence | undefined): Stamp => {
-  const since = fence?.since ?? Number.NaN
-  return Number.isNaN(since) ? unnamedLack : { at: since - 1, id: `?${fence?.lack}` }
+  const { name, since } = Fence.lackOf(fence)
+  return Number.isNaN(since) ? unnamedLack : { at: since - 1, id: `?${name}` }
 }
 
 /** On servers that do not tell whether they have lost one. */
-export const unnamedLack: Stamp = { at: Number.NEGATIVE_INFINITY, id: "?" }
+export const unnamedLack: Stamp = { at: -Infinity, id: "?" }
 
 export const isLack = (id: string): boolean => id.startsWith("?") && !id.includes("~")
 

@@ -1,6 +1,5 @@
 /** Makes a store: each method checks its arguments, finds the client, and passes on keys with the store's prefix. */
 
-import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -10,7 +9,7 @@ import type * as Schema from "effect/Schema"
 import { fromEither } from "../model/fromEither.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import * as misuse from "../model/misuse.js"
-import { escaped } from "../model/shown.js"
+import { escaped, illegal } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CacheAside from "./CacheAside.js"
 import { checkOptions, ignoredIn, keepsStale, ofWrite } from "./checkOptions.js"
@@ -256,7 +255,7 @@ const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const expireAll = (options?: ExpireOptions) =>
     withClient(parts, (db) => {
       if (stamp !== undefined) return Stamps.renew(db, [stamp], keepsStale(options))
-      throw new Cause.IllegalArgumentException("the store cannot be cleared: it is not made with clearable: true")
+      throw illegal("the store cannot be cleared: it is not made with clearable: true")
     })
   return {
     delete: remove,

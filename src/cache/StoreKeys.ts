@@ -1,9 +1,10 @@
 /** The keys of a store, as texts in the cluster. Processes of all releases must find the same text for a key. */
-import * as Cause from "effect/Cause"
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import type { GhostDBService } from "../model/GhostDBService.js"
+import { illegal } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SafeDecode from "./SafeDecode.js"
@@ -17,7 +18,7 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
   const encoded = (id: K) => {
     const exit = Effect.runSyncExit(SafeDecode.withoutValue(encode(id)))
     if (Exit.isSuccess(exit)) return exit.value
-    throw new Cause.IllegalArgumentException(`a key does not fit its schema: ${Withheld.pretty(exit.cause)}`)
+    throw illegal(`a key does not fit its schema: ${Withheld.pretty(exit.cause)}`)
   }
   const start = prefix.toWellFormed()
   return (id) => ReservedKeys.ofUser(`${start}${textOf(isPlain(id) ? id : encoded(id))}`)
@@ -39,7 +40,7 @@ const canonical = (part: unknown): string => {
   if (typeof part !== "object" || ![Object.prototype, null].includes(Object.getPrototypeOf(part))) {
     // All Maps, for instance, would be one key.
     const kind = Object.prototype.toString.call(part)
-    throw new Cause.IllegalArgumentException(`the schema of a key must encode it as JSON, not as ${kind}`)
+    throw illegal(`the schema of a key must encode it as JSON, not as ${kind}`)
   }
   const members = Object.entries(part).filter(([, member]) => member !== undefined)
   const texts = members.map(([name, member]) => `${JSON.stringify(name)}:${canonical(member)}`)

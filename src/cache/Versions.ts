@@ -11,7 +11,7 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
-import { Ttl } from "../model/Ttl.js"
+import { ttlForServer } from "../model/Ttl.js"
 import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 import * as Intent from "./Intent.js"
 import * as ManyKeys from "./ManyKeys.js"
@@ -77,6 +77,6 @@ export const besideOthers = <
       const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
       const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
       const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
-      return { ...write, entry: { ...write.entry, value, ttl: Ttl.forServer(expiryOf(value) - oldest) } }
+      return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
     })
   })

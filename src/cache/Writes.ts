@@ -1,4 +1,5 @@
 /** What the user does to entries: write, replace, end and remove them. No load in flight undoes any of it. */
+
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -11,6 +12,7 @@ import { KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import * as misuse from "../model/misuse.js"
+import { illegal } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Calls from "./Calls.js"
 import { type Entries, type Errors, examine, type Keyed, type Prepared, prepare } from "./Entries.js"
@@ -229,8 +231,7 @@ export const makeStale = <A, R>(
   key: string
 ): Effect.Effect<void, NoMoreServers | KeyError> =>
   Effect.gen(function* () {
-    if (!format.isExact)
-      throw new Cause.IllegalArgumentException('keepStale: only a store with expiry: "exact" has this')
+    if (!format.isExact) throw illegal('keepStale: only a store with expiry: "exact" has this')
     const expired = Effect.zipWith(Intent.run({ fresh: true }, db.get(key)), Clock.currentTimeMillis, (json, now) => {
       const old = Option.isSome(json) ? Either.getOrUndefined(format.read(json.value)) : undefined
       if (old?._tag !== "Value") return { entry: undefined }

@@ -1,9 +1,9 @@
 /** Checks options at run time, for untyped code. Otherwise a wrong one would be ignored, or fail much later. */
-import * as Cause from "effect/Cause"
+
 import * as Duration from "effect/Duration"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
-import { escaped, shown } from "../model/shown.js"
+import { escaped, illegal, shown } from "../model/shown.js"
 import type { ExpireOptions, Expiry, PutOptions, StoreOptions } from "./StoreOptions.js"
 
 /** Each option: whether a call takes it too, and whether it needs exact expiry. The compiler asks for a new one. */
@@ -29,8 +29,6 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
 }
 
 const known = /* @__PURE__ */ new Map(/* @__PURE__ */ Object.entries(table))
-
-const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
 
 const needExact = (names: ReadonlyArray<string>) => `${names.join(", ")}: only a store with expiry: "exact" has this`
 
@@ -62,7 +60,7 @@ const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>):
 /** Throws if the schema or the options are invalid. */
 export const checkOptions = (schema: unknown, options: object): void => {
   const problem = problemOf(schema, { ...options })
-  if (problem !== undefined) throw refuse(problem)
+  if (problem !== undefined) throw illegal(problem)
 }
 
 interface OfStore {
@@ -73,7 +71,7 @@ const none: ReadonlyArray<string> = []
 
 /** The options of a call that have no effect: names that no call has. Throws on one that would store a wrong entry. */
 export const ignoredIn = ({ expiry }: OfStore, options: { readonly absenceTtl?: unknown }): ReadonlyArray<string> => {
-  if (options.absenceTtl !== undefined && expiry !== "exact") throw refuse(needExact(["absenceTtl"]))
+  if (options.absenceTtl !== undefined && expiry !== "exact") throw illegal(needExact(["absenceTtl"]))
   let ignored = none
   for (const name in options) {
     if (known.get(name)?.ofCall !== true && Reflect.get(options, name) !== undefined) ignored = [...ignored, name]
@@ -89,9 +87,9 @@ export const ofWrite = <A>({ expiry }: OfStore, given: unknown, command: string)
     Predicate.isRecord(given) && !Duration.isDuration(given) ? given : { ttl: given }
   const names = Object.keys(options).filter((name) => options[name] !== undefined)
   const unknown = command.endsWith("Many") ? none : names.filter((name) => !ofPut.includes(name))
-  if (unknown.length > 0) throw refuse(`its options are ${ofPut.join(", ")}: not ${unknown.map(escaped).join(", ")}`)
+  if (unknown.length > 0) throw illegal(`its options are ${ofPut.join(", ")}: not ${unknown.map(escaped).join(", ")}`)
   const inexact = names.filter((name) => expiry !== "exact" && name !== "ttl" && ofPut.includes(name))
-  if (inexact.length > 0) throw refuse(needExact(inexact))
+  if (inexact.length > 0) throw illegal(needExact(inexact))
   return options
 }
 
@@ -100,5 +98,5 @@ export const keepsStale = (options: ExpireOptions | undefined): boolean => {
   if (!Predicate.isRecord(options)) return false
   const { keepStale = false, ...others } = options
   if (typeof keepStale === "boolean" && Object.keys(others).length === 0) return keepStale
-  throw refuse("the only option of ending entries is { keepStale: true }")
+  throw illegal("the only option of ending entries is { keepStale: true }")
 }

@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import type { WriteOptions } from "../cache/Door.js"
 import * as FailOpen from "../cache/FailOpen.js"
 import * as PerClient from "../cache/PerClient.js"
 import * as Policy from "../cache/Policy.js"
@@ -21,8 +22,7 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { Losses } from "../model/JsonCodec.js"
 import { logWarnings } from "../model/misuse.js"
-import { escaped, shown } from "../model/shown.js"
-import * as Dialects from "../protocol/Dialects.js"
+import { escaped, illegal, shown } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
@@ -60,7 +60,7 @@ export const make = (options: ClientOptions): Effect.Effect<GhostDBService, Node
 const start = Effect.fnUntraced(function* (options: ClientOptions, settings: GhostDBConfig.Settings) {
   if (!isList(options.nodes)) {
     const problem = `nodes must be an array of addresses, as "10.0.0.1" or "10.0.0.1:7991", not ${shown(options.nodes)}`
-    return yield* Effect.die(new Cause.IllegalArgumentException(problem))
+    return yield* Effect.die(illegal(problem))
   }
   // A program that fails open may start before its nodes are known.
   const isEarly = options.nodes.length === 0 && options.changes !== undefined && settings.failOpen
@@ -94,26 +94,24 @@ const start = Effect.fnUntraced(function* (options: ClientOptions, settings: Gho
   })
   const env: Environment = {
     cluster,
-    protocols: { plain: Dialects.protocols, fenced: Dialects.fenced },
     post,
     exchange: PostOnly.exchangeOf({ ...connections, post }),
     postMany: connections.postMany,
     settings,
     clock,
-    recorder: (operation) => Telemetry.recorder(operation, counted),
-    batchRecorder: (operation) => Telemetry.batchRecorder(operation, counted),
+    registry: counted,
     attempts: Telemetry.attemptsOf(counted),
     losses: new Losses(),
     isTraced
   }
   state.shared.connect = (limits) => transport.connect({ ...settings, ...limits })
   state.shared.fences = fences(env)
-  const commands = (startedAt?: number) => {
-    const from = startedAt === undefined ? env : { ...env, startedAt }
+  const commands = (how?: WriteOptions) => {
+    const from = how === undefined ? env : { ...env, ...how }
     return { db: service(from), many: manyKeys(from) }
   }
-  const db = Policy.attach(commands, state)
-  return settings.failOpen ? FailOpen.wrap(db) : db
+  const { db, many } = Policy.attach(commands, state)
+  return settings.failOpen ? FailOpen.wrap(db, many, state) : db
 })
 
 /** For untyped code: the compiler accepts nothing else. */

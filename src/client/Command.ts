@@ -1,7 +1,9 @@
 /** What all stages of a command share: its environment, its request, and how a reply becomes an answer. */
+
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import type { WriteOptions } from "../cache/Door.js"
 import * as ReservedKeys from "../cache/ReservedKeys.js"
 import type * as Cluster from "../cluster/Cluster.js"
 import type * as ClusterState from "../cluster/ClusterState.js"
@@ -10,28 +12,27 @@ import type { Dialect } from "../model/Dialect.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import { type Fault, KeyError, type NodeFailure, NoMoreServers } from "../model/GhostDBError.js"
 import type { Losses } from "../model/JsonCodec.js"
+import { oversizeBytes } from "../model/JsonCodec.js"
 import { escaped, shorten } from "../model/shown.js"
 import { type JsonText, type Reply, withheld } from "../model/Wire.js"
+import { protocolOf } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
+import type { Registry } from "../runtime/Registry.js"
 import type * as Telemetry from "../telemetry/Telemetry.js"
 import type { Connections, EarlierRequest } from "../transport/Transport.js"
 import type * as Progress from "./Progress.js"
 
 /** What every command needs. */
-export interface Environment {
+export interface Environment extends WriteOptions {
   readonly cluster: Cluster.Cluster
-  /** For nodes without fences, and with them. */
-  readonly protocols: Record<"plain" | "fenced", Record<Dialect, Protocol.Protocol>>
   readonly post: Connections["post"]
   readonly exchange: NonNullable<Connections["exchange"]>
   readonly postMany: NonNullable<Connections["postMany"]>
   readonly settings: GhostDBConfig.Settings
   readonly clock: Clock.Clock
-  /** When its commands began, if that was before they run, in milliseconds of the monotonic clock. */
-  readonly startedAt?: number
-  readonly recorder: (operation: Telemetry.Operation) => Telemetry.Recorder
-  readonly batchRecorder: (operation: Telemetry.Operation) => Telemetry.BatchRecorder
+  /** Where its metrics are; undefined without any. */
+  readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts
   readonly losses: Losses
   /** Whether a command of the fiber has a span. */
@@ -90,14 +91,14 @@ export const keyError = (key: string): KeyError | undefined => {
  * fences is remembered, to be deleted there later; `write` makes its request, which shows whether it is too large.
  */
 export const prepare = (
-  { cluster, protocols, settings }: Environment,
+  { cluster, settings }: Environment,
   dialect: Dialect,
   key: string,
   to: ClusterState.NodeState | undefined,
   now: number,
   write: ToRequest<unknown> | undefined
 ): Protocol.Protocol | undefined => {
-  const protocol = protocols[to?.fences === false ? "plain" : "fenced"][dialect]
+  const protocol = protocolOf(dialect, to?.fences)
   if (key === "" && !protocol.allowsEmptyKey) return undefined
   if (to === undefined) return protocol
   if (dialect === "raft") {
@@ -132,20 +133,11 @@ export const earlierOn = (
   return settings.overwrites || key === undefined || ReservedKeys.isOverwritten(key) ? request.earlier : undefined
 }
 
-const encoder = new TextEncoder()
-
-/** The body's size in bytes if it is over the limit. No character takes more than three bytes. */
-export const oversizeBytes = (body: JsonText, limit: number): number | undefined => {
-  if (body.length * 3 <= limit) return undefined
-  const size = typeof body === "string" ? encoder.encode(body).length : body.length
-  return size > limit ? size : undefined
-}
-
 /** A request on its way to one node. It is encoded only when the transport can write it. */
 export class Outgoing<A> {
   /** Its size, if that was found to exceed `maxRequestBytes`. */
-  private oversize: number | undefined
-  private wasRefused = false
+  #oversize: number | undefined
+  #wasRefused = false
 
   constructor(
     protected readonly env: Environment,
@@ -156,8 +148,8 @@ export class Outgoing<A> {
   /** Undefined if it is too large. */
   body(): JsonText | undefined {
     const body = this.request.encode()
-    this.oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
-    return this.oversize === undefined ? body : undefined
+    this.#oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
+    return this.#oversize === undefined ? body : undefined
   }
 
   /** One attempt on one node. */
@@ -176,21 +168,21 @@ export class Outgoing<A> {
    */
   read(reply: Reply): Protocol.Decoded<A> {
     if (reply.status === 200) return this.request.decode(reply)
-    this.wasRefused = reply.status === tooLarge
-    return reply.status === withheld.status || this.wasRefused
+    this.#wasRefused = reply.status === tooLarge
+    return reply.status === withheld.status || this.#wasRefused
       ? { ok: true, answer: this.request.whenTooLarge }
       : this.request.decode(reply)
   }
 
   /** Whether to warn that the request was too large. */
   get isOversized(): boolean {
-    return this.oversize !== undefined || this.wasRefused
+    return this.#oversize !== undefined || this.#wasRefused
   }
 
   get warnOversized(): Effect.Effect<void> {
-    return this.wasRefused
+    return this.#wasRefused
       ? warnRefused(this.env, this.request, this.key)
-      : warnOversized(this.env, this.request.command, this.key, this.oversize)
+      : warnOversized(this.env, this.request.command, this.key, this.#oversize)
   }
 }
 

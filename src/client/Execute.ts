@@ -178,7 +178,6 @@ export const routeKey = (
 export const keyCommand = <A>(env: Environment, keyed: Keyed<A>): Command<A> => {
   const { access, key, recorder, startedAt, toRequest } = keyed
   const { deadline, failover, readFrom } = env.settings
-  const owner = failover === "none" ? Routing.ownerOf(env.cluster.state.current, key) : undefined
   return {
     recorder,
     toRequest,
@@ -187,10 +186,11 @@ export const keyCommand = <A>(env: Environment, keyed: Keyed<A>): Command<A> => 
     startedAt,
     deadline: startedAt + deadline,
     route: (state) => routeKey(env, state, key, access, now(env)),
-    ...(access === "read" && readFrom === "leaderPreferred"
-      ? { withoutLeader: (state) => Routing.routeWithoutLeader(state, key) }
-      : {}),
-    ...(owner === undefined ? {} : { only: owner })
+    withoutLeader:
+      access === "read" && readFrom === "leaderPreferred"
+        ? (state) => Routing.routeWithoutLeader(state, key)
+        : undefined,
+    only: failover === "none" ? Routing.ownerOf(env.cluster.state.current, key) : undefined
   }
 }
 

@@ -41,7 +41,7 @@ export const runWithFailover = <A>(
       const step = Progress.nextStep(command, progress, cluster.state.current, now(env) >= deadline)
       switch (step._tag) {
         case "Attempt":
-          return tryNode(Progress.attempting(progress, step.node), step.node, step.route)
+          return tryNode(progress, step.node, step.route)
         case "ProbeDead":
           return Effect.flatMap(cluster.probeDead(deadline), () => run(Progress.afterProbe(progress)))
         case "FindLeader":
@@ -97,9 +97,7 @@ export const runWithFailover = <A>(
   }
 
   const started =
-    first === undefined
-      ? run(Progress.initial)
-      : tryNode(Progress.attempting(Progress.initial, first.node), first.node, command.route, first)
+    first === undefined ? run(Progress.initial) : tryNode(Progress.initial, first.node, command.route, first)
   return Effect.matchEffect(started, {
     onFailure: (error): CommandResult<A> => {
       recorder.failed(error._tag, elapsed(env, command.startedAt))

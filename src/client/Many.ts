@@ -4,12 +4,14 @@
  * as single commands, which find out what is live, and the others follow in the next round. That begins at the first
  * failure, so that no key waits for another key's slow node.
  */
+
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { KeyResult } from "../cache/ManyKeys.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { CompleteCommands } from "../model/GhostDBService.js"
+import { oversizeBytes } from "../model/JsonCodec.js"
 import type { Reply } from "../model/Wire.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -26,7 +28,6 @@ import {
   keyError,
   noMoreServers,
   now,
-  oversizeBytes,
   prepare,
   type ToRequest,
   tooLarge,
@@ -109,7 +110,6 @@ type Left = number | Failed
 /** One batch in flight. What only failures need is made at the first one. */
 class Batch<A> {
   readonly #startedAt: number
-  readonly #recorder: Telemetry.BatchRecorder
   readonly #groups: Array<Group<A>> = []
   #results: Array<KeyResult<A>>
   #left: Array<Left> = []
@@ -128,7 +128,6 @@ class Batch<A> {
     private readonly restore: (effect: Effect.Effect<void>) => Effect.Effect<void>
   ) {
     this.#startedAt = env.startedAt ?? now(env)
-    this.#recorder = env.batchRecorder(command.operation)
     this.#results = new Array(command.keys.length)
     for (let index = 0; index < command.keys.length; index++) {
       const error = keyError(this.#key(index))
@@ -148,8 +147,8 @@ class Batch<A> {
       if (deferred !== undefined) return Effect.zipRight(this.restore(Effect.all(deferred, { discard: true })), proceed)
       if (this.#left.length > 0) return this.#round(proceed)
       if (this.#inFlight > 0) return Effect.zipRight(this.restore(change), proceed)
-      this.#recorder.ended(elapsed(this.env, this.#startedAt))
       const results = this.#results
+      Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
       // Effect refers to what has waited until the next full garbage collection: it must not keep all the values.
       this.#results = []
       return Effect.succeed(results)
@@ -215,7 +214,7 @@ class Batch<A> {
     const { indices, protocol, size, to } = group
     const request = (at: number) => this.command.toRequest(protocol, indices[at] ?? 0)
     const first = request(0)
-    if (to.replaces !== true && first.earlier !== undefined) {
+    if (to.replaces !== true && first.command === "put") {
       group.earlier = (at) => earlierOn(env, request(at), this.#key(indices[at] ?? 0), to)
     }
     this.#groups.push(group)
@@ -340,8 +339,6 @@ class Batch<A> {
   #settle(index: number, result: KeyResult<A>): void {
     this.#results[index] = result
     this.command.onResult?.(index, result)
-    if (Either.isRight(result)) this.#recorder.succeeded(result.right)
-    else this.#recorder.failed(result.left._tag)
   }
 
   #key(index: number): string {

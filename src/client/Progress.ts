@@ -10,17 +10,15 @@ import type { NodeFailure } from "../model/GhostDBError.js"
 export interface Destination {
   readonly route: (state: ClusterState.ClusterState) => Routing.Route
   /** Where it goes while a raft cluster has no leader; absent if it waits for one. */
-  readonly withoutLeader?: (state: ClusterState.ClusterState) => Routing.Route
+  readonly withoutLeader?: Destination["route"] | undefined
   /** The only node that may run it; absent if any node may. */
-  readonly only?: string
+  readonly only?: string | undefined
 }
 
 /** The progress of a command. */
 export interface Progress {
   /** The failures so far, without duplicates. */
   readonly failures: ReadonlyArray<NodeFailure>
-  /** The node that is being tried. */
-  readonly node: string | undefined
   /** Whether the dead nodes have been probed for this command. */
   readonly probed: boolean
   /** Whether a leader has been searched for since a node last refused or the command last waited. */
@@ -42,7 +40,6 @@ export type Step =
 /** A command that has not been tried. */
 export const initial: Progress = {
   failures: [],
-  node: undefined,
   probed: false,
   searched: false,
   refusedBy: undefined,
@@ -97,27 +94,19 @@ const exhausted = (
 const timedOut = ({ failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> =>
   failures.length > 0 ? failures : ClusterState.deaths(state)
 
-/** A node is tried. */
-export const attempting = (progress: Progress, node: string): Progress => ({ ...progress, node })
-
 /** All attempts on the node have failed. */
 export const afterFailure = (progress: Progress, failure: NodeFailure, verdict: FailureVerdict): Progress => {
+  const failures = noted(progress.failures, failure)
   switch (verdict) {
     case "retry":
       return progress
     case "dead":
-      return { ...progress, failures: noted(progress.failures, failure), node: undefined, searched: false }
+      return { ...progress, failures, searched: false }
     case "redirect":
-      return {
-        ...progress,
-        failures: noted(progress.failures, failure),
-        node: undefined,
-        searched: false,
-        refusedBy: failure.node
-      }
+      return { ...progress, failures, searched: false, refusedBy: failure.node }
     case "suspect":
     case "local":
-      return { ...progress, failures: noted(progress.failures, failure), ended: true }
+      return { ...progress, failures, ended: true }
   }
 }
 
@@ -149,7 +138,7 @@ export const awaitingLeader = (
 ): Progress => {
   let { failures } = progress
   let ended = refusals.size > 0
-  for (const { death, dialect, node } of state.nodes.values()) {
+  for (const { death, dialect, node } of state.nodes.states) {
     if (death !== undefined) failures = noted(failures, death)
     else if (dialect === "raft") {
       const refusal = refusals.get(node)
@@ -157,7 +146,7 @@ export const awaitingLeader = (
       failures = noted(failures, refusal ?? { node, reason: "NotLeader", detail: "the raft cluster has no leader" })
     }
   }
-  return { ...progress, failures, node: undefined, ended }
+  return { ...progress, failures, ended }
 }
 
 /** The command has waited. `again` is false if it cannot wait any longer. */

@@ -1,5 +1,5 @@
 /** The members of a client's service: each makes its request, and has `Execute` or `Many` run it. */
-import * as Arr from "effect/Array"
+
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
@@ -8,6 +8,7 @@ import * as Intent from "../cache/Intent.js"
 import type * as ManyKeys from "../cache/ManyKeys.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
+import { request } from "../cluster/request.js"
 import * as Fence from "../model/Fence.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { CompleteCommands, CompleteService, StoreResult } from "../model/GhostDBService.js"
@@ -19,7 +20,7 @@ import * as Dialects from "../protocol/Dialects.js"
 import { fencesOf, type OwnRequest } from "../protocol/Handover.js"
 import { entriesOf } from "../protocol/Protocol.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
-import type * as Telemetry from "../telemetry/Telemetry.js"
+import * as Telemetry from "../telemetry/Telemetry.js"
 import { type Environment, noMoreServers, now, type ToRequest } from "./Command.js"
 import { routeKey, runKeyed, runOn, runUnkeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
@@ -40,7 +41,7 @@ const broadcast = <A>(
   toRequest: ToRequest<A>,
   wantsLeader: boolean
 ) => {
-  const recorder = env.recorder(operation)
+  const recorder = Telemetry.recorder(operation, env.registry)
   const live = Effect.map(env.cluster.state.get, ClusterState.liveNodes)
   return Effect.gen(function* () {
     const startedAt = now(env)
@@ -69,12 +70,12 @@ const broadcast = <A>(
       answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
     }
     const answered = answers.flatMap(({ answer, node }) =>
-      Either.isRight(answer) ? [{ node, answer: answer.right }] : []
+      Either.isRight(answer) ? [{ node, data: answer.right }] : []
     )
     if (answered.length > 0) return { answered, complete: answered.length === answers.length }
     const failures = answers.flatMap(({ answer }) => (Either.isLeft(answer) ? answer.left.failures : []))
     const dead = ClusterState.deaths(env.cluster.state.current)
-    return yield* noMoreServers(failures.length > 0 ? Arr.dedupe(failures) : dead)
+    return yield* noMoreServers(failures.length > 0 ? [...new Set(failures)] : dead)
   })
 }
 
@@ -83,9 +84,7 @@ const metrics = <Row>(
   operation: "getSnitchMetrics" | "getWatchdogMetrics",
   toRequest: ToRequest<ReadonlyArray<Row>>
 ): Effect.Effect<Metrics<Row>, NoMoreServers> =>
-  Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({
-    metrics: answered.map(({ answer, node }) => ({ node, data: answer }))
-  }))
+  Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
 
 /**
  * A read that follows the client's `readFrom`. Even if that is `"any"`, a read that must be fresh goes to the leader: a
@@ -102,11 +101,11 @@ const reading = <In extends ReadonlyArray<unknown>, A, E>(
     Effect.flatMap(Intent.current, ({ fresh }) => (fresh === true ? fromLeader(...input) : asConfigured(...input)))
 }
 
-const recordersOf = ({ recorder }: Environment): Record<keyof CompleteCommands, Telemetry.Recorder> => ({
-  get: recorder("get"),
-  put: recorder("put"),
-  add: recorder("add"),
-  delete: recorder("delete")
+const recordersOf = ({ registry }: Environment): Record<keyof CompleteCommands, Telemetry.Recorder> => ({
+  get: Telemetry.recorder("get", registry),
+  put: Telemetry.recorder("put", registry),
+  add: Telemetry.recorder("add", registry),
+  delete: Telemetry.recorder("delete", registry)
 })
 
 /** The commands of a client on many keys. */
@@ -133,7 +132,12 @@ export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
         toRequest: (protocol, index) => {
           // Every index belongs to an entry.
           const entry = entries[index] as ManyKeys.Entry
-          return protocol[command](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, entry.fence)
+          return protocol[command](
+            entry.key,
+            () => text(entry),
+            lifetimes[index] ?? Ttl.forever,
+            env.fences?.get(entry.key) ?? entry.fence
+          )
         }
       })
       return warnings.length === 0 ? stored : Effect.zipRight(logWarnings(warnings), stored)
@@ -165,12 +169,8 @@ export const manyKeys = (env: Environment): ManyKeys.ManyKeys => {
 
 /** Fences for keys that are about to be loaded, by one request to each of their nodes. */
 export const fences = (env: Environment): NonNullable<Shared["fences"]> => {
-  const { cluster, post, settings } = env
-  const ask = <A>(node: string, { command, decode, encode }: OwnRequest<A>) =>
-    Effect.flatMap(post(node, command, encode, now(env) + settings.attemptTimeout), (reply) => {
-      const decoded = decode(reply)
-      return decoded.ok ? Effect.succeed(decoded.answer) : Effect.fail(decoded.fault)
-    })
+  const { cluster, settings } = env
+  const ask = <A>(node: string, own: OwnRequest<A>) => request(env, node, own, now(env) + settings.attemptTimeout)
   const textsOn = Effect.fnUntraced(function* (
     to: ClusterState.NodeState,
     keys: ReadonlyArray<string>,
@@ -216,13 +216,15 @@ export const fences = (env: Environment): NonNullable<Shared["fences"]> => {
 /** The commands of a client. */
 export const service = (env: Environment): CompleteService => {
   const { add, delete: remove, get, put } = recordersOf(env)
-  const size = env.recorder("nodeSize")
+  const size = Telemetry.recorder("nodeSize", env.registry)
   const store = (recorder: Telemetry.Recorder, key: string, value: unknown, ttl: Ttl, command: "put" | "add") => {
     const stored = Effect.suspend(() => {
       const lifetime = Ttl.toSeconds(ttl)
       const text = inCaller(key)
       const json = () => text(value)
-      const stored = runKeyed(env, recorder, key, "write", (protocol) => protocol[command](key, json, lifetime))
+      const stored = runKeyed(env, recorder, key, "write", (protocol) =>
+        protocol[command](key, json, lifetime, env.fences?.get(key))
+      )
       const warnings = env.losses.warnings(command, key, value)
       return warnings.length === 0 ? stored : Effect.zipRight(logWarnings(warnings), stored)
     })

@@ -1,8 +1,3 @@
-/**
- * The cluster of one client: its state in one place, and the parts that keep it up to date. The rules are pure
- * functions in `ClusterState`; the effects around them are here.
- */
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -51,13 +46,14 @@ export const make = Effect.fnUntraced(function* (
   transport: Connections,
   settings: Settings
 ): Effect.fn.Return<Cluster, never, Scope.Scope> {
+  const clock = yield* Effect.clock
   const dialect = settings.dialect === "auto" ? undefined : settings.dialect
   const ref = yield* StateRef.make(
-    ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: yield* Clock.currentTimeMillis })
+    ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.unsafeCurrentTimeMillis() })
   )
   const { connections, delay } = yield* Delays.make(transport)
   const handshake = yield* Handshake.make(ref, connections, settings)
-  const handover = Handover.make(ref, handshake, connections, settings, yield* Effect.clock)
+  const handover = Handover.make(ref, handshake, connections, settings, clock)
   const revival = yield* Revival.make(ref, handshake, handover, connections, settings)
   const suspicion = yield* Suspicion.make(ref, handshake, connections, settings)
   const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)
@@ -77,9 +73,8 @@ export const make = Effect.fnUntraced(function* (
       for (const node of before.nodes.keys()) if (!after.nodes.has(node)) yield* connections.release(node)
     }),
     topology: ref.changes.pipe(
-      Stream.map(({ view }) => view),
-      Stream.changesWith((before, after) => before === after),
-      Stream.map(({ topology }) => topology)
+      Stream.changesWith((before, after) => before.view === after.view),
+      Stream.map(({ view }) => view.topology)
     )
   }
 })

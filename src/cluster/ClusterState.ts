@@ -107,31 +107,30 @@ export const isRepeatable = (fault: Fault): boolean => {
 }
 
 /** The topology of one or more states. */
-export class TopologyView {
-  private made: Topology | undefined
+export interface TopologyView {
+  /** The first look takes time in proportion to the number of nodes. */
+  readonly topology: Topology
+}
 
-  constructor(
-    private readonly nodes: NodeTable<NodeState>,
-    private readonly leader: string | undefined,
-    private readonly placement: Placement
-  ) {}
-
-  /** The first call takes time in proportion to the number of nodes. */
-  get topology(): Topology {
-    this.made ??= this.make()
-    return this.made
-  }
-
-  private make(): Topology {
-    const live: Array<LiveNode> = []
-    const dead: Array<DeadNode> = []
-    for (const { death, dialect, node, since } of this.nodes.values()) {
-      const date = DateTime.unsafeMake(since)
-      if (death === undefined) live.push({ node, dialect: Option.fromNullable(dialect), since: date })
-      else dead.push({ node, failure: death, since: date })
+/** The state with a new topology. */
+const viewed = (self: Omit<ClusterState, "view">): ClusterState => {
+  const { counts, leader, nodes } = self
+  let made: Topology | undefined
+  const view = {
+    get topology() {
+      if (made !== undefined) return made
+      const live: Array<LiveNode> = []
+      const dead: Array<DeadNode> = []
+      for (const { death, dialect, node, since } of nodes.states) {
+        const date = DateTime.unsafeMake(since)
+        if (death === undefined) live.push({ node, dialect: Option.fromNullable(dialect), since: date })
+        else dead.push({ node, failure: death, since: date })
+      }
+      made = { live, dead, placement: placement(counts), leader: Option.fromNullable(leader) }
+      return made
     }
-    return { live, dead, placement: this.placement, leader: Option.fromNullable(this.leader) }
   }
+  return { ...self, view }
 }
 
 /** How nodes are chosen for keys. */
@@ -165,21 +164,17 @@ export const make = (
   nodes: ReadonlyArray<string>,
   options: { readonly replicas: number; readonly dialect: Dialect | undefined; readonly now: number }
 ): ClusterState => {
-  const ring = Ring.make(nodes, { replicas: options.replicas })
-  const states = Ring.nodes(ring).map((node) => newNode(node, options.dialect, options.now))
-  const table = NodeTable.make(states)
-  const counts = states.reduce((counts, state) => counted(counts, state, 1), none)
-  return {
-    nodes: table,
-    ring,
+  const empty = viewed({
+    nodes: NodeTable.make([]),
+    ring: Ring.make([], options),
     leader: undefined,
-    leaderUntil: Number.NEGATIVE_INFINITY,
+    leaderUntil: -Infinity,
     epoch: 0,
     leaderEpoch: 0,
-    counts,
-    deaths: 0,
-    view: new TopologyView(table, undefined, placement(counts))
-  }
+    counts: none,
+    deaths: 0
+  })
+  return reloaded(empty, nodes, options)
 }
 
 /** Replaces the state of a node in the cluster, and the topology if that changes. */
@@ -191,14 +186,7 @@ const update = (self: ClusterState, previous: NodeState, next: NodeState): Clust
   const leader = self.leader === next.node && !canLead(next) ? undefined : self.leader
   if (!shown) return { ...self, nodes, leader }
   const counts = counted(counted(self.counts, previous, -1), next, 1)
-  return {
-    ...self,
-    nodes,
-    leader,
-    counts,
-    deaths: self.deaths + (died ? 1 : 0),
-    view: new TopologyView(nodes, leader, placement(counts))
-  }
+  return viewed({ ...self, nodes, leader, counts, deaths: self.deaths + (died ? 1 : 0) })
 }
 
 const canLead = ({ death, dialect }: NodeState): boolean => death === undefined && dialect === "raft"
@@ -303,12 +291,6 @@ export const revived = (
       })
 }
 
-const withLeader = (self: ClusterState, leader: string | undefined): ClusterState => ({
-  ...self,
-  leader,
-  view: new TopologyView(self.nodes, leader, placement(self.counts))
-})
-
 /**
  * A leader search found that the node leads its raft cluster. Its lease ends at `until`. `asked` is the state when the
  * search began: a node that was reset since then does not count as the leader.
@@ -316,13 +298,13 @@ const withLeader = (self: ClusterState, leader: string | undefined): ClusterStat
 export const leaderFound = (
   self: ClusterState,
   node: string,
-  { asked = self, until = Number.POSITIVE_INFINITY }: { readonly asked?: ClusterState; readonly until?: number } = {}
+  { asked = self, until = Infinity }: { readonly asked?: ClusterState; readonly until?: number } = {}
 ): ClusterState => {
   const state = self.nodes.get(node)
   if (state === undefined || !canLead(state) || state.resetAt !== asked.nodes.get(node)?.resetAt) return self
   if (self.leader === node && self.leaderUntil === until && self.leaderEpoch === asked.epoch) return self
   const trusted = { ...self, leaderUntil: until, leaderEpoch: asked.epoch }
-  return self.leader === node ? trusted : withLeader(trusted, node)
+  return self.leader === node ? trusted : viewed({ ...trusted, leader: node })
 }
 
 /** The leader answered a leader-only command: extend its lease. */
@@ -331,7 +313,7 @@ export const leaseRenewed = (self: ClusterState, node: string, until: number): C
 
 /** The node refused a leader-only command. */
 export const leaderLost = (self: ClusterState, node: string): ClusterState =>
-  self.leader === node ? withLeader(self, undefined) : self
+  self.leader === node ? viewed({ ...self, leader: undefined }) : self
 
 /** The list of nodes has changed. Remaining nodes keep their state. */
 export const reloaded = (
@@ -341,21 +323,15 @@ export const reloaded = (
 ): ClusterState => {
   const ring = Ring.make(nodes, { replicas: self.ring.replicas })
   const states = Ring.nodes(ring).map((node) => self.nodes.get(node) ?? newNode(node, options.dialect, options.now))
-  const before = [...self.nodes.values()]
+  const before = self.nodes.states
   if (sameNodes(states, before)) return self
   const table = NodeTable.make(states)
   const leader = self.leader !== undefined && table.has(self.leader) ? self.leader : undefined
   const counts = states.reduce((counts, state) => counted(counts, state, 1), none)
   const shownAlike =
     sameNodes(states.filter(isAlive), before.filter(isAlive)) && sameNodes(states.filter(isDead), before.filter(isDead))
-  return {
-    ...self,
-    nodes: table,
-    ring,
-    leader,
-    counts,
-    view: shownAlike ? self.view : new TopologyView(table, leader, placement(counts))
-  }
+  const next = { ...self, nodes: table, ring, leader, counts }
+  return shownAlike ? next : viewed(next)
 }
 
 const isAlive = ({ death }: NodeState): boolean => death === undefined
@@ -372,12 +348,8 @@ export const isLive = (self: ClusterState, node: string): boolean => {
 }
 
 /** The live nodes, in the order of the nodes file. Takes time in proportion to the number of nodes. */
-export const liveNodes = (self: ClusterState): ReadonlyArray<NodeState> => [...self.nodes.values()].filter(isAlive)
+export const liveNodes = (self: ClusterState): ReadonlyArray<NodeState> => self.nodes.states.filter(isAlive)
 
 /** Why the dead nodes died, in the order of the nodes file. Takes time in proportion to the number of nodes. */
-export const deaths = (self: ClusterState): ReadonlyArray<NodeFailure> => {
-  if (self.counts.dead === 0) return []
-  const failures: Array<NodeFailure> = []
-  for (const { death } of self.nodes.values()) if (death !== undefined) failures.push(death)
-  return failures
-}
+export const deaths = (self: ClusterState): ReadonlyArray<NodeFailure> =>
+  self.counts.dead === 0 ? [] : self.nodes.states.flatMap(({ death }) => death ?? [])

@@ -21,40 +21,33 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Delays, never, Scope.Scope> {
   const clock = yield* Effect.clock
   const deadlines = yield* Deadlines.make(false)
-  const waiting = new Map<string, Set<() => void>>()
+  /** The node of each delay, by the function that ends it. */
+  const waiting = new Map<() => void, string>()
   let closed = false
 
-  const wake = (node: string) =>
+  const wake = (node?: string) =>
     Effect.sync(() => {
-      const ends = waiting.get(node) ?? []
-      waiting.delete(node)
-      for (const end of ends) end()
+      for (const [end, of] of [...waiting]) if (closed || of === node) end()
     })
   yield* Effect.addFinalizer(() => {
     closed = true
-    return Effect.forEach([...waiting.keys()], wake, { discard: true })
+    return wake()
   })
 
   const untilWoken: Delays["delay"] = (node, millis) =>
     Fibers.async((resume) => {
       if (closed) return resume(Effect.void)
-      const ends = waiting.get(node) ?? new Set()
-      waiting.set(node, ends)
       const leave = () => {
-        ends.delete(end)
-        if (ends.size === 0 && waiting.get(node) === ends) waiting.delete(node)
+        waiting.delete(end)
+        forget()
       }
       const end = () => {
         leave()
-        forget()
         resume(Effect.void)
       }
-      ends.add(end)
+      waiting.set(end, node)
       const forget = deadlines.add(Fibers.now(clock) + millis, end)
-      return Effect.sync(() => {
-        leave()
-        forget()
-      })
+      return Effect.sync(leave)
     })
 
   return {

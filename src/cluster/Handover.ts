@@ -40,7 +40,7 @@ type Terms = Map<string, number>
 /** What this client knows of a node's absences. */
 interface Absence {
   /** When it was found dead, in milliseconds of the monotonic clock; undefined while it is live. */
-  diedAt: number | undefined
+  diedAt?: number | undefined
   readonly terms: Terms
   /** Terms that began while it counted as dead. */
   readonly heard: Terms
@@ -54,9 +54,6 @@ const portion = 5000
 /** How long to wait while another client tells the node, in milliseconds. */
 const pause = 50
 
-/** The most protocols that are remembered: usually there is one for each dead node. */
-const maxProtocols = 1000
-
 const always = Number.MAX_SAFE_INTEGER
 
 export const make = (
@@ -67,15 +64,9 @@ export const make = (
   clock: Clock.Clock
 ): Handover => {
   const absences = new Map<string, Absence>()
-  const protocols = new Map<string, Protocol>()
 
   const absenceOf = (owner: string): Absence => {
-    const absence = absences.get(owner) ?? {
-      diedAt: undefined,
-      terms: new Map(),
-      heard: new Map(),
-      standIns: new Set()
-    }
+    const absence = absences.get(owner) ?? { terms: new Map(), heard: new Map(), standIns: new Set() }
     absences.set(owner, absence)
     return absence
   }
@@ -125,7 +116,7 @@ export const make = (
     // One that counts as dead may be back, but a silent one would only hold up the others.
     if (death !== undefined && Handshake.isTimeout(death)) return unknown()
     if (fences === undefined && !(yield* Effect.isSuccess(ping(node, deadline())))) return unknown()
-    if (ref.current.nodes.get(node)?.fences !== true) return Number.NEGATIVE_INFINITY
+    if (ref.current.nodes.get(node)?.fences !== true) return -Infinity
     const found = yield* Effect.either(collect(node, owner, true))
     if (Either.isLeft(found)) return unknown()
     const since = Fibers.now(clock) - found.right.known
@@ -195,15 +186,7 @@ export const make = (
           ? state.nodes.states.flatMap(({ death, node }) => (death === undefined ? [] : [node]))
           : Routing.deadOwnersOf(state, key)
       if (owners.length === 0) return protocol
-      const absent = owners.map((owner) => nameAbsent(node, owner)).join(",")
-      const name = `${protocol.dialect} ${absent}`
-      let standingIn = protocols.get(name)
-      if (standingIn === undefined) {
-        if (protocols.size >= maxProtocols) protocols.clear()
-        standingIn = Messages.standingIn(protocol, absent)
-        protocols.set(name, standingIn)
-      }
-      return standingIn
+      return Messages.standingIn(protocol, owners.map((owner) => nameAbsent(node, owner)).join(","))
     }
   }
 }

@@ -26,7 +26,7 @@ export interface PingFault extends Fault {
 export interface Handshake {
   /** Asks a node for its dialect. Concurrent callers share one ping; the state does not change. */
   readonly ping: (node: string, deadline: number) => Effect.Effect<Dialect, PingFault>
-  /** The protocol of a node; at first use, a ping determines it. */
+  /** The protocol of a node's dialect; at first use, a ping determines it. */
   readonly handshake: (node: string, deadline: number) => Effect.Effect<Protocol.Protocol, Fault>
 }
 
@@ -84,9 +84,9 @@ export const make = Effect.fnUntraced(function* (
   const firstPings = yield* SharedWork.make<Protocol.Protocol, Fault>({
     work: (node, endsAt) =>
       Effect.flatMap(pings.run(node, endsAt), (dialect) =>
-        Effect.map(
+        Effect.as(
           ref.update((self) => ClusterState.dialectKnown(self, node, dialect)),
-          () => Dialects.protocolOf(dialect, ref.current.nodes.get(node)?.fences)
+          Dialects.protocols[dialect]
         )
       ),
     ...bounds
@@ -95,10 +95,8 @@ export const make = Effect.fnUntraced(function* (
     ping: pings.run,
     handshake: (node, deadline) =>
       Effect.suspend(() => {
-        const { dialect, fences } = ref.current.nodes.get(node) ?? {}
-        return dialect === undefined
-          ? firstPings.run(node, deadline)
-          : Effect.succeed(Dialects.protocolOf(dialect, fences))
+        const dialect = ref.current.nodes.get(node)?.dialect
+        return dialect === undefined ? firstPings.run(node, deadline) : Effect.succeed(Dialects.protocols[dialect])
       })
   }
 })

@@ -55,8 +55,10 @@ export const make = Effect.fnUntraced(function* (
   const now = () => Fibers.now(clock)
   let refusals: ReadonlyMap<string, NodeFailure> = new Map()
   const lastLeader = makeLastLeader(ref, now)
-  let searchAgainAt = Number.NEGATIVE_INFINITY
-  let renewAt = Number.NEGATIVE_INFINITY
+  /** That of the last leader, if it has told it. */
+  let raftAddress: string | undefined
+  let searchAgainAt = -Infinity
+  let renewAt = -Infinity
 
   const search = Effect.fnUntraced(function* (endsAt: number) {
     const asked = yield* ref.get
@@ -78,6 +80,7 @@ export const make = Effect.fnUntraced(function* (
     if (Option.isSome(found)) {
       const { askedAt, node } = found.value
       lastLeader.set(node)
+      raftAddress = undefined
       renewAt = askedAt + leaderLease / 2
       const until = askedAt + leaderLease
       const { after } = yield* ref.update((self) => ClusterState.leaderFound(self, node, { asked, until }))
@@ -91,14 +94,12 @@ export const make = Effect.fnUntraced(function* (
     work: (_, endsAt) => search(endsAt),
     timeout: attemptTimeout * patience * sequentialRequests,
     isolated: connections.isolatesCallers === true,
-    timedOut: () => Exit.succeed(Option.none()),
-    late: Exit.succeed(Option.none()),
-    closed: Exit.succeed(Option.none())
+    late: Exit.succeed(Option.none())
   })
 
   const isNamed = Effect.suspend(() => {
     const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: new Map() }
-    return isNamedLeader(members, isSilent, lastLeader.address, now() + attemptTimeout * patience)
+    return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * patience)
   })
 
   /** Asks the leader by a leader-only command, which writes an entry into the log, and then for its address. */
@@ -109,7 +110,7 @@ export const make = Effect.fnUntraced(function* (
     yield* request(connections, leader, protocol.nodeSize, endsAt)
     const address = yield* Effect.orElseSucceed(request(connections, leader, protocol.getLeader, endsAt), Option.none)
     // The members have just followed it, so that until then no other can have been elected: it names itself.
-    if (now() < askedAt + shortestElection) lastLeader.address = Option.getOrUndefined(address)
+    if (now() < askedAt + shortestElection) raftAddress = Option.getOrUndefined(address)
   })
 
   const renew = (leader: string, askedAt: number) =>
@@ -124,7 +125,7 @@ export const make = Effect.fnUntraced(function* (
                 .update((self) => ClusterState.disconnected(self, leader))
                 .pipe(
                   Effect.zipRight(fault.reason === "AttemptTimeout" ? unanswered(leader) : Effect.void),
-                  Effect.zipRight(searches.run("leader", Number.POSITIVE_INFINITY))
+                  Effect.zipRight(searches.run("leader", Infinity))
                 )
       })
     )
@@ -152,28 +153,22 @@ const isNamedLeader = (
 ): Effect.Effect<boolean> => {
   if (address === undefined) return Effect.succeed(false)
   const { nodes } = members.ref.current
-  const all = [...nodes.values()].filter(({ dialect }) => dialect !== "v1" && dialect !== "v2")
+  const all = nodes.states.filter(({ dialect }) => dialect !== "v1" && dialect !== "v2")
   const live = all.filter(({ death, node }) => death === undefined && !isSilent(node)).map(({ node }) => node)
   return Effect.flatMap(RaftMembers.poll(members, live, endsAt, all.length), ({ majority }) =>
     Effect.map(majority, Option.contains(address))
   )
 }
 
-/** Remembers the last leader that was found, its raft address, if known, and when the state stopped naming it. */
+/** Remembers the last leader that was found, and when the state stopped naming it. */
 const makeLastLeader = (ref: StateRef, now: () => number) => {
-  let last: { readonly node: string; lostAt: number | undefined; address?: string | undefined } | undefined
+  let last: { readonly node: string; lostAt?: number } | undefined
   ref.onChange(({ leader }) => {
     if (last !== undefined && leader !== last.node) last.lostAt ??= now()
   })
   return {
-    get address() {
-      return last?.address
-    },
-    set address(address: string | undefined) {
-      if (last !== undefined) last.address = address
-    },
     set: (node: string) => {
-      last = { node, lostAt: undefined }
+      last = { node }
     },
     former: () => last && { node: last.node, lostFor: now() - (last.lostAt ?? now()) }
   }

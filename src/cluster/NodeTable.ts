@@ -16,11 +16,6 @@ export class NodeTable<State extends Named> {
     return new NodeTable(new Map(states.map(({ node }, position) => [node, position])), states)
   }
 
-  /** The number of nodes. */
-  get size(): number {
-    return this.states.length
-  }
-
   has(node: string): boolean {
     return this.positions.has(node)
   }
@@ -41,15 +36,8 @@ export class NodeTable<State extends Named> {
     return this.positions.keys()
   }
 
-  /** {@link states} */
-  values(): IterableIterator<State> {
-    return this.states.values()
-  }
-
   /** The states that differ from those in `before`, in the order of the nodes file. */
   since(before: NodeTable<State>): ReadonlyArray<State> {
-    return this.positions === before.positions
-      ? this.states.filter((state, position) => state !== before.states[position])
-      : this.states.filter((state) => state !== before.get(state.node))
+    return this.states.filter((state, at) => state !== before.states[at] && state !== before.get(state.node))
   }
 }

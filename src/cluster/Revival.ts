@@ -77,9 +77,7 @@ export const make = Effect.fnUntraced(function* (
       work,
       timeout: settings.attemptTimeout * patience * requests,
       isolated: connections.isolatesCallers === true,
-      timedOut: () => Exit.void,
-      late: Exit.void,
-      closed: Exit.void
+      late: Exit.void
     })
 
   const returns = yield* shared(8, (node) =>
@@ -94,13 +92,13 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const probe = Effect.flatMap(ref.get, (state) =>
-    Effect.forEach(ClusterState.deaths(state), ({ node }) => returns.run(node, Number.POSITIVE_INFINITY), {
+    Effect.forEach(ClusterState.deaths(state), ({ node }) => returns.run(node, Infinity), {
       concurrency: "unbounded",
       discard: true
     })
   )
 
-  let probeAgainAt = Number.NEGATIVE_INFINITY
+  let probeAgainAt = -Infinity
   // A ping and a flush.
   const probes = yield* shared(2, () =>
     Effect.map(probe, () => {
@@ -112,11 +110,11 @@ export const make = Effect.fnUntraced(function* (
   let known = 0
   const probeBySchedule = Effect.suspend(() => {
     const backoff = Backoff.make(settings.revive, clock)
-    const step = Effect.tap(backoff.next(undefined, Number.POSITIVE_INFINITY), (goesOn) => {
+    const step: Effect.Effect<void> = Effect.flatMap(backoff.next(undefined, Infinity), (goesOn) => {
       known = ref.current.deaths
-      return goesOn ? probe : Effect.void
+      return goesOn ? Effect.zipRight(probe, step) : Effect.void
     })
-    return Effect.repeat(step, { while: (goesOn) => goesOn })
+    return step
   })
   // The schedule runs from a death until no node is dead. If the schedule ends earlier, the next death restarts it.
   const revival = ref
@@ -139,9 +137,7 @@ export const make = Effect.fnUntraced(function* (
         if (term !== undefined)
           return heard(node, owner, Number(term), Number(age)) ? returns.run(owner, deadline) : Effect.void
         // The command has nothing to do with that owner, and does not wait.
-        return ClusterState.isLive(ref.current, owner)
-          ? deliveries.run(`${node} ${owner}`, Number.NEGATIVE_INFINITY)
-          : Effect.void
+        return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
       }),
     probeInPassing: makeInPassing(ref, settings, clock, probe),
     probeDead: (deadline) =>
@@ -163,11 +159,11 @@ const makeInPassing = (
       current = undefined
       return Effect.void
     }
-    const hasEnded = current === undefined || (current.dueAt === Number.POSITIVE_INFINITY && deaths > current.deaths)
-    if (hasEnded) current = { backoff: Backoff.make(revive, clock), deaths, dueAt: Number.NEGATIVE_INFINITY }
+    const hasEnded = current === undefined || (current.dueAt === Infinity && deaths > current.deaths)
+    if (hasEnded) current = { backoff: Backoff.make(revive, clock), deaths, dueAt: -Infinity }
     const schedule = current
     if (schedule === undefined || Fibers.now(clock) < schedule.dueAt) return Effect.void
-    return Effect.flatMap(schedule.backoff.nextAt(undefined), (time = Number.POSITIVE_INFINITY) => {
+    return Effect.flatMap(schedule.backoff.nextAt(undefined), (time = Infinity) => {
       schedule.dueAt = time
       schedule.deaths = deaths
       return hasEnded ? Effect.void : Effect.asVoid(Effect.forkDaemon(Effect.interruptible(probe)))

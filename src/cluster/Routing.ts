@@ -26,7 +26,7 @@ export const route = (
   self: ClusterState.ClusterState,
   key: string,
   wantsLeader: boolean,
-  now = Number.NEGATIVE_INFINITY,
+  now = -Infinity,
   failover: Failover = "standIn"
 ): Route => {
   const owner = self.counts.live === 0 ? undefined : Ring.find(self.ring, key, (position) => liveAt(self, position))
@@ -86,7 +86,7 @@ export const routeTo = (self: ClusterState.ClusterState, node: string, wantsLead
 }
 
 /** The leader of the raft members, if its lease is still valid at `now`. */
-export const routeToLeader = (self: ClusterState.ClusterState, now = Number.NEGATIVE_INFINITY): Route => {
+export const routeToLeader = (self: ClusterState.ClusterState, now = -Infinity): Route => {
   const leader = self.leader === undefined || now >= self.leaderUntil ? undefined : self.nodes.get(self.leader)
   return leader ?? (ClusterState.placement(self.counts) === "ring" ? "no node" : "no leader")
 }

@@ -7,7 +7,6 @@ import type * as Scope from "effect/Scope"
 import type { Settings } from "../model/GhostDBConfig.js"
 import * as Dialects from "../protocol/Dialects.js"
 import * as Fibers from "../runtime/Fibers.js"
-import { Lru } from "../runtime/Lru.js"
 import type { Connections } from "../transport/Transport.js"
 import type * as ClusterState from "./ClusterState.js"
 import { patience } from "./Handshake.js"
@@ -60,7 +59,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<StandIns, never, Scope.Scope> {
   const clock = yield* Effect.clock
   /** For each key, the last write of each node that took one instead of the owner, the latest last. */
-  const written = new Lru<string, ReadonlyArray<StandInWrite>>(maxKeys)
+  const written = new Map<string, ReadonlyArray<StandInWrite>>()
 
   // Not a later write on the same node, which may have been sent while the deletion was in flight.
   const forget = (key: string, write: StandInWrite) =>
@@ -103,7 +102,10 @@ export const make = Effect.fnUntraced(function* (
     ),
     writing: (key, node) => {
       const others = written.get(key)?.filter((write) => write.node !== node) ?? []
+      // A map keeps the order of insertion.
+      written.delete(key)
       written.set(key, [...others, { node }])
+      if (written.size > maxKeys) written.delete(written.keys().next().value ?? key)
     }
   }
 })

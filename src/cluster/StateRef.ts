@@ -11,34 +11,21 @@ export type StateRef = Latest.Latest<ClusterState.ClusterState>
 /** Holds a state until the scope closes. Then the cluster has no nodes, so that later commands cannot mark one dead. */
 export const make = (initial: ClusterState.ClusterState): Effect.Effect<StateRef, never, Scope.Scope> =>
   Effect.flatMap(Registry.current, (registry) => {
-    countNodes(registry, undefined, initial)
+    const none = { live: 0, dead: 0 }
+    Telemetry.nodesChanged(registry, none, initial.counts)
     return Latest.make(initial, {
       onUpdate: (before, after) => {
-        countNodes(registry, before, after)
+        Telemetry.nodesChanged(registry, before.counts, after.counts)
         return logChanges(before, after)
       },
       whenClosed: (last) => {
-        countNodes(registry, last, undefined)
+        Telemetry.nodesChanged(registry, last.counts, none)
         return ClusterState.make([], { replicas: initial.ring.replicas, dialect: undefined, now: 0 })
       }
     })
   })
 
-/** Counts the nodes that a update made live or dead. */
-const countNodes = (
-  registry: Registry.Registry,
-  before: ClusterState.ClusterState | undefined,
-  after: ClusterState.ClusterState | undefined
-): void => {
-  const count = (state: ClusterState.ClusterState | undefined, list: "live" | "dead") => state?.counts[list] ?? 0
-  Telemetry.nodesChanged(
-    registry,
-    count(after, "live") - count(before, "live"),
-    count(after, "dead") - count(before, "dead")
-  )
-}
-
-/** Logs what a update changed: nodes added and removed, deaths and revivals, the leader, the placement. */
+/** Logs what an update changed: nodes added and removed, deaths and revivals, the leader, the placement. */
 const logChanges = (before: ClusterState.ClusterState, after: ClusterState.ClusterState): Effect.Effect<void> => {
   if (before.view === after.view) return Effect.void
   const logs: Array<Effect.Effect<void>> = []

@@ -228,9 +228,12 @@ const makeChecks = Effect.fnUntraced(function* (
   // A node that sends other replies but no answer to the ping is slow, not silent: ping it again.
   const run = (node: string, check: Check) => {
     const goesOn = () => !check.answered && ClusterState.isLive(ref.current, node)
-    return ping(node, Number.POSITIVE_INFINITY).pipe(
-      Effect.retry({ while: (fault) => isTimeout(fault) && !fault.isSilence && goesOn() }),
-      Effect.catchAll((fault) => (fault.isSilence && goesOn() ? markDead(node, fault) : Effect.void)),
+    const ask = (): Effect.Effect<unknown> =>
+      Effect.catchAll(ping(node, Infinity), (fault) => {
+        if (!isTimeout(fault) || !goesOn()) return Effect.void
+        return fault.isSilence ? markDead(node, fault) : ask()
+      })
+    return ask().pipe(
       Effect.ensuring(
         Effect.sync(() => {
           if (checks.get(node) === check) checks.delete(node)

@@ -32,22 +32,22 @@ export const hostOf = (address: string, port: number): string => NodeAddress.par
 
 /** The addresses that members name as their leader. */
 export class Votes {
-  private readonly counts = new Map<string, number>()
+  readonly #counts = new Map<string, number>()
 
   constructor(private members: number) {}
 
   /** Whether any member names a leader. */
   get isLed(): boolean {
-    return this.counts.size > 0
+    return this.#counts.size > 0
   }
 
   /** The address that a majority names. */
   get elected(): string | undefined {
-    return [...this.counts].find(([, count]) => count * 2 > this.members)?.[0]
+    return [...this.#counts].find(([, count]) => count * 2 > this.members)?.[0]
   }
 
   add(address: string): void {
-    this.counts.set(address, (this.counts.get(address) ?? 0) + 1)
+    this.#counts.set(address, (this.#counts.get(address) ?? 0) + 1)
   }
 
   /** Excludes a node that was asked but is not a member. */
@@ -58,7 +58,7 @@ export class Votes {
   /** The addresses without a majority, those with more votes first. */
   get others(): ReadonlyArray<string> {
     const { elected } = this
-    return [...this.counts]
+    return [...this.#counts]
       .filter(([address]) => address !== elected)
       .sort(([, a], [, b]) => b - a)
       .map(([address]) => address)

@@ -6,7 +6,7 @@ import type { Connections } from "../transport/Transport.js"
 
 /** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */
 export const request = <A>(
-  connections: Connections,
+  connections: Pick<Connections, "post">,
   node: string,
   { command, decode, earlier, encode }: Omit<Protocol.Request<A>, "whenTooLarge">,
   deadline?: number,

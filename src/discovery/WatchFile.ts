@@ -10,7 +10,7 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import { type Directory, directoriesOf } from "./directories.js"
 import type { Parsed } from "./Parse.js"
 import { nodesFileError } from "./Parse.js"
@@ -92,7 +92,7 @@ const readContent = (fs: FileSystem.FileSystem, file: string, timeout: number): 
 /** See {@link NodesFile.readFile}. */
 export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, FileSystem.FileSystem> =>
   FileSystem.FileSystem.pipe(
-    Effect.flatMap((fs) => readContent(fs, file, DurationLike.toMillis("timeout", defaultTimeout))),
+    Effect.flatMap((fs) => readContent(fs, file, durationMillis("timeout", defaultTimeout))),
     Effect.flatMap((content) => load(redact(file), content))
   )
 
@@ -142,8 +142,8 @@ export const watchFile = Effect.fnUntraced(function* (
   const fs = yield* FileSystem.FileSystem
   const path = yield* Path.Path
   const shown = redact(file)
-  const timeout = DurationLike.toMillis("timeout", options?.timeout ?? defaultTimeout)
-  const debounce = DurationLike.toMillis("debounce", options?.debounce ?? "100 millis")
+  const timeout = durationMillis("timeout", options?.timeout ?? defaultTimeout)
+  const debounce = durationMillis("debounce", options?.debounce ?? "100 millis")
   const read = readContent(fs, file, timeout)
   const directories = directoriesOf(fs, path, file)
   const readings = Effect.gen(function* () {

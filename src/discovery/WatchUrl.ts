@@ -16,7 +16,7 @@ import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
 import { shorten } from "../model/shown.js"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import { nodesFileError } from "./Parse.js"
 import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./Source.js"
 import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.js"
@@ -209,7 +209,7 @@ export const watchUrl = Effect.fnUntraced(function* (
     // the spans would contain the whole URL
     HttpClient.withTracerDisabledWhen(yield* HttpClient.HttpClient, () => true)
   )
-  const timeout = DurationLike.toMillis("timeout", options?.timeout ?? "10 seconds")
+  const timeout = durationMillis("timeout", options?.timeout ?? "10 seconds")
   const fetch = (cached?: Cached) => fetchUrl(client, source, timeout, cached)
   const first = yield* fetch()
   const readings = Effect.map(Ref.make(first), (last) => ({

@@ -9,7 +9,7 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import { summary } from "./Lines.js"
 import { nodesFileError, type Parsed, parse } from "./Parse.js"
 import * as Removals from "./Removals.js"
@@ -124,7 +124,7 @@ export const watched = Effect.fnUntraced(function* (
   options?: RemovalOptions
 ): Effect.fn.Return<Watched, NodesFileError> {
   const { nodes } = yield* load(file, content)
-  const confirmAfter = DurationLike.toMillis("confirmRemovals", options?.confirmRemovals ?? "2 seconds")
+  const confirmAfter = durationMillis("confirmRemovals", options?.confirmRemovals ?? "2 seconds")
   const initial: WatchState = {
     reading: Either.right(content),
     listed: Option.some(nodes),

@@ -101,7 +101,7 @@ export class Connection {
   /** Whether a part of a request is still to be written. */
   private isUploading = false
   /** How many connections the pool had made when this one had its last request; infinite before. */
-  fullBefore = Number.POSITIVE_INFINITY
+  fullBefore = Infinity
   private lingersForLong = false
 
   constructor(
@@ -175,7 +175,7 @@ export class Connection {
    * too late.
    */
   private get roomInTime(): number {
-    const most = this.interval === 0 ? Number.POSITIVE_INFINITY : this.endpoint.attemptTimeout / 2 / this.interval
+    const most = this.interval === 0 ? Infinity : this.endpoint.attemptTimeout / 2 / this.interval
     return Math.max(Math.floor(most), 1) - this.inFlight.length
   }
 
@@ -240,9 +240,9 @@ export class Connection {
       if (this.progressAt <= since) {
         this.fail({ reason: "ConnectTimeout", detail: `no connection in ${attemptTimeout} ms` })
       } else this.dialing.proceed()
-      return Number.POSITIVE_INFINITY
+      return Infinity
     }
-    let nextDeadline = Number.POSITIVE_INFINITY
+    let nextDeadline = Infinity
     let late = 0
     const { oldest } = this.inFlight
     const timeout: Failure = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
@@ -322,7 +322,7 @@ export class Connection {
     // From now on, a restart of the node goes unnoticed.
     this.endpoint.onDisconnect(true)
     this.fail(idle)
-    return Number.POSITIVE_INFINITY
+    return Infinity
   }
 
   private closeIfUnused(): void {

@@ -16,12 +16,12 @@ export class ConnectionPool implements Owner {
   /** Connections that take no more requests, but are still open. */
   private readonly draining = new Set<Connection>()
   private readonly heads = new Map<string, string>()
-  private inFlightDeadline = Number.POSITIVE_INFINITY
+  private inFlightDeadline = Infinity
   /** How many connections have been made. */
   private made = 0
   private flushing = false
   /** Until when requests are spread, in milliseconds of the monotonic clock. */
-  private spreadUntil = Number.NEGATIVE_INFINITY
+  private spreadUntil = -Infinity
   private isSpread = false
   private readonly urgent = new WeakSet<PendingRequest>()
   private closed = false
@@ -61,7 +61,7 @@ export class ConnectionPool implements Owner {
     this.isSpread = tick.now < this.spreadUntil
     if (!this.isSpread) for (const connection of this.connections.slice(this.size)) connection.retire()
     const failure = this.isReady ? undefined : notConnected
-    this.inFlightDeadline = Number.POSITIVE_INFINITY
+    this.inFlightDeadline = Infinity
     for (const connection of this.open) {
       this.inFlightDeadline = Math.min(this.inFlightDeadline, connection.expire(tick))
     }
@@ -75,7 +75,7 @@ export class ConnectionPool implements Owner {
 
   /** Closes the connections that no request has used for `idleTimeout` milliseconds, and returns when to look again. */
   closeIdle(now: number, idleTimeout: number): number {
-    let next = Number.POSITIVE_INFINITY
+    let next = Infinity
     for (const connection of [...this.connections]) next = Math.min(next, connection.closeIfIdle(now, idleTimeout))
     return next
   }

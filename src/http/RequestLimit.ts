@@ -4,7 +4,7 @@
  */
 export class RequestLimit {
   /** Infinite until a connection was closed by the node while requests were in flight on it. */
-  requests = Number.POSITIVE_INFINITY
+  requests = Infinity
   /** Whether the node announces the last reply. If it does, a reply that is not the last lifts the limit. */
   private announced = false
 
@@ -27,6 +27,6 @@ export class RequestLimit {
 
   /** A connection stayed open after as many requests as the limit allows: there is no limit, or no longer one. */
   lift(): void {
-    this.requests = Number.POSITIVE_INFINITY
+    this.requests = Infinity
   }
 }

@@ -155,7 +155,7 @@ export class RequestQueue {
   private requests = new Deque<PendingRequest>()
   private compactedLength = minCompactedLength
   /** No request in the queue has an earlier deadline. */
-  nextDeadline = Number.POSITIVE_INFINITY
+  nextDeadline = Infinity
 
   get length(): number {
     return this.requests.length
@@ -246,13 +246,13 @@ export class RequestQueue {
   fail(failure: Failure): void {
     const requests = this.requests
     this.requests = new Deque()
-    this.nextDeadline = Number.POSITIVE_INFINITY
+    this.nextDeadline = Infinity
     for (const request of requests) request.settle(failure)
   }
 
   /** Removes settled and abandoned requests, and finds the earliest deadline. */
   private compact(): void {
-    this.nextDeadline = Number.POSITIVE_INFINITY
+    this.nextDeadline = Infinity
     this.requests.retain((request) => {
       if (!request.isWanted) {
         request.drop()

@@ -9,23 +9,21 @@ export class Fence {
   isOutdated = false
 
   constructor(readonly text: string) {}
+}
 
-  /**
-   * Since when a node of this package knows of all writes, in milliseconds since the epoch; NaN for other servers.
-   * Where it has no stamp, one from before may have been lost.
-   */
-  get since(): number {
-    return Number.parseInt(this.text, 10)
-  }
-
-  /** What such a node calls its lack of a stamp: another name whenever it may have lost one. */
-  get lack(): string {
-    return this.text.split("-")[3] ?? ""
-  }
+/**
+ * What a node of this package says of a stamp that it lacks. `since`: it knows of all writes from then on, in
+ * milliseconds since the epoch; NaN for other servers. `name`: another one whenever it may have lost a stamp.
+ */
+export const lackOf = (fence: Fence | undefined): { readonly since: number; readonly name: string } => {
+  const text = fence?.text ?? ""
+  return { since: Number.parseInt(text, 10), name: text.split("-")[3] ?? "" }
 }
 
 /** For a value whose server could not be asked before it was loaded: no server takes it. */
 export const broken = (): Fence => new Fence("broken")
+
+export const isBroken = ({ text }: Fence): boolean => text.endsWith("broken")
 
 /** For a write that is refused as a loaded value would be. If it is carried out, it breaks the fences of others. */
 export const forWrite = ({ text }: Fence): Fence => new Fence(`w${text}`)

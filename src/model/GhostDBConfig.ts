@@ -1,6 +1,5 @@
 /** The options of the client and their defaults. */
 
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
@@ -11,8 +10,8 @@ import { Dialect } from "./Dialect.js"
 import { fromEither } from "./fromEither.js"
 import type { NodeFailure } from "./GhostDBError.js"
 import * as RequestHeaders from "./RequestHeaders.js"
-import { escaped, shown } from "./shown.js"
-import { DurationLike, type ShortText } from "./Ttl.js"
+import { escaped, illegal, shown } from "./shown.js"
+import { type DurationLike, parseDuration, type ShortText } from "./Ttl.js"
 
 /**
  * How connections are encrypted if `protocol` is `"https"`, over sockets: other transports leave that to the platform.
@@ -298,8 +297,7 @@ const rules: ReadonlyArray<Rule> = [
 const durations = ["attemptTimeout", "deadline", "idleTimeout", "leaderLease", "pollInterval", "nodesTimeout"] as const
 
 /** NaN for an invalid duration. */
-const millis = (input: DurationLike | ShortText): number =>
-  Option.getOrElse(DurationLike.parse(input), () => Number.NaN)
+const millis = (input: DurationLike | ShortText): number => Option.getOrElse(parseDuration(input), () => Number.NaN)
 
 /**
  * Fills in the defaults; `Left` is one line that names an invalid option and the reason.
@@ -331,7 +329,7 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
  * @since 0.1.0
  */
 export const resolveOrDie = (options: GhostDBOptions): Effect.Effect<Settings> =>
-  Effect.orDieWith(fromEither(resolve(options)), (problem) => new Cause.IllegalArgumentException(problem))
+  Effect.orDieWith(fromEither(resolve(options)), (problem) => illegal(problem))
 
 /**
  * Whether an option of TLS differs from its default.

@@ -2,9 +2,10 @@
  * Values as JSON text, and back. `JSON.stringify` replaces or leaves out what it cannot hold, without an error. A store
  * refuses such a value; a plain `put` stores it, and a warning names the place.
  */
-import * as Cause from "effect/Cause"
+
+import type * as Cause from "effect/Cause"
 import type { Json } from "./Json.js"
-import { quoted, shown } from "./shown.js"
+import { illegal, quoted, shown } from "./shown.js"
 import type { JsonText } from "./Wire.js"
 
 // Text
@@ -34,6 +35,13 @@ export const jsonText = (json: string): JsonText => (json.length < long ? json :
 
 /** {@link jsonText} as a string again. */
 export const stringOf = (json: JsonText): string => (typeof json === "string" ? json : decoder.decode(json))
+
+/** The body's size in bytes if it is over the limit. No character takes more than three bytes. */
+export const oversizeBytes = (body: JsonText, limit: number): number | undefined => {
+  if (body.length * 3 <= limit) return undefined
+  const size = typeof body === "string" ? encoder.encode(body).length : body.length
+  return size > limit ? size : undefined
+}
 
 export const wrapped = (before: string, json: JsonText, after: string): JsonText => {
   if (typeof json === "string") return `${before}${json}${after}`
@@ -118,8 +126,8 @@ class Walk {
   readonly flaws: Array<Flaw> = []
   /** Whether parts were left out, because they are too far down. */
   isDeep = false
-  private objects = 0
-  private seen: Set<object> | undefined = undefined
+  #objects = 0
+  #seen: Set<object> | undefined = undefined
 
   /** `isStrict`: the value must be read back as it is, and the first flaw ends the walk. */
   constructor(private readonly isStrict: boolean) {}
@@ -127,60 +135,60 @@ class Walk {
   visit(part: unknown, depth: number): void {
     if (typeof part === "string") {
       if (part.isWellFormed()) return
-      this.add(
+      this.#add(
         this.isStrict ? "a string with a lone surrogate" : "half of a character (a lone surrogate)",
         "is stored as U+FFFD"
       )
     } else if (typeof part === "number" || part === undefined) {
-      if (!Number.isFinite(part)) this.add(String(part))
+      if (!Number.isFinite(part)) this.#add(String(part))
     } else if (typeof part !== "object") {
       if (typeof part !== "boolean" && (this.isStrict || typeof part !== "bigint"))
-        this.add(`a ${typeof part}`, "is not stored")
+        this.#add(`a ${typeof part}`, "is not stored")
     } else if (Array.isArray(part)) {
-      if (this.enters(part, depth)) for (let at = 0; at < part.length; at++) this.member(at, part[at], depth)
-    } else if (part !== null && this.hasMembers(part) && this.enters(part, depth)) {
+      if (this.#enters(part, depth)) for (let at = 0; at < part.length; at++) this.#member(at, part[at], depth)
+    } else if (part !== null && this.#hasMembers(part) && this.#enters(part, depth)) {
       for (const name in part) {
         const member: unknown = part[name as keyof typeof part]
         // An undefined member is left out, and is read back as undefined.
-        if (member !== undefined && hasOwn.call(part, name)) this.member(name, member, depth)
+        if (member !== undefined && hasOwn.call(part, name)) this.#member(name, member, depth)
       }
     }
   }
 
-  private member(name: string | number, member: unknown, depth: number): void {
+  #member(name: string | number, member: unknown, depth: number): void {
     const { flaws, isStrict } = this
     const before = flaws.length
     if (before >= (isStrict ? 1 : most)) return
-    if (isStrict && typeof name === "string" && !name.isWellFormed()) this.add("a member name with a lone surrogate")
+    if (isStrict && typeof name === "string" && !name.isWellFormed()) this.#add("a member name with a lone surrogate")
     else this.visit(member, depth + 1)
     for (let at = before; at < flaws.length; at++) flaws[at]?.path.unshift(name)
   }
 
   /** Whether an object is stored as its members. */
-  private hasMembers(part: object): boolean {
+  #hasMembers(part: object): boolean {
     if ("toJSON" in part && typeof part.toJSON === "function") {
-      if (this.isStrict) this.add("an object with a toJSON method")
-      else if (part instanceof Date && Number.isNaN(part.getTime())) this.add("an invalid Date")
+      if (this.isStrict) this.#add("an object with a toJSON method")
+      else if (part instanceof Date && Number.isNaN(part.getTime())) this.#add("an invalid Date")
       return false
     }
     if (this.isStrict || Object.getPrototypeOf(part) === Object.prototype) return true
     const [, kind] = opaque.exec(Object.prototype.toString.call(part)) ?? []
-    if (kind !== undefined) this.add(`a value of type ${kind}`, "is stored without its content")
+    if (kind !== undefined) this.#add(`a value of type ${kind}`, "is stored without its content")
     return kind === undefined
   }
 
-  private enters(part: object, depth: number): boolean {
+  #enters(part: object, depth: number): boolean {
     if (depth > maxDepth) {
       this.isDeep = true
-      if (this.isStrict) this.add(`nesting of more than ${maxDepth} levels`)
+      if (this.isStrict) this.#add(`nesting of more than ${maxDepth} levels`)
       return false
     }
-    if (this.isStrict || ++this.objects <= few) return true
-    this.seen ??= new Set()
-    return this.seen.size < this.seen.add(part).size
+    if (this.isStrict || ++this.#objects <= few) return true
+    this.#seen ??= new Set()
+    return this.#seen.size < this.#seen.add(part).size
   }
 
-  private add(found: string, fate = "is stored as null"): void {
+  #add(found: string, fate = "is stored as null"): void {
     this.flaws.push({ path: [], found, fate })
   }
 }
@@ -195,13 +203,13 @@ export const unstorable = (json: unknown): Flaw | undefined => {
 
 /** The defect of a value that cannot be stored. */
 const notJson = (key: string, why: string): Cause.IllegalArgumentException =>
-  new Cause.IllegalArgumentException(`the value for the key ${shown(key)} is not JSON: ${why}`)
+  illegal(`the value for the key ${shown(key)} is not JSON: ${why}`)
 
 const none: ReadonlyArray<string> = []
 
 /** What the values of one client lose, once for each place. */
 export class Losses {
-  private readonly reported = new Set<string>()
+  readonly #reported = new Set<string>()
 
   /** A warning for each new place at which JSON cannot hold the value. Throws if it is nested too deeply. */
   warnings(command: string, key: string, value: unknown): ReadonlyArray<string> {
@@ -220,8 +228,8 @@ export class Losses {
       // The items of an array are one place; of a value without parts, the key is the place.
       const place = path.length === 0 ? [key] : path.map((at) => (typeof at === "number" ? 0 : at))
       const id = JSON.stringify([command, found, path.length, ...place])
-      if (this.reported.has(id) || this.reported.size >= most) return []
-      this.reported.add(id)
+      if (this.#reported.has(id) || this.#reported.size >= most) return []
+      this.#reported.add(id)
       return [`GhostDB ${command}: of the value for the key ${shown(key)}, ${found} at ${showPath(path)} ${fate}`]
     })
   }

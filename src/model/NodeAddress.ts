@@ -23,16 +23,11 @@ const label = /^(?!-)[\w-]{1,63}(?<!-)$/
 const endsInNumber = /(?:^|\.)(?:\d+|0[xX][\da-fA-F]*)\.?$/
 
 const isIPv6 = (text: string): boolean => {
-  const halves = text.split("::")
-  const groups = halves.flatMap((half) => (half === "" ? [] : half.split(":")))
-  const last = groups.at(-1)
-  // the last two groups may be written as an IPv4 address, at the very end only
-  const mapped = last !== undefined && ipv4.test(last) && text.endsWith(last)
-  const size = groups.length + (mapped ? 1 : 0)
-  return (
-    (halves.length === 1 ? size === 8 : halves.length === 2 && size <= 7) &&
-    (mapped ? groups.slice(0, -1) : groups).every((group) => /^[\da-f]{1,4}$/i.test(group))
-  )
+  try {
+    return /^[\da-f:.]+$/i.test(text) && new URL(`http://[${text}]`).hostname !== ""
+  } catch {
+    return false
+  }
 }
 
 const codeOf = (character: string): string =>

@@ -1,8 +1,8 @@
 /** Times to live: those of the server, and those of entries that this package expires itself. */
-import * as Cause from "effect/Cause"
+
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
-import { shown } from "./shown.js"
+import { illegal, shown } from "./shown.js"
 
 /** The short units, in milliseconds, as on the command line. */
 const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
@@ -32,7 +32,7 @@ export type ShortText = `${number}${keyof typeof units}`
 export type DurationLike = Duration.Duration | DurationText
 
 /** Milliseconds, `Infinity` for an infinite duration; none for an invalid {@link DurationLike}. */
-const parse = (input: DurationLike | ShortText): Option.Option<number> => {
+export const parseDuration = (input: DurationLike | ShortText): Option.Option<number> => {
   if (typeof input !== "string" && !Duration.isDuration(input)) return Option.none()
   if (typeof input === "string" && isShort(input)) {
     const [, amount, unit] = short.exec(input) ?? []
@@ -47,16 +47,10 @@ const short = /^(\d+(?:\.\d+)?)(ms|[smhd])$/
 const isShort = (text: string): text is ShortText => short.test(text)
 
 /** {@link parse}, which throws on an invalid duration (a defect inside an Effect). `name` is the option's. */
-const durationMillis = (name: string, input: DurationLike | ShortText): number =>
-  Option.getOrThrowWith(
-    parse(input),
-    () =>
-      new Cause.IllegalArgumentException(
-        `${name} is a Duration or its text, as "30 seconds" or "30s": not ${shown(input)}`
-      )
+export const durationMillis = (name: string, input: DurationLike | ShortText): number =>
+  Option.getOrThrowWith(parseDuration(input), () =>
+    illegal(`${name} is a Duration or its text, as "30 seconds" or "30s": not ${shown(input)}`)
   )
-
-export const DurationLike = { parse, toMillis: durationMillis } as const
 
 /**
  * How long an entry lives. A number is whole **seconds**, 1 or more, and -1 is forever; a `Duration`, or its text as in
@@ -75,19 +69,19 @@ export type Ttl = number | DurationLike
 const forever = -1
 
 const refuse = (ttl: unknown) =>
-  new Cause.IllegalArgumentException(
+  illegal(
     `a TTL is a whole number of seconds, as 300, a Duration or its text, as "5m", or -1 for forever: not ${shown(ttl)}`
   )
 
 /** Milliseconds, not rounded, `Infinity` for forever. Throws on an invalid {@link Ttl} (a defect inside an Effect). */
 const toMillis = (ttl: Ttl | ShortText): number => {
   if (typeof ttl === "number") {
-    if (ttl === forever) return Number.POSITIVE_INFINITY
+    if (ttl === forever) return Infinity
     if (Number.isSafeInteger(ttl) && ttl >= 1) return ttl * 1000
     throw refuse(ttl)
   }
-  const millis = Option.getOrElse(parse(ttl), () => 0)
-  if (millis > 0 && (millis === Number.POSITIVE_INFINITY || Number.isSafeInteger(Math.ceil(millis / 1000)))) {
+  const millis = Option.getOrElse(parseDuration(ttl), () => 0)
+  if (millis > 0 && (millis === Infinity || Number.isSafeInteger(Math.ceil(millis / 1000)))) {
     return millis
   }
   throw refuse(ttl)
@@ -95,11 +89,8 @@ const toMillis = (ttl: Ttl | ShortText): number => {
 
 /** Whole seconds, rounded up, or -1. Throws as {@link toMillis} does. */
 const toSeconds = (ttl: Ttl | ShortText): number => {
-  if (typeof ttl === "number") {
-    if (ttl === forever || (Number.isSafeInteger(ttl) && ttl >= 1)) return ttl
-    throw refuse(ttl)
-  }
   const millis = toMillis(ttl)
+  if (typeof ttl === "number") return ttl
   return Number.isFinite(millis) ? Math.ceil(millis / 1000) : forever
 }
 
@@ -109,7 +100,7 @@ const slack = 60_000
  * The server's TTL in seconds for an entry that clients use for `millis`: a minute longer, since clocks differ and the
  * server must not drop it first.
  */
-const forServer = (millis: number): number => {
+export const ttlForServer = (millis: number): number => {
   const seconds = Math.ceil((millis + slack) / 1000)
   return Number.isSafeInteger(seconds) && seconds >= 1 ? seconds : forever
 }
@@ -118,4 +109,4 @@ const forServer = (millis: number): number => {
 const known = (ttl: Ttl | ShortText | undefined): Ttl | undefined =>
   typeof ttl === "string" && isShort(ttl) ? Duration.millis(toMillis(ttl)) : ttl
 
-export const Ttl = { forever, known, toMillis, toSeconds, forServer } as const
+export const Ttl = { forever, known, toMillis, toSeconds } as const

@@ -1,8 +1,9 @@
 /** Mistakes in the arguments of a call, mostly of untyped code: the message names the call and its line. */
+
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
-import { shown } from "./shown.js"
+import { illegal, shown } from "./shown.js"
 import { type ShortText, Ttl } from "./Ttl.js"
 
 /** The stack, with room for the package's own frames: the engine keeps ten unless told otherwise. */
@@ -32,7 +33,7 @@ const place = (): string => {
 export const effect = <A, E, R>(expected: string, given: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
   if (Effect.isEffect(given)) return given
   const found = Predicate.isPromiseLike(given) ? "a promise: see Effect.promise" : shown(given)
-  throw new Cause.IllegalArgumentException(`${expected}, not ${found}`)
+  throw illegal(`${expected}, not ${found}`)
 }
 
 /** Runs `check`, and puts the call and its line in front of the message if an argument is invalid. */
@@ -42,7 +43,7 @@ export const named = <A>(call: string, key: unknown, check: () => A): A => {
   } catch (error) {
     if (!Cause.isIllegalArgumentException(error)) throw error
     const of = typeof key === "string" ? `${call} of ${shown(key)}` : call
-    throw new Cause.IllegalArgumentException(`${of}${place()}: ${error.message}`)
+    throw illegal(`${of}${place()}: ${error.message}`)
   }
 }
 

@@ -1,4 +1,5 @@
 /** How text and values of users and nodes are shown in errors and logs. */
+import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 
 const maximum = 200
@@ -24,3 +25,6 @@ export const shown = (value: unknown): string => {
   if (typeof value !== "object" || value === null) return String(value)
   return Array.isArray(value) ? "an array" : "an object"
 }
+
+/** The defect of a call that the compiler, or the manual, does not allow. */
+export const illegal = (problem: string): Cause.IllegalArgumentException => new Cause.IllegalArgumentException(problem)

@@ -17,7 +17,7 @@ export interface Located {
 const read = (reply: unknown): Located => {
   const { KeptFor, Server } = isRecord(reply) ? reply : {}
   return {
-    keptFor: KeptFor === null ? Number.POSITIVE_INFINITY : typeof KeptFor === "number" ? KeptFor : undefined,
+    keptFor: KeptFor === null ? Infinity : typeof KeptFor === "number" ? KeptFor : undefined,
     server: typeof Server === "string" ? Server : undefined
   }
 }

@@ -20,7 +20,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Latest from "../runtime/Latest.js"
 import type { Transport } from "../transport/Transport.js"
@@ -73,7 +73,7 @@ export const make = Effect.fnUntraced(function* ({
   nodes,
   ...options
 }: MonitorOptions): Effect.fn.Return<Monitor, never, Transport | Scope.Scope> {
-  const interval = DurationLike.toMillis("interval", between)
+  const interval = durationMillis("interval", between)
   const probe = yield* Probe.make(options)
   const state = yield* Latest.make(MonitorState.make(nodes, yield* Clock.currentTimeMillis))
 

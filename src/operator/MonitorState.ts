@@ -242,7 +242,7 @@ export const rowsRead = (
 
 /** Whether it is time to fetch a node's rows. */
 export const wantsRows = (self: MonitorState, node: string, now: number): boolean =>
-  (self.nodes.get(node)?.rowsDue ?? Number.POSITIVE_INFINITY) <= now
+  (self.nodes.get(node)?.rowsDue ?? Infinity) <= now
 
 /**
  * How nodes are chosen for keys, according to the dialects of the live nodes.

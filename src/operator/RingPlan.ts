@@ -65,7 +65,7 @@ export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
   let reached = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
   // Between two consecutive points of both rings, all hashes have the owner of the second.
   for (let i = 0, j = 0; i < before.points.length || j < after.points.length; ) {
-    const point = Math.min(before.points[i] ?? Number.POSITIVE_INFINITY, after.points[j] ?? Number.POSITIVE_INFINITY)
+    const point = Math.min(before.points[i] ?? Infinity, after.points[j] ?? Infinity)
     const end = Ring.rank(point)
     // After the last point follows the first one.
     const old = before.owners[i] ?? before.owners[0]
@@ -97,7 +97,7 @@ export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
 }
 
 const largest = (shares: Iterable<number>): number => {
-  let most = Number.NEGATIVE_INFINITY
+  let most = -Infinity
   for (const share of shares) if (share > most) most = share
   return most
 }

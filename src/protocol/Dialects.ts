@@ -15,7 +15,7 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
 }
 
 /** The same for nodes of this package, which have fences. */
-export const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
+const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 /**
  * The protocol of a node. With a configured dialect it is not asked whether it has fences, and gets the requests of one

@@ -45,6 +45,7 @@ const withAbsent = (json: JsonText, absent: string): JsonText => {
 /** The request of a client that cannot reach these owners. */
 const inPlaceOf = <A>(absent: string, request: Request<A>): Request<A> => ({
   command: request.command,
+  earlier: request.earlier,
   encode: () => withAbsent(request.encode(), absent),
   whenTooLarge: request.whenTooLarge,
   decode: refusable(request.decode)

@@ -1,14 +1,16 @@
 /** How the commands on keys run: their requests, their deadline, and what happens while no server answers. */
+
 import type * as Clock from "effect/Clock"
 import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
+import type { WriteOptions } from "../cache/Door.js"
 import { noMoreServers } from "../client/Command.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import type { Losses } from "../model/JsonCodec.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type * as Telemetry from "../telemetry/Telemetry.js"
+import type { Registry } from "../runtime/Registry.js"
 import type { Claims } from "./Claims.js"
 import type { OnReply, ServerConnection } from "./Connection.js"
 import { isPassing } from "./Faults.js"
@@ -16,7 +18,7 @@ import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.
 import { Open, type OpenCalls } from "./OpenCalls.js"
 
 /** What every command needs. */
-export interface CallEnvironment {
+export interface CallEnvironment extends WriteOptions {
   readonly connection: ServerConnection
   readonly lastWrites: LastWrites
   readonly claims: Claims
@@ -28,10 +30,8 @@ export interface CallEnvironment {
   readonly losses: Losses
   /** The number of writes that were carried out. */
   readonly writes: { count: number }
-  /** When its commands began, if that was before they run, in milliseconds of the monotonic clock. */
-  readonly startedAt?: number
-  readonly recorder: (operation: Telemetry.Operation) => Telemetry.Recorder
-  readonly batchRecorder: (operation: Telemetry.Operation) => Telemetry.BatchRecorder
+  /** Where its metrics are; undefined without any. */
+  readonly registry: Registry | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
 

@@ -274,7 +274,7 @@ export const make = Effect.fnUntraced(function* ({
    * When the server last refused a write because it is a replica. It is connected to again at once, and may still be
    * one.
    */
-  let demotedAt = Number.NEGATIVE_INFINITY
+  let demotedAt = -Infinity
   const endOutage = () => {
     const time = now()
     if (lost !== undefined) return
@@ -330,7 +330,7 @@ export const make = Effect.fnUntraced(function* ({
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isClosed = true
-      lost = { fault: { reason: "Reset", detail: "the client is closed" }, since: Number.NEGATIVE_INFINITY }
+      lost = { fault: { reason: "Reset", detail: "the client is closed" }, since: -Infinity }
       client.disconnect()
     })
   )

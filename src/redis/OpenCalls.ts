@@ -14,7 +14,7 @@ export abstract class Open {
 
 /** Where the ring begins and ends. */
 class RingStart extends Open {
-  readonly deadline = Number.POSITIVE_INFINITY
+  readonly deadline = Infinity
   expire(): void {}
 }
 
@@ -23,7 +23,7 @@ const precision = 10
 
 export class OpenCalls {
   private readonly start = new RingStart()
-  private wakesAt = Number.POSITIVE_INFINITY
+  private wakesAt = Infinity
   private cancel = () => {}
 
   constructor(private readonly deadlines: Deadlines.Deadlines) {}
@@ -55,8 +55,8 @@ export class OpenCalls {
   }
 
   private pass(now: number): void {
-    this.wakesAt = Number.POSITIVE_INFINITY
-    let earliest = Number.POSITIVE_INFINITY
+    this.wakesAt = Infinity
+    let earliest = Infinity
     const late: Array<Open> = []
     for (let call = this.start.next; call !== this.start; call = call.next) {
       if (call.deadline <= now) late.push(call)

@@ -5,7 +5,7 @@
  * It speaks through `ioredis`, which the program installs. Of the two well-kept clients it takes half the CPU time of
  * `redis`, and it follows the failover of a Sentinel group or a Cluster by itself.
  */
-import * as Cause from "effect/Cause"
+
 import * as Config from "effect/Config"
 import * as ConfigError from "effect/ConfigError"
 import * as Effect from "effect/Effect"
@@ -14,6 +14,7 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import type { Invalidations } from "../adapters/Invalidations.js"
+import type { WriteOptions } from "../cache/Door.js"
 import * as FailOpen from "../cache/FailOpen.js"
 import * as PerClient from "../cache/PerClient.js"
 import * as Policy from "../cache/Policy.js"
@@ -23,10 +24,10 @@ import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { Losses } from "../model/JsonCodec.js"
 import { logWarnings } from "../model/misuse.js"
+import { illegal } from "../model/shown.js"
 import * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
-import * as Telemetry from "../telemetry/Telemetry.js"
 import type { CallEnvironment } from "./Call.js"
 import { Claims } from "./Claims.js"
 import * as Clients from "./Clients.js"
@@ -77,7 +78,7 @@ const resolveOrDie = (options: RedisOptions) =>
   Effect.gen(function* () {
     const { connectBy, settings } = yield* fromEither(resolveAll(options))
     return { connect: connectBy(Runtime.runPromise(yield* Effect.runtime())), settings }
-  }).pipe(Effect.orDieWith((problem) => new Cause.IllegalArgumentException(problem)))
+  }).pipe(Effect.orDieWith((problem) => illegal(problem)))
 
 const defaultPrefix = "ghostdb:"
 
@@ -129,8 +130,7 @@ export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never
       clock,
       deadlines,
       open: new OpenCalls(deadlines),
-      recorder: (operation) => Telemetry.recorder(operation, counted),
-      batchRecorder: (operation) => Telemetry.batchRecorder(operation, counted),
+      registry: counted,
       losses: new Losses(),
       writes: { count: 0 },
       isTraced
@@ -138,15 +138,15 @@ export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never
     state.shared.fences = fences(env)
     state.shared.locate = (key) => locate(env, `${env.prefix}${key}`)
     const recheck = Recheck.make(env)
-    const commands = (startedAt?: number) => {
-      const from = startedAt === undefined ? env : { ...env, startedAt }
+    const commands = (how?: WriteOptions) => {
+      const from = how === undefined ? env : { ...env, ...how }
       return {
         db: { ...dataCommands(from), ...serverCommands(from), topology: topology.changes },
         many: manyKeys(from)
       }
     }
-    const db = Policy.attach(commands, state)
-    return settings.failOpen ? FailOpen.wrap(db) : db
+    const { db, many } = Policy.attach(commands, state)
+    return settings.failOpen ? FailOpen.wrap(db, many, state) : db
   })
 
 /**

@@ -76,7 +76,7 @@ export const locate = (env: CallEnvironment, key: string) =>
     Effect.orElseSucceed(() => []),
     Effect.map(([reply]) => {
       const left = Number(reply)
-      const keptFor = left === -1 ? Number.POSITIVE_INFINITY : left >= 0 ? left : undefined
+      const keptFor = left === -1 ? Infinity : left >= 0 ? left : undefined
       return { server: env.connection.nodeOf(key), keptFor }
     })
   )

@@ -8,7 +8,7 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { FlushResult, GhostDBService } from "../model/GhostDBService.js"
 import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as CommandSpan from "../telemetry/CommandSpan.js"
-import type * as Telemetry from "../telemetry/Telemetry.js"
+import * as Telemetry from "../telemetry/Telemetry.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { isForbidden } from "./Faults.js"
 import { serverOf } from "./Keys.js"
@@ -46,7 +46,7 @@ const recorded = <A>(
 ): Effect.Effect<A, NoMoreServers> =>
   Effect.withFiberRuntime((fiber) => {
     const startedAt = env.startedAt ?? now(env)
-    const recorder = env.recorder(operation)
+    const recorder = Telemetry.recorder(operation, env.registry)
     const seconds = () => (now(env) - startedAt) / 1000
     const run = f(startedAt + env.settings.deadline).pipe(
       Effect.tap(() => Effect.sync(() => recorder.succeeded(undefined, seconds()))),

@@ -80,23 +80,13 @@ export const crc32 = (text: string): number => {
       crc = (crc >>> 8) ^ crcTable[(crc ^ code) & 0xff]!
       continue
     }
-    if (code < 0x800) {
-      crc = (crc >>> 8) ^ crcTable[(crc ^ (0xc0 | (code >> 6))) & 0xff]!
-    } else {
-      // charCodeAt past the end is NaN, which no comparison accepts
-      const next = text.charCodeAt(i + 1)
-      if (code >= 0xd800 && code < 0xdc00 && next >= 0xdc00 && next < 0xe000) {
-        i++
-        code = 0x10000 + ((code - 0xd800) << 10) + (next - 0xdc00)
-        crc = (crc >>> 8) ^ crcTable[(crc ^ (0xf0 | (code >> 18))) & 0xff]!
-        crc = (crc >>> 8) ^ crcTable[(crc ^ (0x80 | ((code >> 12) & 0x3f))) & 0xff]!
-      } else {
-        if (code >= 0xd800 && code < 0xe000) code = 0xfffd
-        crc = (crc >>> 8) ^ crcTable[(crc ^ (0xe0 | (code >> 12))) & 0xff]!
-      }
-      crc = (crc >>> 8) ^ crcTable[(crc ^ (0x80 | ((code >> 6) & 0x3f))) & 0xff]!
-    }
-    crc = (crc >>> 8) ^ crcTable[(crc ^ (0x80 | (code & 0x3f))) & 0xff]!
+    code = text.codePointAt(i)!
+    if (code > 0xffff) i++
+    else if (code >= 0xd800 && code < 0xe000) code = 0xfffd
+    // The first byte begins with a 1 for each byte, and those that follow hold six bits each.
+    let following = code < 0x800 ? 1 : code > 0xffff ? 3 : 2
+    crc = (crc >>> 8) ^ crcTable[(crc ^ ((0xf80 >> following) | (code >> (6 * following)))) & 0xff]!
+    while (following-- > 0) crc = (crc >>> 8) ^ crcTable[(crc ^ (0x80 | ((code >> (6 * following)) & 0x3f))) & 0xff]!
   }
   return ~crc
 }
@@ -124,23 +114,17 @@ const packable = 2 ** 17
 
 /** Sorts points, of which each owner has `replicas` in turn. Of equal ones, the first owner's comes first. */
 const sorted = (unsorted: Float64Array, replicas: number): readonly [points: Float64Array, owners: Uint32Array] => {
-  const points = new Float64Array(unsorted.length)
   const owners = new Uint32Array(unsorted.length)
   if (unsorted.length > packable * replicas) {
     const order = owners.map((_, i) => i).sort((a, b) => unsorted[a]! - unsorted[b]! || a - b)
-    return [points.map((_, i) => unsorted[order[i]!]!), order.map((i) => Math.floor(i / replicas))]
+    return [unsorted.sort(), order.map((i) => Math.floor(i / replicas))]
   }
   // Without a comparison function, numbers are sorted several times as fast.
   const both = unsorted.map((point, i) => point * packable + Math.floor(i / replicas)).sort()
-  for (let i = 0; i < both.length; i++) {
-    const owner = both[i]! % packable
-    owners[i] = owner
-    points[i] = (both[i]! - owner) / packable
-  }
-  return [points, owners]
+  return [both.map((one) => Math.floor(one / packable)), owners.map((_, i) => both[i]! % packable)]
 }
 
-/** The index of the point a key belongs to; the ring must not be empty. */
+/** The index of the point a key belongs to, 0 in an empty ring. */
 const locate = (points: Float64Array, key: string): number => {
   const hash = orderKey(crc32(key))
   let low = 0
@@ -258,14 +242,9 @@ export const owner = (self: Ring, key: string): string | undefined =>
  */
 export const find = <A>(self: Ring, key: string, pick: (position: number) => A | undefined): A | undefined => {
   const { owners, points } = self
-  if (points.length === 0) return undefined
   const start = locate(points, key)
-  for (let i = start; i < points.length; i++) {
-    const found = pick(owners[i]!)
-    if (found !== undefined) return found
-  }
-  for (let i = 0; i < start; i++) {
-    const found = pick(owners[i]!)
+  for (let i = start; i < start + points.length; i++) {
+    const found = pick(owners[i % points.length]!)
     if (found !== undefined) return found
   }
   return undefined

@@ -1,7 +1,6 @@
 /** Holds the latest state of something, for readers that need no history. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Predicate from "effect/Predicate"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Fibers from "./Fibers.js"
@@ -75,7 +74,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
               return latest.current
             })
           )
-        ).pipe(Stream.takeWhile(Predicate.isNotUndefined))
+        ).pipe(Stream.takeWhile((state) => state !== undefined))
       )
     ),
     onChange: (look) => {

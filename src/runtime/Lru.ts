@@ -11,7 +11,7 @@ export class Lru<K, V> {
   /** `sizeOf` must always give the same size for an entry. */
   constructor(
     private readonly capacity: number,
-    private readonly maxTotal = Number.POSITIVE_INFINITY,
+    private readonly maxTotal = Infinity,
     private readonly sizeOf: (key: K, value: V) => number = () => 0,
     /** Called for each entry that leaves for others. */
     private readonly onEvict: (key: K, value: V) => void = () => {}

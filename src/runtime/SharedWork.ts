@@ -32,16 +32,17 @@ export const make = <A, E>(options: {
   readonly timeout: number
   /** Whether each caller has its own run. */
   readonly isolated: boolean
-  /** The result of a run that takes longer. */
-  readonly timedOut: (key: string, endsAt: number) => Exit.Exit<A, E>
+  /** The result of a run that takes longer. Default: `late`. */
+  readonly timedOut?: (key: string, endsAt: number) => Exit.Exit<A, E>
   /** The result for a caller whose deadline passes first, and of a run during which this process was blocked. */
   readonly late: Exit.Exit<A, E>
-  /** The result of a run that the end of the scope interrupts. */
-  readonly closed: Exit.Exit<A, E>
+  /** The result of a run that the end of the scope interrupts. Default: `late`. */
+  readonly closed?: Exit.Exit<A, E>
 }): Effect.Effect<SharedWork<A, E>, never, Scope.Scope> =>
   Effect.map(
     Effect.all([Effect.scope, Effect.clock, Deadlines.make(options.isolated)]),
     ([scope, clock, deadlines]) => {
+      const { late, closed = late, timedOut = () => late } = options
       const runs = new Map<string, SharedRun<A, E>>()
       // The run of an isolated caller is part of its request.
       const forkIn = options.isolated ? Effect.forkIn : Fibers.forkIn
@@ -64,12 +65,12 @@ export const make = <A, E>(options: {
           // `Effect.timeout` would need four more fibers for each node's first use.
           let forget = deadlines.add(endsAt, () => {
             const time = Fibers.now(clock)
-            if (time - endsAt <= options.timeout * blocked) end(options.timedOut(key, endsAt))
-            else forget = deadlines.add(time + 1, () => end(options.late))
+            if (time - endsAt <= options.timeout * blocked) end(timedOut(key, endsAt))
+            else forget = deadlines.add(time + 1, () => end(late))
           })
           work.addObserver((exit) => {
             forget()
-            settle(Exit.isInterrupted(exit) ? options.closed : exit)
+            settle(Exit.isInterrupted(exit) ? closed : exit)
           })
           return run
         })
@@ -79,18 +80,18 @@ export const make = <A, E>(options: {
       const settled = (run: SharedRun<A, E>, deadline: number): Effect.Effect<A, E> =>
         Fibers.async((resume) => {
           if (run.exit !== undefined) return resume(run.exit)
-          if (deadline <= Fibers.now(clock)) return resume(options.late)
-          const end = (exit: Exit.Exit<A, E>) => {
+          if (deadline <= Fibers.now(clock)) return resume(late)
+          const leave = () => {
             run.callers.delete(end)
             forget()
+          }
+          const end = (exit: Exit.Exit<A, E>) => {
+            leave()
             resume(exit)
           }
           run.callers.add(end)
-          const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(options.late))
-          return Effect.sync(() => {
-            run.callers.delete(end)
-            forget()
-          })
+          const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
+          return Effect.sync(leave)
         })
 
       return {

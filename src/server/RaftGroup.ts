@@ -6,12 +6,13 @@
  * A write is committed if the leader reaches a majority, and is immediately on all members that it reaches. So no write
  * is lost as long as one of them stays up. Real servers need a majority for that.
  */
-import * as Cause from "effect/Cause"
+
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { DurationLike, type ShortText } from "../model/Ttl.js"
+import { illegal } from "../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import { Fences } from "./node/Fences.js"
 import type { Keyspace, Write } from "./node/Keyspace.js"
 import * as GroupState from "./simulation/GroupState.js"
@@ -123,18 +124,16 @@ export interface Membership {
 export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =>
   Effect.sync(() => {
     const group = new Group({
-      electionTime: DurationLike.toMillis("electionTime", options.electionTime ?? "1 second"),
-      leaseTime: DurationLike.toMillis("leaseTime", options.leaseTime ?? Duration.zero),
-      replicationDelay: DurationLike.toMillis("replicationDelay", options.replicationDelay ?? Duration.zero)
+      electionTime: durationMillis("electionTime", options.electionTime ?? "1 second"),
+      leaseTime: durationMillis("leaseTime", options.leaseTime ?? Duration.zero),
+      replicationDelay: durationMillis("replicationDelay", options.replicationDelay ?? Duration.zero)
     })
     const change = (transition: (state: GroupState.GroupState) => GroupState.GroupState): Effect.Effect<void> =>
       Effect.map(Clock.currentTimeMillis, (now) => group.change(transition, now))
     const known = (address: string): Effect.Effect<string> =>
       Effect.suspend(() =>
         GroupState.find(group.state, address) === undefined
-          ? Effect.die(
-              new Cause.IllegalArgumentException(`${JSON.stringify(address)} is not a member of the raft group`)
-            )
+          ? Effect.die(illegal(`${JSON.stringify(address)} is not a member of the raft group`))
           : Effect.succeed(address)
       )
 
@@ -157,10 +156,10 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
         ),
       bootstrap: (member, duration) =>
         Effect.map(Effect.zip(known(member), Clock.currentTimeMillis), ([address, now]) =>
-          group.bootstrap(address, now, DurationLike.toMillis("duration", duration))
+          group.bootstrap(address, now, durationMillis("duration", duration))
         ),
       lag: (member, delay) =>
-        Effect.map(known(member), () => void group.lags.set(member, DurationLike.toMillis("delay", delay))),
+        Effect.map(known(member), () => void group.lags.set(member, durationMillis("delay", delay))),
       heal: (member) =>
         Effect.suspend(() => {
           if (member === undefined) group.lags.clear()
@@ -233,8 +232,7 @@ class Group {
   ): void {
     this.settle(now)
     // The writes that it received are in its log, which it applies after a restart.
-    if (GroupState.find(this.state, address)?.up === true)
-      this.replicas.get(address)?.applyDue(Number.POSITIVE_INFINITY)
+    if (GroupState.find(this.state, address)?.up === true) this.replicas.get(address)?.applyDue(Infinity)
     this.change(transition, now)
   }
 
@@ -262,7 +260,7 @@ class Group {
     const { leader } = this.state
     const [next, transfers] = GroupState.catchUp(state)
     if (next.leader !== undefined && next.leader !== leader) {
-      this.replicas.get(next.leader)?.applyDue(Number.POSITIVE_INFINITY)
+      this.replicas.get(next.leader)?.applyDue(Infinity)
     }
     for (const { from, to } of transfers) {
       const source = this.replicas.get(from)

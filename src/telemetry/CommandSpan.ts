@@ -1,6 +1,6 @@
 /** The spans of commands. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import type * as Either from "effect/Either"
 import type * as Tracer from "effect/Tracer"
 import * as Withheld from "./Withheld.js"
 
@@ -47,7 +47,7 @@ export const many = <A, E extends { readonly _tag: string }>(
 ): Effect.Effect<Array<Either.Either<A, E>>> =>
   spanned(server, operation, { "db.operation.batch.size": keys.length }, (span) =>
     Effect.map(run(span), (results) => {
-      const failed = results.find(Either.isLeft)
+      const failed = results.find((result) => result._tag === "Left")
       if (failed !== undefined) span.attribute("error.type", failed.left._tag)
       return results
     })

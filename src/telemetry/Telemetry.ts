@@ -1,4 +1,5 @@
 /** Metrics of the client's commands, named after OpenTelemetry's conventions for database clients. */
+import type * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -38,9 +39,9 @@ export interface Recorder {
   readonly failed: (errorType: string, seconds: number) => void
 }
 
-/** An answer as a label: `hit`, `miss`, `stored`, `not_stored`, … */
+/** The name of an answer, whose lower case is its label: `hit`, `miss`, `STORED`, … */
 const outcomeOf = (answer: unknown): string => {
-  if (typeof answer === "string") return answer.toLowerCase()
+  if (typeof answer === "string") return answer
   return Option.isOption(answer) ? (answer._tag === "Some" ? "hit" : "miss") : "ok"
 }
 
@@ -63,92 +64,52 @@ export const operations = (operation: string, outcome: string) =>
 export const failedOperations = (operation: string, errorType: string) =>
   operationsWith(operation, { "ghostdb.outcome": "error", "error.type": errorType })
 
-const recorderOf = memoize((operation: string) => {
-  const done = {
-    duration: operationDuration(operation),
-    count: memoize((outcome) => operations(operation, outcome))
-  }
-  const failed = memoize((errorType) => ({
-    duration: operationDuration(operation, errorType),
-    count: failedOperations(operation, errorType)
-  }))
-  return {
-    counted: done.count,
-    countedErrors: (errorType: string) => failed(errorType).count,
-    in: (registry: Registry) => ({
-      succeeded: (answer: unknown, seconds: number) => {
-        done.duration.unsafeUpdate(seconds, registry)
-        done.count(outcomeOf(answer)).unsafeUpdate(1, registry)
-      },
-      failed: (errorType: string, seconds: number) => {
-        failed(errorType).duration.unsafeUpdate(seconds, registry)
-        failed(errorType).count.unsafeUpdate(1, registry)
-      }
-    })
-  }
-})
+const instrumentsOf = memoize((operation) => ({
+  duration: operationDuration(operation),
+  done: memoize((outcome) => operations(operation, outcome.toLowerCase())),
+  failed: memoize((errorType) => failedOperations(operation, errorType)),
+  failedAfter: memoize((errorType) => operationDuration(operation, errorType))
+}))
 
 const nothing = () => {}
 
 /** The recorder of a command; without a registry, it does nothing. */
-export const recorder = (operation: Operation, registry: Registry | undefined): Recorder =>
-  registry === undefined
-    ? { operation, succeeded: nothing, failed: nothing }
-    : { operation, ...recorderOf(operation).in(registry) }
-
-/** Counts the outcomes of a batch's commands: one observation of its duration, and one update for each outcome. */
-export interface BatchRecorder {
-  readonly succeeded: (answer: unknown) => void
-  /** `errorType` is the tag of a command's error. */
-  readonly failed: (errorType: string) => void
-  /** The batch has ended. */
-  readonly ended: (seconds: number) => void
+export const recorder = (operation: Operation, registry: Registry | undefined): Recorder => {
+  if (registry === undefined) return { operation, succeeded: nothing, failed: nothing }
+  const { done, duration, failed, failedAfter } = instrumentsOf(operation)
+  return {
+    operation,
+    succeeded: (answer, seconds) => {
+      duration.unsafeUpdate(seconds, registry)
+      done(outcomeOf(answer)).unsafeUpdate(1, registry)
+    },
+    failed: (errorType, seconds) => {
+      failedAfter(errorType).unsafeUpdate(seconds, registry)
+      failed(errorType).unsafeUpdate(1, registry)
+    }
+  }
 }
 
 /** The operation name of a batch, by OpenTelemetry's conventions. */
 export const batchOf = (operation: Operation): `BATCH ${Operation}` => `BATCH ${operation}`
 
-/** The recorder of one batch; without a registry, it does nothing. */
-export const batchRecorder = (operation: Operation, registry: Registry | undefined): BatchRecorder => {
-  if (registry === undefined) return { succeeded: nothing, failed: nothing, ended: nothing }
-  return new BatchCounts(operation, registry)
+/** Records a batch that has ended: one observation of its duration, and one update for each outcome. */
+export const recordBatch = (
+  operation: Operation,
+  registry: Registry | undefined,
+  results: ReadonlyArray<Either.Either<unknown, { readonly _tag: string }>>,
+  seconds: number
+): void => {
+  if (registry === undefined) return
+  const { done, failed } = instrumentsOf(operation)
+  const counts = new Map<ReturnType<typeof done>, number>()
+  for (const result of results) {
+    const counter = result._tag === "Right" ? done(outcomeOf(result.right)) : failed(result.left._tag)
+    counts.set(counter, (counts.get(counter) ?? 0) + 1)
+  }
+  for (const [counter, count] of counts) counter.unsafeUpdate(count, registry)
+  instrumentsOf(batchOf(operation)).duration.unsafeUpdate(seconds, registry)
 }
-
-/**
- * A class and not a literal, which V8 may take for long-lived: it would keep the counts of each batch until a full
- * garbage collection.
- */
-class BatchCounts implements BatchRecorder {
-  private readonly outcomes = new Map<string, number>()
-  private errors: Map<string, number> | undefined
-
-  constructor(
-    private readonly operation: Operation,
-    private readonly registry: Registry
-  ) {}
-
-  succeeded(answer: unknown): void {
-    // String answers are counted as they are: their labels are created once.
-    count(this.outcomes, typeof answer === "string" ? answer : outcomeOf(answer))
-  }
-
-  failed(errorType: string): void {
-    this.errors ??= new Map()
-    count(this.errors, errorType)
-  }
-
-  ended(seconds: number): void {
-    const { errors = [], operation, outcomes, registry } = this
-    const { counted, countedErrors } = recorderOf(operation)
-    batchDuration(operation).unsafeUpdate(seconds, registry)
-    for (const [outcome, count] of outcomes) counted(outcome.toLowerCase()).unsafeUpdate(count, registry)
-    for (const [errorType, count] of errors) countedErrors(errorType).unsafeUpdate(count, registry)
-  }
-}
-
-const count = (counts: Map<string, number>, name: string) => counts.set(name, (counts.get(name) ?? 0) + 1)
-
-const batchDuration = memoize((operation: string) => operationDuration(`BATCH ${operation}`))
 
 /** The attributes of a node: its address, as the nodes file has it, and the port, if that names one. */
 export const nodeAttributes = (node: string): Readonly<Record<string, string | number>> => {
@@ -201,14 +162,14 @@ export const nodes = memoize((state) =>
 )
 
 /** Bytes, by direction. */
-export const networkIo = memoize((direction) =>
+export const networkIo = /* @__PURE__ */ memoize((direction) =>
   counter("ghostdb.client.network.io", "Bytes of requests and replies", {
     "network.io.direction": direction,
     unit: "By"
   })
 )
-const sent = networkIo("transmit")
-const received = networkIo("receive")
+const sent = /* @__PURE__ */ networkIo("transmit")
+const received = /* @__PURE__ */ networkIo("receive")
 
 /** Counts the attempts of commands. */
 export interface Attempts {
@@ -230,11 +191,14 @@ export const attemptsOf = (registry: Registry | undefined): Attempts =>
         failedOver: () => failovers.unsafeUpdate(1, registry)
       }
 
-/** The numbers of live and dead nodes changed by these differences. */
-export const nodesChanged = (registry: Registry, live: number, dead: number): void => {
-  if (live !== 0) nodes("live").unsafeUpdate(live, registry)
-  if (dead !== 0) nodes("dead").unsafeUpdate(dead, registry)
+type NodeCounts = Readonly<Record<"live" | "dead", number>>
+
+export const nodesChanged = (registry: Registry, before: NodeCounts, after: NodeCounts): void => {
+  for (const state of ["live", "dead"] as const) {
+    if (before[state] !== after[state]) nodes(state).unsafeUpdate(after[state] - before[state], registry)
+  }
 }
+
 /** Bytes were written to a socket. */
 export const wrote = (registry: Registry, bytes: number): void => sent.unsafeUpdate(bytes, registry)
 /** Bytes were read from a socket. */

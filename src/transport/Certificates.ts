@@ -1,13 +1,12 @@
 /** The option `tls` as the sockets of Node.js take it. */
+
 import { X509Certificate } from "node:crypto"
 import * as Tls from "node:tls"
-import * as Cause from "effect/Cause"
 import * as Redacted from "effect/Redacted"
 import type { TlsOptions } from "../model/GhostDBConfig.js"
+import { illegal } from "../model/shown.js"
 
 type Kind = "CERTIFICATE" | "PRIVATE KEY"
-
-const refuse = (problem: string) => new Cause.IllegalArgumentException(problem)
 
 /** A PEM text in one line, as environment variables hold it: its line feeds are spelt `\n`, or have become blanks. */
 const inLines = (text: string): string => {
@@ -24,8 +23,8 @@ const pem = (option: "ca" | "cert" | "key", text: string, kind: Kind): string =>
   const lines = inLines(text)
   if (/-----BEGIN [A-Z0-9 ]*-----/.test(lines) && lines.includes(`${kind}-----`)) return lines
   const what = kind === "CERTIFICATE" ? "certificate" : "private key"
-  if (text.trim() === "") throw refuse(`tls.${option} is empty: it must be the PEM text of a ${what}`)
-  throw refuse(
+  if (text.trim() === "") throw illegal(`tls.${option} is empty: it must be the PEM text of a ${what}`)
+  throw illegal(
     text.includes("-----BEGIN ")
       ? `tls.${option} holds no ${what}, but something else in PEM`
       : `tls.${option} must be the PEM text of a ${what}, not the path of a file: readFileSync(path, "utf8") reads it`
@@ -38,7 +37,7 @@ const authority = (text: string): string => {
   try {
     new X509Certificate(lines)
   } catch (error) {
-    throw refuse(`tls.ca cannot be read as a certificate: ${error instanceof Error ? error.message : String(error)}`)
+    throw illegal(`tls.ca cannot be read as a certificate: ${error instanceof Error ? error.message : String(error)}`)
   }
   return lines
 }
@@ -46,7 +45,7 @@ const authority = (text: string): string => {
 /** Throws if a certificate or a key cannot be used: without the authorities that are given, others would be trusted. */
 export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
   const authorities = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authority)
-  if (authorities?.length === 0) throw refuse("tls.ca is an empty list: no node could be trusted")
+  if (authorities?.length === 0) throw illegal("tls.ca is an empty list: no node could be trusted")
   return Tls.createSecureContext({
     ...(authorities === undefined ? {} : { ca: authorities }),
     ...(cert === undefined ? {} : { cert: pem("cert", cert, "CERTIFICATE") }),

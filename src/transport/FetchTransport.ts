@@ -2,7 +2,7 @@
  * A transport directly over `fetch`, for runtimes without the sockets of Node.js: Cloudflare Workers, Deno Deploy,
  * service workers of browsers.
  */
-import * as Cause from "effect/Cause"
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -11,7 +11,7 @@ import * as Record from "effect/Record"
 import * as Redacted from "effect/Redacted"
 import { failureOfSystemError } from "../http/SystemError.js"
 import type { Fault } from "../model/GhostDBError.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import * as Requests from "./Requests.js"
 import { type Connections, Transport, type TransportSettings } from "./Transport.js"
 
@@ -95,7 +95,7 @@ const problemOf = ({ connect, fetch }: FetchTransportOptions): string | undefine
 
 const connect = Effect.fnUntraced(function* (settings: TransportSettings, options: FetchTransportOptions) {
   const problem = problemOf(options)
-  if (problem !== undefined) return yield* Effect.die(new Cause.IllegalArgumentException(problem))
+  if (problem !== undefined) return yield* Effect.die(illegal(problem))
   const { concurrency = 6, isolatesCallers = isWorker() } = options
   const { post, ...others } = yield* Requests.make(settings, { concurrency, isolatesCallers })
   const send = makeSend(settings, options)

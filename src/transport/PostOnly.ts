@@ -45,7 +45,7 @@ export const exchangeOf = ({ exchange, post, handlesEarlier }: Connections): Non
 }
 
 /** The maximum number of posts in flight. */
-const workers = 128
+const concurrency = 128
 
 /** Connections that can post many requests of a command at once. */
 export interface ManyConnections extends Connections {
@@ -57,15 +57,14 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
   const { post, postMany, handlesEarlier } = connections
   if (postMany !== undefined && handlesEarlier === true) return Effect.succeed({ ...connections, postMany })
   return Effect.map(Effect.all([Effect.scope, Effect.clock]), ([scope, clock]) => {
-    /** The functions that end the posts to each node. */
-    const open = new Map<string, Set<() => void>>()
+    /** The node of each batch of posts, by the function that ends them. */
+    const open = new Map<() => void, string>()
     const endAll = (node: string) =>
       Effect.sync(() => {
-        for (const end of [...(open.get(node) ?? [])]) end()
+        for (const [end, of] of [...open]) if (of === node) end()
       })
     const postAll: ManyConnections["postMany"] = (node, command, exchanges, deadline) => {
       const waiting = new Set(Array.from({ length: exchanges.size }, (_, index) => index))
-      let next = 0
       const fail = (index: number, fault: Fault) => {
         if (waiting.delete(index)) exchanges.onFault(index, fault)
       }
@@ -75,43 +74,34 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
         if (body === undefined) waiting.delete(index)
         return body
       }
-      const postNext = Effect.suspend(() => {
-        const index = next++
-        if (Fibers.now(clock) >= deadline) {
-          return Effect.sync(() => fail(index, queueTimeout))
-        }
-        const posted = inOrder(
-          (command, body) => post(node, command, body, deadline),
-          command,
-          bodyOf(index),
-          handlesEarlier === true ? undefined : exchanges.earlier?.(index)
-        )
-        return Effect.match(posted, {
-          onFailure: (fault) => fail(index, fault),
-          onSuccess: (reply) => {
-            if (waiting.delete(index)) exchanges.onReply(index, reply)
+      const postOne = (index: number) =>
+        Effect.suspend(() => {
+          if (Fibers.now(clock) >= deadline) {
+            return Effect.sync(() => fail(index, queueTimeout))
           }
+          const posted = inOrder(
+            (command, body) => post(node, command, body, deadline),
+            command,
+            bodyOf(index),
+            handlesEarlier === true ? undefined : exchanges.earlier?.(index)
+          )
+          return Effect.match(posted, {
+            onFailure: (fault) => fail(index, fault),
+            onSuccess: (reply) => {
+              if (waiting.delete(index)) exchanges.onReply(index, reply)
+            }
+          })
         })
-      })
-      const worker = Effect.whileLoop({
-        while: () => next < exchanges.size,
-        body: () => postNext,
-        step: () => {}
-      })
-      const all = Effect.replicate(worker, Math.min(workers, exchanges.size))
-      return Effect.all(all, { concurrency: "unbounded", discard: true }).pipe(
+      return Effect.forEach([...waiting], postOne, { concurrency, discard: true }).pipe(
         Effect.interruptible,
         Effect.forkIn(scope),
         Effect.map((fiber) => {
-          const ends = open.get(node) ?? new Set()
-          open.set(node, ends)
           const end = () => {
-            ends.delete(end)
-            if (ends.size === 0 && open.get(node) === ends) open.delete(node)
+            open.delete(end)
             fiber.unsafeInterruptAsFork(FiberId.none)
             for (const index of waiting) fail(index, ended)
           }
-          ends.add(end)
+          open.set(end, node)
           // The node is dead, or the scope has closed, or a post has died: a single `post` reports that defect.
           fiber.addObserver(end)
           return () => {

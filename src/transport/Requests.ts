@@ -3,7 +3,7 @@
  * to a node at a time, in order of arrival. Further requests wait unencoded, and neither attempt nor deadline needs an
  * interruption to end.
  */
-import * as Cause from "effect/Cause"
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberId from "effect/FiberId"
@@ -11,7 +11,7 @@ import type * as Scope from "effect/Scope"
 import { defaults, isTlsSet } from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
 import { format, parseAddress } from "../model/NodeAddress.js"
-import { shown } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import { type Body, type JsonText, type Reply, textOf, withheld } from "../model/Wire.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Deadlines from "../runtime/Deadlines.js"
@@ -96,7 +96,7 @@ export const make = Effect.fnUntraced(function* (
   const { attemptTimeout, port: defaultPort, protocol } = settings
   if (!(Number.isSafeInteger(concurrency) && concurrency >= 1)) {
     const problem = `concurrency must be a whole number, 1 or more, not ${shown(concurrency)}`
-    return yield* Effect.die(new Cause.IllegalArgumentException(problem))
+    return yield* Effect.die(illegal(problem))
   }
   const ignored = ignoredOptions(settings)
   if (ignored.length > 0) {
@@ -139,7 +139,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   return {
-    post: (send, address, command, body, deadline = Number.POSITIVE_INFINITY, { urgent = false } = {}) =>
+    post: (send, address, command, body, deadline = Infinity, { urgent = false } = {}) =>
       Effect.async<Reply, Fault>((resume) => {
         if (isClosed) return resume(Exit.fail(closed))
         const node = nodeOf(address)

@@ -96,7 +96,7 @@ export const connect = Effect.fnUntraced(function* (
     })
 
   const connections: Connections = {
-    post: (node, command, body, deadline = Number.POSITIVE_INFINITY, { urgent = false } = {}) =>
+    post: (node, command, body, deadline = Infinity, { urgent = false } = {}) =>
       Fibers.withCaller((_, caller) => send(node, command, posted(body), deadline, urgent, caller)),
     exchange: (node, command, exchange, deadline, caller) => send(node, command, exchange, deadline, false, caller),
     postMany: (node, command, exchanges, deadline) =>
@@ -219,12 +219,12 @@ const endLate = (
   deadlines: Deadlines.Deadlines
 ): ((deadline: number) => void) => {
   const interval = Math.max(attemptTimeout / 16, 1)
-  let wakesAt = Number.POSITIVE_INFINITY
+  let wakesAt = Infinity
   let cancel = () => {}
 
   const sleep = () => {
     const start = now()
-    let nextDeadline = Number.POSITIVE_INFINITY
+    let nextDeadline = Infinity
     for (const pool of pools.values()) nextDeadline = Math.min(nextDeadline, pool.nextDeadline)
     wakesAt = start + Math.min(Math.max(nextDeadline - start, 1), interval)
     cancel()
@@ -243,18 +243,18 @@ const endLate = (
     // A delay of this process does not count as the node's time, so that an attempt lasts at least ten turns of the
     // event loop. A small part does count: a silent node must time out even if the event loop is always busy.
     const lag = delay - interval / 2
-    const blockedSince = delay > attemptTimeout / 4 ? dueAt : Number.POSITIVE_INFINITY
+    const blockedSince = delay > attemptTimeout / 4 ? dueAt : Infinity
     for (const pool of pools.values()) {
       if (lag > 0) pool.postpone(lag)
       pool.expire({ now: time, blockedSince })
     }
     if ([...pools.values()].some((pool) => pool.busy)) return
     cancel()
-    wakesAt = Number.POSITIVE_INFINITY
+    wakesAt = Infinity
   }
 
   return (deadline) => {
-    if (deadline < wakesAt || wakesAt === Number.POSITIVE_INFINITY) sleep()
+    if (deadline < wakesAt || wakesAt === Infinity) sleep()
   }
 }
 
@@ -271,9 +271,9 @@ const closeIdle = (
   let isWatching = !Number.isFinite(idleTimeout)
   const look = () => {
     const time = now()
-    let next = Number.POSITIVE_INFINITY
+    let next = Infinity
     for (const pool of pools.values()) next = Math.min(next, pool.closeIdle(time, idleTimeout))
-    isWatching = next < Number.POSITIVE_INFINITY
+    isWatching = next < Infinity
     if (isWatching) deadlines.add(Math.max(next, time + idleTimeout / 16), look)
   }
   return () => {

@@ -38,7 +38,7 @@ const slicesOfAttempt = 16
 export const makeTimers = (deadlines: Deadlines.Deadlines, now: () => number, attemptTimeout: number): Timers => {
   const slice = attemptTimeout / slicesOfAttempt
   const running = new Set<RequestTimer>()
-  let wakesAt = Number.POSITIVE_INFINITY
+  let wakesAt = Infinity
   let cancel = () => {}
 
   const wakeAt = (time: number) => {
@@ -58,7 +58,7 @@ export const makeTimers = (deadlines: Deadlines.Deadlines, now: () => number, at
     setTimeout(timer.expire, 0, fault)
   }
   const wake = () => {
-    wakesAt = Number.POSITIVE_INFINITY
+    wakesAt = Infinity
     const time = now()
     for (const timer of running) {
       if (timer.deadline <= time) {
@@ -70,14 +70,14 @@ export const makeTimers = (deadlines: Deadlines.Deadlines, now: () => number, at
         if (timer.slices === 0) expire(timer, timeout)
       }
     }
-    let next = Number.POSITIVE_INFINITY
+    let next = Infinity
     for (const { deadline, sliceEndsAt } of running) next = Math.min(next, deadline, sliceEndsAt)
     wakeAt(next)
   }
 
   return {
     add: (deadline, expire) => {
-      const timer: RequestTimer = { deadline, expire, slices: 0, sliceEndsAt: Number.POSITIVE_INFINITY, used: 0 }
+      const timer: RequestTimer = { deadline, expire, slices: 0, sliceEndsAt: Infinity, used: 0 }
       running.add(timer)
       return timer
     },

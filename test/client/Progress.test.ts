@@ -34,7 +34,6 @@ const write: Progress.Destination = { route: (state) => Routing.route(state, "k"
 const read: Progress.Destination = { ...write, withoutLeader: (state) => Routing.route(state, "k", false) }
 const onOwner: Progress.Destination = { only: owner, route: (state) => Routing.routeTo(state, owner, false) }
 const { initial } = Progress
-const tried = (node: string) => Progress.attempting(initial, node)
 
 /** A step as text, without the route. */
 const shown = (step: Progress.Step) => {
@@ -43,7 +42,7 @@ const shown = (step: Progress.Step) => {
 }
 
 describe("nextStep", () => {
-  const refused = Progress.afterFailure(tried(owner), failure(owner, "NotLeader"), "redirect")
+  const refused = Progress.afterFailure(initial, failure(owner, "NotLeader"), "redirect")
   const searched = Progress.afterSearch(initial, undefined)
   const awaited = Progress.awaitingLeader(searched, cluster(three("raft", "dead")))
 
@@ -117,7 +116,7 @@ describe("nextStep", () => {
     [
       "too late, between attempts: the failed attempts",
       write,
-      Progress.afterFailure(tried(owner), failure(owner, "Reset"), "dead"),
+      Progress.afterFailure(initial, failure(owner, "Reset"), "dead"),
       cluster(three("v2")),
       true,
       [`${owner} Reset`]
@@ -134,7 +133,7 @@ describe("afterFailure", () => {
   const next = (progress: Progress.Progress, state = live) => shown(Progress.nextStep(write, progress, state, false))
 
   it("dead: the next owner, and the cause of death is reported once", () => {
-    const first = Progress.afterFailure(tried(owner), failure(owner), "dead")
+    const first = Progress.afterFailure(initial, failure(owner), "dead")
     expect(next(first, cluster(three("v2", "dead")))).toMatch(/^Attempt /)
     expect(Progress.afterFailure(first, failure(owner), "dead").failures).toEqual([failure(owner)])
     expect(Progress.afterFailure(first, failure(owner, "Reset"), "dead").failures).toHaveLength(2)
@@ -145,18 +144,18 @@ describe("afterFailure", () => {
       ["suspect", "BadReply"],
       ["local", "Overloaded"]
     ] as const) {
-      expect(next(Progress.afterFailure(tried(owner), failure(owner, reason), verdict))).toEqual([`${owner} ${reason}`])
+      expect(next(Progress.afterFailure(initial, failure(owner, reason), verdict))).toEqual([`${owner} ${reason}`])
     }
   })
 
   it("retry: the same node, and nothing to report", () => {
-    const progress = Progress.afterFailure(tried(owner), failure(owner, "BadReply"), "retry")
+    const progress = Progress.afterFailure(initial, failure(owner, "BadReply"), "retry")
     expect(progress.failures).toEqual([])
     expect(next(progress)).toBe(`Attempt ${owner}`)
   })
 
   it("a deadline ends the command, and is listed after the earlier failures", () => {
-    const dead = Progress.afterFailure(tried("a"), failure("a"), "dead")
+    const dead = Progress.afterFailure(initial, failure("a"), "dead")
     expect(next(Progress.afterDeadline(dead, failure("b", "Deadline")))).toEqual(["a Refused", "b Deadline"])
   })
 })

@@ -29,7 +29,7 @@ const contract = (name: string, nodes: Layer.Layer<GhostDB>) =>
       Effect.gen(function* () {
         const missed = yield* GhostDB.get("missing")
         expect(missed).toEqual(Option.none())
-        expect(Fence.of(missed)?.since).toBeTypeOf("number")
+        expect(Fence.lackOf(Fence.of(missed)).since).not.toBeNaN()
       })
     )
 

@@ -5,7 +5,7 @@
 
 import { FetchHttpClient } from "@effect/platform"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Layer, Option } from "effect"
+import { Array as Arr, Effect, Layer, Option, Schema } from "effect"
 import { Client, type ClientOptions, FetchTransport, GhostDB, HttpClientTransport, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -62,6 +62,22 @@ describe.concurrent("a put on a published server", () => {
         })
     )
   }
+
+  it.scopedLive("deletes the key first where it stands in for a dead node", () =>
+    Effect.gen(function* () {
+      const [node, dead] = [yield* HostileServer.make(), yield* NodeServer.make({ host })]
+      yield* dead.stop
+      const layer = clientOf([node, dead], { ...patient, dialect: "v2", replicas: 40 })
+      yield* Effect.provide(
+        Effect.forEach(keys, (key) => GhostDB.put(key, 1)),
+        layer
+      )
+      assert.deepStrictEqual(
+        node.requests.map(({ command, key }) => `${command} ${key}`),
+        keys.flatMap((key) => [`delete ${key}`, `put ${key}`])
+      )
+    })
+  )
 
   it.scopedLive("deletes nothing if it is too large to be sent, or has no JSON", () =>
     Effect.gen(function* () {
@@ -199,3 +215,17 @@ describe.concurrent("a put on a node of this package", () => {
     })
   )
 })
+
+it.scopedLive("no delete goes before a value with a fence, which it would break", () =>
+  Effect.gen(function* () {
+    const node = yield* NodeServer.make({ host })
+    const store = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+    const read = Effect.gen(function* () {
+      yield* store.getOrElse("one", Effect.succeed(1))
+      yield* store.getOrElseMany(keys, (ids) => Effect.succeed(ids.map((id) => [id, 1] as const)))
+      return yield* store.getSomes(["one", ...keys])
+    })
+    const found = yield* Effect.provide(read, clientOf([node], { ...patient, dialect: "v2" }))
+    assert.strictEqual(found.size, 1 + keys.length)
+  })
+)

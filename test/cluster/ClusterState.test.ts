@@ -37,7 +37,7 @@ const shown = ({ dead, leader, live, placement }: Topology) => ({
 /** The whole state as text. */
 const snapshot = ({ counts, leader, nodes, ring, view }: ClusterState.ClusterState) =>
   JSON.stringify([
-    ...[...nodes.values()],
+    ...[...nodes.states],
     counts,
     leader,
     ...[...ring.addresses, ...ring.points, ...ring.owners],
@@ -45,7 +45,7 @@ const snapshot = ({ counts, leader, nodes, ring, view }: ClusterState.ClusterSta
   ])
 
 const freeze = (self: ClusterState.ClusterState) => {
-  for (const state of self.nodes.values()) Object.freeze(state)
+  for (const state of self.nodes.states) Object.freeze(state)
   Object.freeze(self.view.topology.live)
   Object.freeze(self.view.topology.dead)
   return Object.freeze(self)
@@ -234,7 +234,7 @@ describe("ClusterState", () => {
           const alive = expected.entries.filter(({ killer }) => killer === undefined)
           const names = alive.map(({ node }) => node)
           deepStrictEqual(
-            [...state.nodes.values()].map(({ resetAt: _, ...entry }) => entry),
+            [...state.nodes.states].map(({ resetAt: _, ...entry }) => entry),
             expected.entries.map(({ killer, ...entry }) => ({
               ...entry,
               death: killer && { node: entry.node, ...killer }
@@ -242,11 +242,11 @@ describe("ClusterState", () => {
           )
           deepStrictEqual(
             [...state.nodes.keys()],
-            [...state.nodes.values()].map(({ node }) => node)
+            [...state.nodes.states].map(({ node }) => node)
           )
           strictEqual(state.leader, expected.leader)
           deepStrictEqual(shown(state.view.topology), modelShown(expected))
-          for (const { death, consecutiveFailures } of state.nodes.values()) {
+          for (const { death, consecutiveFailures } of state.nodes.states) {
             if (death === undefined) assert.isBelow(consecutiveFailures, rules.threshold)
           }
 

@@ -12,7 +12,7 @@ import { hostFor } from "./host.js"
 
 /** A client of these servers, over the socket transport by default. */
 export const clientOf = (
-  servers: ReadonlyArray<NodeServer.NodeServer>,
+  servers: ReadonlyArray<{ readonly address: string }>,
   options: GhostDBOptions = {},
   transport: Layer.Layer<Transport.Transport> = SocketTransport.layer
 ) =>

@@ -33,7 +33,7 @@ const documentOf = ({ endedBy, entry, isExact, state, version }: Explain.Explain
     kind: entry._tag.toLowerCase(),
     state,
     ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
-    leftMillis: left === Number.POSITIVE_INFINITY ? ("forever" as const) : (left ?? null),
+    leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
     tags: entry.tags,
     endedBy,
     value: entry.json

@@ -89,7 +89,7 @@ export class Absences {
 
   /** The place of a key; or an owner that has returned, with its term and the age of that in milliseconds. */
   serve(absent: string, key: string, now: number): StandIn | string {
-    let since = Number.NEGATIVE_INFINITY
+    let since = -Infinity
     let terms = ""
     for (const [address, term] of read(absent)) {
       const owner = this.#owner(address)

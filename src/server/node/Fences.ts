@@ -34,7 +34,7 @@ export class Fences {
   #run = ""
   #since = 0
   /** The latest stamp that was dropped. */
-  #lostAt = Number.NEGATIVE_INFINITY
+  #lostAt = -Infinity
   /** Another one whenever any stamp may have been lost. */
   #era = ""
   /** How many stamps of each group were dropped in this era. */

@@ -65,7 +65,7 @@ const atOf = (json: JsonText | undefined): number | undefined => {
 export class Handover {
   absences = new Absences()
   /** When a client had last asked all other nodes. */
-  private settledAt = Number.NEGATIVE_INFINITY
+  private settledAt = -Infinity
 
   /** `isSettled`: whether it knows all that was written for it while it was away. */
   constructor(
@@ -143,7 +143,7 @@ export class Handover {
     const at = Math.max(now, (atOf(this.entries.use(key, now)?.value) ?? 0) + 1)
     const stamp = JSON.stringify({ at, id: crypto.randomUUID() })
     const value = this.dialect === "v1" ? JSON.stringify(stamp) : stamp
-    return { _tag: "Put", key, entry: { value, expiresAt: Number.POSITIVE_INFINITY } }
+    return { _tag: "Put", key, entry: { value, expiresAt: Infinity } }
   }
 
   /** A key was written elsewhere. */

@@ -42,8 +42,8 @@ export interface ListenerLimits {
 
 /** The limits of the real servers: none. */
 const noLimits: ListenerLimits = {
-  connections: Number.POSITIVE_INFINITY,
-  unfinishedBytes: Number.POSITIVE_INFINITY,
+  connections: Infinity,
+  unfinishedBytes: Infinity,
   requestSeconds: 0
 }
 

@@ -56,9 +56,9 @@ export class OffHeapKeyspace implements Keyspace {
   private count = 0
   private sweptBuckets = 0
   /** No entry expires before that time. */
-  private firstExpiry = Number.POSITIVE_INFINITY
+  private firstExpiry = Infinity
   /** The same of the entries that {@link sweep} has seen, or that were stored, since it began its circle. */
-  private firstInCircle = Number.POSITIVE_INFINITY
+  private firstInCircle = Infinity
   /** The second of the last use, by {@link useOf}. */
   private lastUse = 0
   /** By how many seconds uses are ahead of the clock. */
@@ -145,7 +145,7 @@ export class OffHeapKeyspace implements Keyspace {
       this.sweptBuckets = (this.sweptBuckets + 1) & this.mask
       if (this.sweptBuckets === 0) {
         this.firstExpiry = this.firstInCircle
-        this.firstInCircle = Number.POSITIVE_INFINITY
+        this.firstInCircle = Infinity
       }
     }
     return now >= this.firstExpiry
@@ -341,7 +341,7 @@ export class OffHeapKeyspace implements Keyspace {
 
   private dropExpired(now: number): void {
     const { memory } = this
-    this.firstExpiry = Number.POSITIVE_INFINITY
+    this.firstExpiry = Infinity
     for (let entry = this.oldest; entry !== 0; ) {
       const next = memory.word(entry, newer)
       const expiry = memory.time(entry, expiresAt)
@@ -372,6 +372,6 @@ export class OffHeapKeyspace implements Keyspace {
     this.newest = 0
     this.oldest = 0
     this.count = 0
-    this.firstExpiry = Number.POSITIVE_INFINITY
+    this.firstExpiry = Infinity
   }
 }

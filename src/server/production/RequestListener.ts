@@ -74,8 +74,8 @@ const admission = (most: number): ((socket: Socket, response: ServerResponse) =>
 /** Answers each request. */
 export const requestListener = (options: RequestListenerOptions): RequestListener => {
   const { handle, reset, writes } = options
-  const unfinished = options.unfinished ?? new Unfinished(Number.POSITIVE_INFINITY)
-  const unread = options.unread ?? new Unread(Number.POSITIVE_INFINITY)
+  const unfinished = options.unfinished ?? new Unfinished(Infinity)
+  const unread = options.unread ?? new Unread(Infinity)
   const connections = new WeakMap<Socket, HttpConnection>()
   // Apart, so that strangers cannot take the room of clients.
   const admitsClient = admission(unfinished.limit / requestBytes)

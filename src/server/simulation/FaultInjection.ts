@@ -1,6 +1,6 @@
 /** Faults that a test injects between a client and an in-memory node; decides which fault a request meets. */
 
-import { DurationLike } from "../../model/Ttl.js"
+import { type DurationLike, durationMillis } from "../../model/Ttl.js"
 import type { NodeCommand } from "../node/ServerDialect.js"
 
 /**
@@ -83,7 +83,7 @@ export const make = (): FaultInjection => {
   }
 
   return {
-    inject: (node, fault, { command, times = Number.POSITIVE_INFINITY } = {}) => {
+    inject: (node, fault, { command, times = Infinity } = {}) => {
       const commands = command === undefined ? undefined : typeof command === "string" ? [command] : command
       const injected: Injected = { fault, commands, left: times }
       byNode.set(node, [injected, ...(byNode.get(node) ?? [])])
@@ -101,7 +101,7 @@ export const make = (): FaultInjection => {
       let decisive: Encounter["fault"]
       for (const injected of meeting) {
         const { fault } = injected
-        if (typeof fault === "object" && "latency" in fault) latency += DurationLike.toMillis("latency", fault.latency)
+        if (typeof fault === "object" && "latency" in fault) latency += durationMillis("latency", fault.latency)
         else if (decisive === undefined) decisive = fault
         // A fault that a later one hides has no effect, and is not used up.
         else continue

@@ -61,7 +61,7 @@ export const empty: GroupState = {
   cuts: new Set(),
   leader: undefined,
   lastLeader: undefined,
-  electionAt: Number.POSITIVE_INFINITY,
+  electionAt: Infinity,
   term: 0
 }
 
@@ -143,7 +143,7 @@ export const lead = (state: GroupState, address: string): GroupState => {
     ...state,
     leader: address,
     lastLeader: address,
-    electionAt: Number.POSITIVE_INFINITY,
+    electionAt: Infinity,
     term
   }
   const following = followers(leading)
@@ -169,7 +169,7 @@ export const elect = (state: GroupState): GroupState => {
   const winner = candidates.find(({ address, held }) =>
     isMajority(state, peers(state, address).filter((voter) => !isBehind(held, voter.held)).length)
   )
-  return winner === undefined ? { ...state, electionAt: Number.POSITIVE_INFINITY } : lead(state, winner.address)
+  return winner === undefined ? { ...state, electionAt: Infinity } : lead(state, winner.address)
 }
 
 /**
@@ -249,11 +249,11 @@ export const reconsider = (state: GroupState, { electionTime, leaseTime }: Timin
     return {
       ...update(state, returning.address, { believesUntil: 0 }),
       leader: returning.address,
-      electionAt: Number.POSITIVE_INFINITY
+      electionAt: Infinity
     }
   }
   const canElect = state.members.some(({ address }) => hasQuorum(state, address))
-  return { ...state, electionAt: canElect ? Math.min(state.electionAt, now + electionTime) : Number.POSITIVE_INFINITY }
+  return { ...state, electionAt: canElect ? Math.min(state.electionAt, now + electionTime) : Infinity }
 }
 
 /** A node joins, up and empty. The first one leads immediately. */

@@ -80,7 +80,7 @@ export const bugs: ReadonlyArray<Bug> = [
       {
         file: "src/client/Failover.ts",
         find: "  const { deadline, recorder } = command\n",
-        put: "  const { recorder } = command\n  const deadline = Number.POSITIVE_INFINITY\n"
+        put: "  const { recorder } = command\n  const deadline = Infinity\n"
       },
       {
         file: "src/client/Failover.ts",
@@ -95,7 +95,7 @@ export const bugs: ReadonlyArray<Bug> = [
       {
         file: "src/transport/SocketTransport.ts",
         find: "pipelining: settings.pipelining",
-        put: "pipelining: Number.POSITIVE_INFINITY"
+        put: "pipelining: Infinity"
       }
     ]
   },

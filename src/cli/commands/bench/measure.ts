@@ -149,8 +149,8 @@ export const make = ({ duration, inFlight, next, rate, requests, warmup }: Load)
     const elapsed = () => Number(clock.unsafeCurrentTimeNanos() - start)
     const measuredFrom = warmup * 1e6
     const end = (warmup + duration) * 1e6
-    const dueUntil = (nanos: number) => (rate === undefined ? Number.POSITIVE_INFINITY : (rate * nanos) / 1e9)
-    const most = Math.min(requests ?? Number.POSITIVE_INFINITY, dueUntil(end))
+    const dueUntil = (nanos: number) => (rate === undefined ? Infinity : (rate * nanos) / 1e9)
+    const most = Math.min(requests ?? Infinity, dueUntil(end))
 
     const runNext = (dueAt: number) => {
       const { operation, run } = next()

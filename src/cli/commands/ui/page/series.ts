@@ -17,7 +17,7 @@ const timesOf = (node: Timed, newest: number) => ({
 })
 
 const newestAge = (nodes: ReadonlyArray<Timed>): number =>
-  nodes.reduce((least, { rowAgeMillis }) => Math.min(least, rowAgeMillis ?? least), Number.POSITIVE_INFINITY)
+  nodes.reduce((least, { rowAgeMillis }) => Math.min(least, rowAgeMillis ?? least), Infinity)
 
 /** How far back the lines go, in milliseconds: as far as the rows of the nodes that answer. */
 const windowOf = <N extends Timed>(nodes: ReadonlyArray<N>, values: (node: N) => ReadonlyArray<Known>): number => {
