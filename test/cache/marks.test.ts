@@ -62,6 +62,15 @@ it.effect("a stamp that a node has evicted still ends its entries", () =>
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, keyspaceSize: 3 })))
 )
 
+it.scoped("a stamp that was deleted, as a client with a dialect does before a put, still ends its entries", () =>
+  Effect.gen(function* () {
+    yield* fixed.put("a", 1)
+    yield* at(hour, expire)
+    expect(yield* (yield* client).delete(stampKey)).toBe("REMOVED")
+    expect(yield* at(hour, fixed.get("a"))).toEqual(Option.none())
+  }).pipe(oneNode())
+)
+
 /** An entry on another node than its stamp, whose node can be stopped. */
 const apart = Effect.gen(function* () {
   const { nodes, start, stop } = yield* TestCluster

@@ -83,7 +83,7 @@ export class Fences {
     this.log?.allWritten()
   }
 
-  /** A stamp was evicted that had ended what was loaded until then. */
+  /** A stamp is gone that had ended what was loaded until then. */
   dropped(key: string, at: number): void {
     const group = this.#groupOf(key)
     this.#dropped ??= new Uint32Array(groups)
