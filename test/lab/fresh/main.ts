@@ -6,23 +6,27 @@
  *   --pace N        the share of the usual reads and writes in a second, default 1
  *   --beside ROOT   every second process uses the sources of another release, in this folder
  *   --instead ROOT  all of them do, to compare the loads
+ *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
  * Exits with 1 if a read was too old, unless that release read or loaded it, or if a command failed without a fault.
  */
+
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { join, resolve } from "node:path"
+import { join, relative, resolve } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
-import { build } from "esbuild"
+import { build, type Plugin } from "esbuild"
+import { sourcesWith } from "../simulation/plant.js"
 import * as Random from "../simulation/Random.js"
 import { describe, Judge, type Old } from "./judge.js"
+import { parts } from "./parts.js"
 import { type Place, places } from "./places.js"
 import type { Report, Work } from "./user.js"
 import { keyCount } from "./ways.js"
@@ -34,6 +38,7 @@ const { positionals, values } = parseArgs({
     seed: { type: "string", default: "1" },
     pace: { type: "string", default: "1" },
     instead: { type: "string" },
+    without: { type: "string" },
     beside: { type: "string" }
   }
 })
@@ -56,6 +61,20 @@ const folder = Effect.acquireRelease(
   (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
 )
 
+const switchOff: Plugin = {
+  name: "without",
+  setup: ({ onLoad }) => {
+    if (values.without === undefined) return
+    const part = parts[values.without]
+    if (part === undefined) throw new Error(`--without takes one of ${Object.keys(parts).join(", ")}`)
+    const sources = sourcesWith(part)
+    onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const contents = sources.get(relative(root, path))
+      return contents === undefined ? undefined : { contents, loader: "ts" }
+    })
+  }
+}
+
 /** The program of the processes, with the sources of a release. */
 const bundle = async (folder: string, release: string, name: string): Promise<string> => {
   const outfile = join(folder, `${name}.mjs`)
@@ -67,7 +86,8 @@ const bundle = async (folder: string, release: string, name: string): Promise<st
     platform: "node",
     packages: "external",
     tsconfig: join(release, "tsconfig.json"),
-    logLevel: "error"
+    logLevel: "error",
+    plugins: [switchOff]
   })
   return outfile
 }

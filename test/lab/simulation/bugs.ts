@@ -16,7 +16,7 @@ export interface Bug {
 }
 
 /** A part of what keeps old values away does nothing. */
-const switchedOff = (name: string, file: string, find: string, put: string): Bug => ({
+export const switchedOff = (name: string, file: string, find: string, put: string): Bug => ({
   name,
   isFresh: true,
   changes: [{ file, find, put }]

@@ -1,0 +1,19 @@
+/** Parts of what keeps old values away on Redis, switched off. Those of nodes are among the simulation's bugs. */
+import { type Bug, switchedOff } from "../simulation/bugs.js"
+
+/** By the value of `--without`. */
+export const parts: Readonly<Record<string, Bug>> = {
+  claims: switchedOff(
+    "a loaded value is stored whatever has become of its claim",
+    "src/redis/Claims.ts",
+    "if found ~= ARGV[1] then return 0 end",
+    ""
+  ),
+  refusals: switchedOff(
+    "callers share a value that Redis has refused",
+    "src/redis/Keys.ts",
+    "this.fence.isOutdated = reply === null",
+    "void 0"
+  ),
+  tracking: switchedOff("near caches are not told of writes", "src/redis/Tracking.ts", "else told(", "else void (")
+}
