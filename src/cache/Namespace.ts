@@ -124,7 +124,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
         fence: Either.isRight(found) && generation !== undefined ? Fence.of(found.right) : Fence.broken()
       }))
       const fences = yield* ManyKeys.fences(db, missed, true)
-      const foundAt = yield* Clock.currentTimeMillis
+      const foundAt = Fibers.now(Fibers.clockOf(fiber))
       for (const [at, { key }] of missed.entries()) {
         refills.begin(fiber, key, { fence: fences[at], generation: generation ?? "", foundAt })
       }
@@ -164,9 +164,10 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
   const setMany: Namespace["setMany"] = (entries) => {
     const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       const now = yield* Clock.currentTimeMillis
+      const setAt = Fibers.now(Fibers.clockOf(fiber))
       const checked = Array.from(entries, ([key, value, ttl]) => {
         const json = storable(key, value)
-        return { key: space.entry(key), value: json, ttl, refill: refills?.end(fiber, space.entry(key), now) }
+        return { key: space.entry(key), value: json, ttl, refill: refills?.end(fiber, space.entry(key), setAt) }
       })
       const isLoaded = checked.every(({ refill }) => refill !== undefined)
       const current = isLoaded ? "" : (yield* Stamps.readOrMake(db, space.generation)).id

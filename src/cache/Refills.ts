@@ -10,7 +10,7 @@ export interface Refill {
   readonly fence: Fence | undefined
   /** See Namespace. */
   readonly generation: string
-  /** In milliseconds since the epoch. */
+  /** In milliseconds of the monotonic clock. */
   readonly foundAt: number
 }
 

@@ -1,8 +1,10 @@
 /** What another process has written is never replaced by a value that was loaded before, nor given to callers that begin later. */
+
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Persistence from "effect-ghostdb/Persistence"
+import * as Clocks from "../support/Clocks.js"
 import { settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 
@@ -116,3 +118,17 @@ for (const [client, serviceOf] of Object.entries(clients)) {
     }
   })
 }
+
+describe("when the clock is set ahead during a load", () => {
+  for (const [name, [read, write, written]] of Object.entries(ways)) {
+    it.scoped(name, () =>
+      Effect.gen(function* () {
+        const other = inProcess(yield* (yield* TestCluster).client())
+        const { clock, step } = yield* Clocks.settable
+        const load = Effect.as(Effect.zipRight(Effect.orDie(other(write)), step(3_600_000)), 1)
+        yield* Effect.withClock(read(load), clock)
+        expect(yield* other(read(Effect.succeed(3)))).toBe(written ?? 3)
+      }).pipe(Effect.provide(TestCluster.layer()))
+    )
+  }
+})
