@@ -90,8 +90,8 @@ ${asTag.kibibytes.toFixed(1)} as statics of the tag (${composition(asTag.rooms)}
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const layer = 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)'
   const [edge, whole] = [await bundleOf(overFetch, layer), await bundleOf(overFetch, layer, [])]
-  console.log(`over fetch: ${edge.kibibytes.toFixed(1)} KiB, ${whole.kibibytes.toFixed(1)} with Effect`)
-  ok(edge.kibibytes < 37, "a program at the edge has gained code")
+  console.log(`over fetch: ${edge.kibibytes.toFixed(2)} KiB, ${whole.kibibytes.toFixed(1)} with Effect`)
+  ok(edge.kibibytes < 35, "a program at the edge has gained code")
   ok(asModule.kibibytes < 49.5, "the functions of the module bring more than the client and themselves")
   // Larger, because a bundler keeps all statics of a class, including the cache policies.
   ok(asTag.kibibytes < 72)
