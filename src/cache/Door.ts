@@ -110,8 +110,8 @@ export interface Entry {
 }
 
 /**
- * The commands on many keys. Each gives the results in the order of the keys, and never fails as a whole. The caller may
- * modify the array.
+ * The commands on many keys. Each gives the results in the order of the keys, and never fails as a whole. The caller
+ * may modify the array.
  */
 export interface ManyKeys {
   /** Whether they are made of a service that was written by hand. It may read other keys and servers than it writes. */

@@ -21,7 +21,7 @@ import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, 
 export interface Freshness<A, F = unknown, R = unknown> {
   /** The lifetime of a value, if `ttl` is a function. Throws if that does. */
   readonly lifetimeOf: ((value: A, key: unknown) => number) | undefined
-  /** Otherwise that of all values: `Infinity` for never, 0 for "do not store". With such a function it is `Infinity`. */
+  /** Otherwise that of all values: `Infinity` for never, 0 for "do not store". With a function, `Infinity`. */
   readonly longest: number
   readonly jitter: number
   readonly staleFor: number
