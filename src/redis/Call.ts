@@ -108,14 +108,14 @@ export class KeyCall<A> extends Open {
     super()
     this.deadline = startedAt + env.settings.deadline
     env.open.add(this)
-    this.send()
+    this.send(env.startedAt === undefined ? startedAt : now(env))
   }
 
   expire(): void {
     this.fail(late)
   }
 
-  private send(): void {
+  private send(time = now(this.env)): void {
     const { connection, lastWrites } = this.env
     if (!this.isOpen) return
     const expected = lastWrites.expected(this.key)
@@ -124,7 +124,7 @@ export class KeyCall<A> extends Open {
       return
     }
     const { content, isConditional } = this.request
-    if (content !== undefined && isConditional !== true) lastWrites.add(this.key, content, now(this.env))
+    if (content !== undefined && isConditional !== true) lastWrites.add(this.key, content, time)
     this.request.send(connection, this.key, (fault, reply) => {
       if (fault === undefined) this.answer(reply)
       else this.proceed(fault)
@@ -143,7 +143,7 @@ export class KeyCall<A> extends Open {
     connection.get(this.key, (fault, reply) => {
       if (fault !== undefined) this.proceed(fault)
       else if (typeof reply !== "string") settle(nothing)
-      else if (contentOf(reply) === expected) settle(expected)
+      else if (contentOf(reply) === expected || lastWrites.isSpared(this.key)) settle(expected)
       // Another command on the key may have settled it, and written since.
       else if (lastWrites.expected(this.key) === undefined) this.send()
       else connection.send("unlink", [this.key], (fault) => (fault ? this.proceed(fault) : settle(nothing)))

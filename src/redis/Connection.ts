@@ -6,6 +6,7 @@ import type { Fault } from "../model/GhostDBError.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 import { faultOf, isDemoted } from "./Faults.js"
+import type { IsSpared } from "./LastWrites.js"
 import { Outages } from "./Outages.js"
 
 /** Called with the error of a server that refuses a command, before the command goes elsewhere. */
@@ -190,6 +191,8 @@ export const belongsToCluster = (connect: Connect): Effect.Effect<boolean> =>
     return Effect.sync(() => client.disconnect())
   })
 
+const slotOf = (key: string): number => new Command("get", [key]).getSlot()
+
 /** Who has the slots of a Cluster, connected or not, and all ranges of slots as a text. */
 const ownersOf = ({ slots }: Cluster) => {
   const owners = new Set<string>()
@@ -203,7 +206,7 @@ const ownersOf = ({ slots }: Cluster) => {
     owners.add(`redis://${owner}`)
     layout += `${slot} ${owner} `
   })
-  return { layout, masters: [...owners] }
+  return { layout, masters: [...owners], bySlot: slots.map((nodes) => nodes[0]) }
 }
 
 export interface ConnectionOptions {
@@ -217,7 +220,7 @@ export interface ConnectionOptions {
   /**
    * Called when another server may have taken over, which may lack the last writes, before any command is sent to it.
    */
-  readonly tookOver: () => void
+  readonly tookOver: (isSpared: IsSpared) => void
 }
 
 /** Connects. The connections close with the scope. */
@@ -231,6 +234,18 @@ export const make = Effect.fnUntraced(function* ({
 }: ConnectionOptions): Effect.fn.Return<ServerConnection, never, Scope.Scope> {
   /** Which run of a server is at an address: "" if the user may not ask. */
   const runs = new Map<string, string>()
+  /** How many commands were sent on to a server that is getting their slot. */
+  let detours = 0
+  /** Spares the keys of a Cluster that stay with a master which has not `restarted`. */
+  const doubt = (restarted?: string) => {
+    const [{ bySlot }, detoursBefore] = [owners, detours]
+    tookOver((key) => {
+      if (!isCluster(client) || detours !== detoursBefore) return false
+      const slot = slotOf(key)
+      const owner = bySlot[slot]
+      return owner !== undefined && owner === client.slots[slot]?.[0] && `redis://${owner}` !== restarted
+    })
+  }
   /** Finds out whether a server has started anew. It is asked before it gets commands, and so answers before them. */
   const identify = (node: Redis, then = () => {}) =>
     node.call("info", "server", (error, info) => {
@@ -239,7 +254,7 @@ export const make = Effect.fnUntraced(function* ({
       const [, id = ""] = /^run_id:(\w+)/m.exec(String(info)) ?? []
       const address = addressOf(node)
       const before = runs.get(address)
-      if (before !== undefined && (id === "" || id !== before)) tookOver()
+      if (before !== undefined && (id === "" || id !== before)) doubt(address)
       runs.set(address, id)
       then()
     })
@@ -247,13 +262,14 @@ export const make = Effect.fnUntraced(function* ({
   let known: ReadonlySet<string> = new Set()
   /** One that was no master takes over, or all do who are not known yet. */
   const follow = (current: ReadonlySet<string>) => {
-    if (known.size > 0 && ![...current].every((node) => known.has(node))) tookOver()
+    if (known.size > 0 && ![...current].every((node) => known.has(node))) doubt()
     known = current
   }
   const client = AsyncContext.outside(() =>
     connect((error) => {
       const [, address] = /^MOVED \d+ (\S+)/.exec(error.message) ?? []
       if (address !== undefined) follow(new Set([...known, `redis://${mapped(client, address)}`]))
+      if (error.message.startsWith("ASK ")) detours++
       if (!isDemoted(error) || isCluster(client)) return
       demotedAt = now()
       lose(error)
@@ -261,7 +277,7 @@ export const make = Effect.fnUntraced(function* ({
   )
   const outages = new Outages(deadlines, patience, changed)
   let lost: Loss | undefined = { fault: notConnected, since: now() }
-  let owners = isCluster(client) ? ownersOf(client) : { layout: "", masters: [addressOf(client)] }
+  let owners = isCluster(client) ? ownersOf(client) : { layout: "", masters: [addressOf(client)], bySlot: [] }
   let [first] = owners.masters
 
   const lose = (error?: unknown) => {
@@ -310,8 +326,9 @@ export const make = Effect.fnUntraced(function* ({
     })
     client.on("ready", found)
     client.on("refresh", () => {
-      owners = ownersOf(client)
-      follow(new Set(owners.masters))
+      const current = ownersOf(client)
+      follow(new Set(current.masters))
+      owners = current
       found()
     })
   } else {
@@ -351,7 +368,7 @@ export const make = Effect.fnUntraced(function* ({
     isCluster: client.isCluster,
     name,
     nodeOf: (key) => {
-      const [address] = isCluster(client) ? (client.slots[new Command("get", [key]).getSlot()] ?? []) : []
+      const [address] = isCluster(client) ? (client.slots[slotOf(key)] ?? []) : []
       return address === undefined ? name() : `redis://${address}`
     },
     masters: () => owners.masters,

@@ -20,6 +20,12 @@ export const contentOf = (text: JsonText): Content =>
   // A native call costs as much as a hundred characters.
   (typeof text === "string" && text.length < 100 ? crc32(text) : crc32OfBytes(text) | 0) || 1
 
+/** Whether the server that has just answered for a key is none of those that may have lost writes. */
+export type IsSpared = (key: string) => boolean
+
+/** With more doubts open than this, no key is spared: each keeps a map of slots. */
+const mostOpen = 8
+
 /** The size of a chunk, in bytes. */
 const size = 1 << 14
 
@@ -74,6 +80,8 @@ export class LastWrites {
   private chunks: Array<Chunk> = []
   private last: Chunk | undefined
   private readonly doubtful = new Map<string, Content>()
+  /** Of each doubt since no key was doubtful. */
+  private open: Array<IsSpared> = []
   /** How often a server may have lost writes. */
   doubts = 0
 
@@ -89,8 +97,10 @@ export class LastWrites {
   }
 
   /** A server may have lost writes. */
-  doubt(): void {
+  doubt(isSpared: IsSpared): void {
     this.doubts++
+    if (this.doubtful.size === 0) this.open = []
+    if (this.open.length <= mostOpen) this.open.push(isSpared)
     for (const chunk of this.chunks) for (const [key, content] of chunk) this.doubtful.set(key, content)
     this.chunks = []
     this.last = undefined
@@ -99,6 +109,11 @@ export class LastWrites {
   /** What a doubtful key should hold; undefined for all other keys. */
   expected(key: string): Content | undefined {
     return this.doubtful.size === 0 ? undefined : this.doubtful.get(key)
+  }
+
+  /** Whether no write of a doubtful key was lost: if it holds something else, another process has written that. */
+  isSpared(key: string): boolean {
+    return this.open.length <= mostOpen && this.open.every((isSpared) => isSpared(key))
   }
 
   /** Some doubtful keys, or all if there are fewer. */

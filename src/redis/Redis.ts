@@ -106,8 +106,8 @@ export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never
       deadlines,
       patience: settings.attemptTimeout,
       changed: () => topology.changed(connection),
-      tookOver: () => {
-        lastWrites.doubt()
+      tookOver: (isSpared) => {
+        lastWrites.doubt(isSpared)
         claims.doubt()
         recheck()
       }

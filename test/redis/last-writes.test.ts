@@ -19,7 +19,7 @@ it("knows what each key that was written should hold, whatever its letters and l
   const content = new Map([...keys, ...many].map((key, i) => [key, i % 3 === 0 ? nothing : contentOf(`${i}`)]))
   for (const [key, one] of content) lastWrites.add(key, one, 1)
   expect(lastWrites.expected("a")).toBeUndefined()
-  lastWrites.doubt()
+  lastWrites.doubt(() => false)
   const found = doubted(lastWrites)
   expect(found.size).toBe(content.size)
   expect([...content].filter(([key, one]) => found.get(key) !== one)).toEqual([])
@@ -36,7 +36,7 @@ it("tells texts apart, as strings or bytes", () => {
 it("forgets a write after 20 seconds, or up to 5 later", () => {
   const lastWrites = new LastWrites()
   for (const second of [0, 4, 5, 10, 25, 26]) lastWrites.add(`${second}`, 1, 1000 * second)
-  lastWrites.doubt()
+  lastWrites.doubt(() => false)
   expect([...doubted(lastWrites).keys()]).toEqual(["5", "10", "25", "26"])
 })
 
@@ -44,17 +44,32 @@ it("remembers what it has found out: a server may lose that, too", () => {
   const lastWrites = new LastWrites()
   lastWrites.add("a", 1, 1)
   lastWrites.add("b", 2, 1)
-  lastWrites.doubt()
+  lastWrites.doubt(() => false)
   lastWrites.settle("a", nothing, 2)
   expect(doubted(lastWrites)).toEqual(new Map([["b", 2]]))
   lastWrites.add("b", 3, 3)
-  lastWrites.doubt()
+  lastWrites.doubt(() => false)
   expect(doubted(lastWrites)).toEqual(
     new Map([
       ["b", 3],
       ["a", nothing]
     ])
   )
+})
+
+it("spares a key only if each doubt does that has come since all keys were settled", () => {
+  const lastWrites = new LastWrites()
+  const keys = ["a", "b", "c"]
+  const spared = () => keys.filter((key) => lastWrites.isSpared(key))
+  for (const key of keys) lastWrites.add(key, 1, 0)
+  lastWrites.doubt((key) => key !== "a")
+  lastWrites.doubt((key) => key !== "b")
+  expect(spared()).toEqual(["c"])
+  for (const key of keys) lastWrites.settle(key, 1, 0)
+  for (let i = 0; i < 8; i++) lastWrites.doubt(() => true)
+  expect(spared()).toEqual(keys)
+  for (let i = 0; i < 100; i++) lastWrites.doubt(() => i < 99)
+  expect(spared()).toEqual([])
 })
 
 it.scoped("compares what is doubtful some hundred keys at a time, and once", () =>
@@ -81,7 +96,7 @@ it.scoped("compares what is doubtful some hundred keys at a time, and once", () 
     const env = { connection, lastWrites, settings, clock, deadlines, open: new OpenCalls(deadlines) }
     // Nothing else is used here.
     const recheck = Recheck.make(env as unknown as CallEnvironment)
-    lastWrites.doubt()
+    lastWrites.doubt(() => false)
     recheck()
     recheck()
     while (open.length > 0) {

@@ -1,6 +1,7 @@
 /** What a server may have lost is never answered with what it replaced, and nothing else is removed. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
+import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
 import { freePort, ifInstalled, masters, moveSlot, restart, type Server, start } from "./servers.js"
@@ -113,6 +114,45 @@ for (const group of ifInstalled(() => [masters([8191, 16383, 16383])])) {
         const found = yield* Effect.forEach(keys, (key) => db.get(`0 ${key}`), { concurrency: "unbounded" })
         expect(new Set(found.flatMap(Option.toArray))).toEqual(new Set(["new"]))
         expect(found.some(Option.isNone)).toBe(true)
+      })
+    )
+
+    it.scopedLive("keeps what another process has written since on the other masters", () =>
+      Effect.gen(function* () {
+        const { options, servers } = yield* group
+        const db = yield* Redis.make({ ...options, ...patient })
+        const putAll = (db: GhostDBService, value: string) =>
+          Effect.forEach(keys, (key) => db.put(key, value), { concurrency: "unbounded" })
+        yield* putAll(db, "old")
+        yield* save(servers[0]!)
+        yield* putAll(db, "own")
+        yield* Effect.scoped(Effect.flatMap(Redis.make({ ...options, ...patient }), (db) => putAll(db, "other")))
+        yield* crash(servers[0]!)
+        const expected = keys.map((key) => (slotOf(`ghostdb:${key}`) <= 8191 ? Option.none() : Option.some("other")))
+        // The first reads of the other masters may come before the client knows of the crash.
+        for (const _ of ["first", "second"]) {
+          expect(yield* Effect.forEach(keys, (key) => db.get(key), { concurrency: "unbounded" })).toEqual(expected)
+        }
+      })
+    )
+
+    it.scopedLive("answers with nothing old from a master that crashes while a slot moves to it", () =>
+      Effect.gen(function* () {
+        const { options, servers } = yield* group
+        const [to, from] = [servers[0]!, servers[1]!]
+        const key = keys.find((key) => slotOf(`ghostdb:${key}`) > 8191)!
+        const slot = slotOf(`ghostdb:${key}`)
+        yield* Effect.promise(async () => {
+          await to.client.cluster("SETSLOT", slot, "IMPORTING", String(await from.client.cluster("MYID")))
+          await from.client.cluster("SETSLOT", slot, "MIGRATING", String(await to.client.cluster("MYID")))
+          await to.client.cluster("SAVECONFIG")
+        })
+        const db = yield* Redis.make({ ...options, ...patient })
+        yield* db.put(key, "old")
+        yield* save(to)
+        yield* db.put(key, "new")
+        yield* crash(to)
+        expect(yield* db.get(key)).toEqual(Option.none())
       })
     )
   })
