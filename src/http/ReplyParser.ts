@@ -37,14 +37,17 @@ const plainHead = parseHead("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
 
+/** Faster than `startsWith`, which V8 runs character by character. */
+const hasAt = (text: string, part: string, at: number): boolean => text.slice(at, at + part.length) === part
+
 /** Where the head that begins at `from` ends, if it differs from `head` only in the length; otherwise -1. */
 const endOfSameHead = (head: Head, text: string, from: number): number => {
-  if (!text.startsWith(head.before, from)) return -1
+  if (!hasAt(text, head.before, from)) return -1
   const first = from + head.before.length
   if (head.body !== "length") return first
   let at = first
   while (at < first + maxDigits && isDigit(text.charCodeAt(at))) at++
-  return at > first && text.startsWith(head.after, at) ? at + head.after.length : -1
+  return at > first && hasAt(text, head.after, at) ? at + head.after.length : -1
 }
 
 /** The length in a head that differs from `head` only in the length. */
