@@ -15,7 +15,7 @@ import type { Losses } from "../model/JsonCodec.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
 import { escaped, shorten } from "../model/shown.js"
 import { type JsonText, type Reply, withheld } from "../model/Wire.js"
-import { protocolOf } from "../protocol/Dialects.js"
+import { fencedProtocols, protocols } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
@@ -98,7 +98,8 @@ export const prepare = (
   now: number,
   write: ToRequest<unknown> | undefined
 ): Protocol.Protocol | undefined => {
-  const protocol = protocolOf(dialect, to?.fences)
+  // With a configured dialect a node is not asked whether it has fences: other servers ignore members that are unknown.
+  const protocol = (to?.fences === false ? protocols : fencedProtocols)[dialect]
   if (key === "" && !protocol.allowsEmptyKey) return undefined
   if (to === undefined) return protocol
   if (dialect === "raft") {

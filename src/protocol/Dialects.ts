@@ -15,14 +15,7 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
 }
 
 /** The same for nodes of this package, which have fences. */
-const fenced: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
-
-/**
- * The protocol of a node. With a configured dialect it is not asked whether it has fences, and gets the requests of one
- * that does: other servers ignore the members that they do not know.
- */
-export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
-  (hasFences === false ? protocols : fenced)[dialect]
+export const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 const isV2 = Schema.is(envelopes.v2)
 
