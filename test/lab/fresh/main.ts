@@ -29,7 +29,7 @@ import { describe, Judge, type Old } from "./judge.js"
 import { parts } from "./parts.js"
 import { type Place, places } from "./places.js"
 import type { Report, Work } from "./user.js"
-import { keyCount } from "./ways.js"
+import { isComparable, keyCount } from "./ways.js"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -100,7 +100,7 @@ const source = (random: Random.Random) =>
     const server = createServer(async ({ method, url }, response) => {
       const key = Number(url?.slice(1))
       if (method === "POST") return response.end(`${++versions[key]!}`)
-      counts.loads++
+      if (isComparable(key)) counts.loads++
       const takes = random.between(1, 80)
       const before = random.between(0, takes)
       await sleep(before)
@@ -149,12 +149,14 @@ class Verdict {
   private readonly withinBound = new Tally()
   private readonly ofOthers = new Tally()
   private reads = 0
+  private comparable = 0
   private writes = 0
 
   constructor(private readonly place: Place) {}
 
   count({ errors, reads, writes }: Report): void {
     this.reads += reads.length
+    this.comparable += reads.filter(([key]) => isComparable(key)).length
     this.writes += writes.length
     for (const error of errors)
       if (++this.errors <= shown && this.place.trouble === undefined) console.log(`  ${error}`)
@@ -178,7 +180,7 @@ class Verdict {
       ...(release === undefined ? [] : [`${this.ofOthers} by the other release`]),
       `${this.writes} writes`,
       `${this.errors} errors`,
-      `${Math.round((1000 * loads) / this.reads)} loads for 1,000 reads`
+      `${((1000 * loads) / this.comparable).toFixed(1)} loads for 1,000 reads`
     ].join("; ")
   }
 }

@@ -234,3 +234,6 @@ export const familyOf = (key: number): Family => Object.values(families)[key % n
 
 /** Whether changing the key ends the entries of all others, too. */
 export const isSweeping = (key: number): boolean => familyOf(key) === families.flushed
+
+/** Whether the key's loads can be compared with those of release 0.1.0, which has one version where this loads two. */
+export const isComparable = (key: number): boolean => familyOf(key) !== families.versioned
