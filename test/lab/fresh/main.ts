@@ -6,6 +6,7 @@
  *   --pace N        the share of the usual reads and writes in a second, default 1
  *   --beside ROOT   every second process uses the sources of another release, in this folder
  *   --instead ROOT  all of them do, to compare the loads
+ *   --costs ROOT    judges nothing, and compares the CPU time of commands with that release's: for `nodes` and `redis`
  *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
  * Exits with 1 if a read was too old, unless that release read or loaded it, or if a command failed without a fault.
@@ -25,6 +26,7 @@ import { Console, Effect, Fiber } from "effect"
 import { build, type Plugin } from "esbuild"
 import { sourcesWith } from "../simulation/plant.js"
 import * as Random from "../simulation/Random.js"
+import * as Costs from "./costs.js"
 import { describe, Judge, type Old } from "./judge.js"
 import { parts } from "./parts.js"
 import { type Place, places } from "./places.js"
@@ -38,6 +40,7 @@ const { positionals, values } = parseArgs({
     seed: { type: "string", default: "1" },
     pace: { type: "string", default: "1" },
     instead: { type: "string" },
+    costs: { type: "string" },
     without: { type: "string" },
     beside: { type: "string" }
   }
@@ -76,10 +79,10 @@ const switchOff: Plugin = {
 }
 
 /** The program of the processes, with the sources of a release. */
-const bundle = async (folder: string, release: string, name: string): Promise<string> => {
+const bundle = async (folder: string, release: string, name: string, program = "user.ts"): Promise<string> => {
   const outfile = join(folder, `${name}.mjs`)
   await build({
-    entryPoints: [fileURLToPath(new URL("user.ts", import.meta.url))],
+    entryPoints: [fileURLToPath(new URL(program, import.meta.url))],
     outfile,
     bundle: true,
     format: "esm",
@@ -252,9 +255,19 @@ const run = (start: (typeof places)[string][1]) =>
     if (verdict.old.count > 0 || (verdict.errors > 0 && place.trouble === undefined)) process.exitCode = 1
   }).pipe(Effect.scoped)
 
+const compareCosts = (start: (typeof places)[string][1], release: string) =>
+  Effect.gen(function* () {
+    const dir = yield* folder
+    const programs = yield* Effect.forEach([root, resolve(release)], (from, at) =>
+      Effect.promise(() => bundle(dir, from, `spender-${at}`, "spender.ts"))
+    )
+    yield* Costs.compare(programs, (yield* start(dir, Random.make(seed, "main"))).cache)
+  }).pipe(Effect.scoped)
+
 const place = places[mode]
-if (place !== undefined) NodeRuntime.runMain(run(place[1]))
-else {
+if (place !== undefined) {
+  NodeRuntime.runMain(values.costs === undefined ? run(place[1]) : compareCosts(place[1], values.costs))
+} else {
   for (const [name, [about]] of Object.entries(places)) console.log(`${name.padEnd(10)} ${about}`)
   if (mode !== "") process.exitCode = 2
 }
