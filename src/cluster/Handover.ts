@@ -71,14 +71,12 @@ export const make = (
     return absence
   }
 
-  let before = ref.current.nodes
-  ref.onChange(({ nodes }) => {
+  ref.onChange(({ nodes }, { nodes: before }) => {
     for (const { death, node } of nodes.since(before)) {
       if (death !== undefined) absenceOf(node).diedAt ??= Fibers.now(clock)
       else if (absences.has(node)) absenceOf(node).diedAt = undefined
     }
-    for (const { node } of before.since(nodes)) if (!nodes.has(node)) absences.delete(node)
-    before = nodes
+    for (const node of nodes.removedSince(before)) absences.delete(node)
   })
 
   /** For how many milliseconds a node has counted as dead. */

@@ -3,17 +3,34 @@ interface Named {
   readonly node: string
 }
 
+/** A change copies one page, and comparisons skip the others: each node's first answer is a change, of thousands. */
+const pageSize = 128
+
 /** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */
 export class NodeTable<State extends Named> {
+  #states: ReadonlyArray<State> | undefined
+
   private constructor(
     private readonly positions: ReadonlyMap<string, number>,
-    /** In the order of the nodes file. */
-    readonly states: ReadonlyArray<State>
+    private readonly pages: ReadonlyArray<ReadonlyArray<State>>
   ) {}
 
   /** A table of these states in their order. No two may have the same address. */
   static make<State extends Named>(states: ReadonlyArray<State>): NodeTable<State> {
-    return new NodeTable(new Map(states.map(({ node }, position) => [node, position])), states)
+    const pages: Array<ReadonlyArray<State>> = []
+    for (let at = 0; at < states.length; at += pageSize) pages.push(states.slice(at, at + pageSize))
+    return new NodeTable(new Map(states.map(({ node }, position) => [node, position])), pages)
+  }
+
+  /** In the order of the nodes file. */
+  get states(): ReadonlyArray<State> {
+    this.#states ??= this.pages.flat()
+    return this.#states
+  }
+
+  /** The state at a position in the nodes file. */
+  at(position: number): State | undefined {
+    return this.pages[(position / pageSize) | 0]?.[position % pageSize]
   }
 
   has(node: string): boolean {
@@ -22,13 +39,16 @@ export class NodeTable<State extends Named> {
 
   get(node: string): State | undefined {
     const position = this.positions.get(node)
-    return position === undefined ? undefined : this.states[position]
+    return position === undefined ? undefined : this.at(position)
   }
 
   /** The table with a new state for a node. The same table if the node is not in it. */
   with(state: State): NodeTable<State> {
     const position = this.positions.get(state.node)
-    return position === undefined ? this : new NodeTable(this.positions, this.states.with(position, state))
+    if (position === undefined) return this
+    const own = (position / pageSize) | 0
+    const pages = this.pages.map((page, at) => (at === own ? page.with(position % pageSize, state) : page))
+    return new NodeTable(this.positions, pages)
   }
 
   /** The addresses, in the order of the nodes file. */
@@ -38,6 +58,13 @@ export class NodeTable<State extends Named> {
 
   /** The states that differ from those in `before`, in the order of the nodes file. */
   since(before: NodeTable<State>): ReadonlyArray<State> {
-    return this.states.filter((state, at) => state !== before.states[at] && state !== before.get(state.node))
+    return this.pages
+      .filter((page, at) => page !== before.pages[at])
+      .flatMap((page) => page.filter((state) => state !== before.get(state.node)))
+  }
+
+  /** The addresses of `before` that this table lacks. */
+  removedSince(before: NodeTable<State>): ReadonlyArray<string> {
+    return this.positions === before.positions ? [] : [...before.keys()].filter((node) => !this.has(node))
   }
 }

@@ -13,7 +13,7 @@ export type Failover = "standIn" | "none"
 
 /** The node at a position of the ring, if it is live. */
 const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): ClusterState.NodeState | undefined => {
-  const state = nodes.states[position]
+  const state = nodes.at(position)
   return state?.death === undefined ? state : undefined
 }
 
@@ -37,13 +37,13 @@ export const route = (
 
 /** The node that owns the key when all nodes are live. */
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
-  Ring.find(ring, key, (position) => nodes.states[position])?.node
+  Ring.find(ring, key, (position) => nodes.at(position))?.node
 
 /** The dead nodes in whose place a live one serves the key. */
 export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): ReadonlyArray<string> => {
   const dead: Array<string> = []
   Ring.find(ring, key, (position) => {
-    const state = nodes.states[position]
+    const state = nodes.at(position)
     if (state?.death === undefined) return state
     if (!dead.includes(state.node)) dead.push(state.node)
     return undefined

@@ -50,8 +50,8 @@ const logChanges = (before: ClusterState.ClusterState, after: ClusterState.Clust
         : Effect.logDebug("GhostDB placement changed").pipe(Effect.annotateLogs({ placement }))
     )
   }
-  for (const { node } of before.nodes.since(after.nodes)) {
-    if (!after.nodes.has(node)) logs.push(Effect.logInfo("GhostDB node removed").pipe(Effect.annotateLogs({ node })))
+  for (const node of after.nodes.removedSince(before.nodes)) {
+    logs.push(Effect.logInfo("GhostDB node removed").pipe(Effect.annotateLogs({ node })))
   }
   return Effect.all(logs, { discard: true })
 }

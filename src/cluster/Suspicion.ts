@@ -63,9 +63,9 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Suspicion, never, Scope.Scope> {
   const verdicts = makeVerdicts(ref, connections, settings)
   const suspects = new Set<string>()
-  ref.onChange(({ nodes }) => {
-    for (const { consecutiveFailures, node } of nodes.states) if (consecutiveFailures > 0) suspects.add(node)
-    for (const node of suspects) if (!nodes.has(node)) suspects.delete(node)
+  ref.onChange(({ nodes }, { nodes: before }) => {
+    for (const { consecutiveFailures, node } of nodes.since(before)) if (consecutiveFailures > 0) suspects.add(node)
+    for (const node of nodes.removedSince(before)) suspects.delete(node)
   })
   const checks = yield* makeChecks(ref, handshake, connections, settings, verdicts, suspects)
   const { markDead, suspect } = verdicts

@@ -15,8 +15,8 @@ export interface Latest<S extends object> {
   readonly get: Effect.Effect<S>
   /** The current state, then each new one until the scope closes. A slow consumer gets only the latest. */
   readonly changes: Stream.Stream<S>
-  /** Calls `look` with each new state, synchronously in the update, until the scope closes. */
-  readonly onChange: (look: (state: S) => void) => void
+  /** Calls `look` with each new state and the last one, synchronously in the update, until the scope closes. */
+  readonly onChange: (look: (state: S, before: S) => void) => void
   /** Waits for a state that satisfies the predicate; never ends after the scope has closed. */
   readonly until: (holds: (state: S) => boolean) => Effect.Effect<void>
   /** Changes the state atomically, given the time in milliseconds. The same object means no change. */
@@ -78,7 +78,12 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       )
     ),
     onChange: (look) => {
-      looks.add(() => look(latest.current))
+      let seen = latest.current
+      looks.add(() => {
+        const before = seen
+        seen = latest.current
+        look(seen, before)
+      })
     },
     until: (holds) =>
       Fibers.async<void>((resume) => {

@@ -1,8 +1,9 @@
-/** Costs in a large cluster. The bounds are generous: they catch costs that grow with the square of its size. */
+/** Costs in a large cluster, counted and not timed. The bounds catch costs that grow with the square of its size. */
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Fiber, Layer, Logger, Option, Stream } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
 import * as ClusterState from "../../src/cluster/ClusterState.js"
+import { NodeTable } from "../../src/cluster/NodeTable.js"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { until } from "../support/RawServer.js"
@@ -10,46 +11,75 @@ import * as Series from "../support/Series.js"
 
 const addresses = (count: number) => Arr.makeBy(count, (i) => `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`)
 
-const cpu = <A, E, R>(self: Effect.Effect<A, E, R>) =>
-  Effect.suspend(() => {
-    const start = process.cpuUsage()
-    return Effect.map(self, (value) => {
-      const { system, user } = process.cpuUsage(start)
-      return [(system + user) / 1000, value] as const
+/** Counts the states that are read from tables of nodes, until the scope closes. */
+const countingLooks = Effect.acquireRelease(
+  Effect.sync(() => {
+    const table: NodeTable<{ readonly node: string }> = NodeTable.prototype
+    const { at } = table
+    const all = Object.getOwnPropertyDescriptor(table, "states")!
+    const looks = { count: 0, restore: () => Object.defineProperties(table, { states: all, at: { value: at } }) }
+    table.at = function (position) {
+      looks.count++
+      return at.call(this, position)
+    }
+    Object.defineProperty(table, "states", {
+      get() {
+        const states = all.get!.call(this)
+        looks.count += states.length
+        return states
+      }
     })
-  })
+    return looks
+  }),
+  (looks) => Effect.sync(looks.restore)
+)
 
 describe("a large cluster", () => {
-  it.live("of 10,000 nodes is ready, each of them contacted, in time proportional to their number", () =>
+  it.scopedLive("of 10,000 nodes is ready without a look at all of them for each one", () =>
     Effect.gen(function* () {
       const nodes = addresses(10_000)
-      const [millis] = yield* cpu(
-        Effect.gen(function* () {
-          yield* Effect.forEach(nodes, (node) => GhostDB.nodeSize(node), { concurrency: 64, discard: true })
-          const { live } = yield* topologyNow
-          assert.strictEqual(live.length, 10_000)
-          assert.isTrue(live.every(({ dialect }) => Option.contains(dialect, "v2")))
-        }).pipe(
-          Effect.provide(Layer.provide(Client.layer({ nodes, metrics: false }), FakeTransport.layer(FakeTransport.hit)))
-        )
+      const looks = yield* countingLooks
+      const { live } = yield* Effect.forEach(nodes, (node) => GhostDB.nodeSize(node), { concurrency: 64 }).pipe(
+        Effect.zipRight(topologyNow),
+        Effect.provide(Layer.provide(Client.layer({ nodes, metrics: false }), FakeTransport.layer(FakeTransport.hit)))
       )
-      assert.isBelow(millis, 20_000)
+      assert.strictEqual(live.length, 10_000)
+      assert.isTrue(live.every(({ dialect }) => Option.contains(dialect, "v2")))
+      assert.isAbove(looks.count, 10_000)
+      assert.isBelow(looks.count, 10_000 * 1000)
     })
   )
 
-  it("a death, a first use and a revival cost well under a millisecond each among 10,000 nodes", () => {
-    const nodes = addresses(10_000)
-    let state = ClusterState.make(nodes, { replicas: 10, dialect: undefined, now: 0 })
-    const start = process.cpuUsage()
-    for (const node of nodes.slice(0, 5000)) {
-      state = ClusterState.dialectKnown(state, node, "v2")
-      state = ClusterState.died(state, node, { reason: "Refused", detail: "" }, 1)
-    }
-    for (const node of nodes.slice(0, 5000)) state = ClusterState.revived(state, node, "v2", 3, 2)
-    const { system, user } = process.cpuUsage(start)
-    assert.deepStrictEqual(state.counts, { live: 10_000, dead: 0, raft: 0, ring: 5000 })
-    // 15,000 changes: work for each node at each change would take minutes.
-    assert.isBelow((system + user) / 1000, 15_000)
+  it.scoped("takes a few looks for a first use, a death or a revival among 10,000 nodes", () =>
+    Effect.gen(function* () {
+      const nodes = addresses(10_000)
+      let state = ClusterState.make(nodes, { replicas: 10, dialect: undefined, now: 0 })
+      const looks = yield* countingLooks
+      for (const node of nodes.slice(0, 5000)) {
+        state = ClusterState.dialectKnown(state, node, "v2")
+        state = ClusterState.died(state, node, { reason: "Refused", detail: "" }, 1)
+      }
+      for (const node of nodes.slice(0, 5000)) state = ClusterState.revived(state, node, "v2", 3, 2)
+      assert.deepStrictEqual(state.counts, { live: 10_000, dead: 0, raft: 0, ring: 5000 })
+      assert.isBelow(looks.count, 15_000 * 5)
+    })
+  )
+
+  it("tells which nodes have changed or gone, wherever they stand", () => {
+    const nodes = addresses(300)
+    const before = NodeTable.make(nodes.map((node) => ({ node, mark: 0 })))
+    const changed = [0, 127, 128, 299].map((position) => ({ node: nodes[position]!, mark: 1 }))
+    const after = changed.reduce((table, state) => table.with(state), before)
+    assert.deepStrictEqual(after.since(before), changed)
+    assert.deepStrictEqual(after.removedSince(before), [])
+    assert.deepStrictEqual([...after.keys()], nodes)
+    assert.deepStrictEqual(
+      nodes.map((_, position) => after.at(position)),
+      after.states
+    )
+    const shifted = NodeTable.make(after.states.slice(1))
+    assert.deepStrictEqual(shifted.since(before), changed.slice(1))
+    assert.deepStrictEqual(shifted.removedSince(before), [nodes[0]])
   })
 })
 
