@@ -190,17 +190,16 @@ class Verdict {
 
 const run = (start: (typeof places)[string][1]) =>
   Effect.gen(function* () {
-    const random = Random.make(seed, "main")
     const dir = yield* folder
     const own = yield* Effect.promise(() => bundle(dir, root, "user"))
     const other = release === undefined ? own : yield* Effect.promise(() => bundle(dir, resolve(release), "other"))
-    const { counts, url } = yield* source(random)
-    const place: Place = yield* start(dir, random)
+    const { counts, url } = yield* source(Random.make(seed, "source"))
+    const place: Place = yield* start(dir, Random.make(seed, "faults"))
     const all = yield* children
     const judge = new Judge()
     const verdict = new Verdict(place)
     const end = performance.now() + seconds * 1000
-    const live = (me: number) =>
+    const live = (me: number, random: Random.Random) =>
       Effect.gen(function* () {
         const left = (end - performance.now()) / 1000
         const work: Work = {
@@ -228,7 +227,7 @@ const run = (start: (typeof places)[string][1]) =>
       })
     const lives = Effect.forEach(
       Array.from({ length: processes }, (_, me) => me),
-      (me) => Effect.repeat(live(me), { while: () => end - performance.now() > 1000 }),
+      (me) => Effect.repeat(live(me, Random.make(seed, `lives ${me}`)), { while: () => end - performance.now() > 1000 }),
       { concurrency: "unbounded", discard: true }
     )
     let faults = 0
@@ -261,7 +260,7 @@ const compareCosts = (start: (typeof places)[string][1], release: string) =>
     const programs = yield* Effect.forEach([root, resolve(release)], (from, at) =>
       Effect.promise(() => bundle(dir, from, `spender-${at}`, "spender.ts"))
     )
-    yield* Costs.compare(programs, (yield* start(dir, Random.make(seed, "main"))).cache)
+    yield* Costs.compare(programs, (yield* start(dir, Random.make(seed, "faults"))).cache)
   }).pipe(Effect.scoped)
 
 const place = places[mode]

@@ -63,6 +63,8 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
 const work: Work = JSON.parse(process.argv[2] ?? "")
 const { isOther, me, pace, processes, seconds, seed, source } = work
 const random = Random.make(seed, `user ${me}`)
+/** Each run of a seed makes the same changes, however its reads go: one more `flush` is a hundred more loads. */
+const changes = Random.make(seed, `changes ${me}`)
 
 const ask = (key: number, method: "GET" | "POST") =>
   Effect.async<number, Error>((resume) => {
@@ -106,16 +108,16 @@ const reading = Effect.gen(function* () {
 })
 
 const writing = Effect.gen(function* () {
-  yield* Effect.sleep(random.between(0, 200 / pace))
+  yield* Effect.sleep(changes.between(0, 200 / pace))
   const own = Array.from({ length: keyCount }, (_, key) => key).filter((key) => key % processes === me)
-  const key = random.pick(own)
+  const key = changes.pick(own)
   // It empties the cache, and then there is nothing old for a while.
-  if (isSweeping(key) && !random.chance(0.05)) return
+  if (isSweeping(key) && !changes.chance(0.05)) return
   // The others load the value after the first change, and the second may come meanwhile.
   for (const _ of ["first", "second"]) {
-    yield* Effect.sleep(random.between(0, 100))
+    yield* Effect.sleep(changes.between(0, 100))
     const version = yield* ask(key, "POST")
-    const [way, write] = random.pick(Object.entries(familyOf(key).writes))
+    const [way, write] = changes.pick(Object.entries(familyOf(key).writes))
     const written = yield* Effect.either(Effect.tapError(write(key, version), note))
     const seen = written._tag === "Right" ? history.writes : history.failed
     seen.push([key, version, way, now(), `process ${me}`])

@@ -55,11 +55,11 @@ const tagged = GhostDB.forSchema(version, { prefix: "tagged:", ttl: long, expiry
 const clearable = (key: number) =>
   GhostDB.forSchema(version, { prefix: `clearable-${key}:`, ttl: long, expiry: "exact", clearable: true })
 
-/** Release 0.1.0, which processes beside this one may run, lacks some ways. */
-const ifRecent = <A extends object>(ways: A): A | Record<string, never> => ("refresh" in exact ? ways : {})
+/** Release 0.1.0, which processes beside this one may run, lacks some ways, and takes the nearest that it has. */
+const isRecent = "refresh" in exact
 
 const versioned = (name: string) =>
-  GhostDB.forSchema(version, { prefix: "versioned:", ttl: long, expiry: "exact", ...ifRecent({ version: name }) })
+  GhostDB.forSchema(version, { prefix: "versioned:", ttl: long, expiry: "exact", ...(isRecent && { version: name }) })
 const [first, second] = [versioned("1"), versioned("2")]
 
 /** A write that keeps stale values must not undo one that keeps none. */
@@ -122,10 +122,10 @@ const families = {
     writes: {
       put: (key, version) => brief.put(`${key}`, version),
       delete: (key) => brief.delete(`${key}`),
-      ...ifRecent<Family["writes"]>({
-        refresh: (key, version) => brief.refresh(`${key}`, Effect.succeed(version)),
-        "expire beside keepStale": (key) => together(brief.expire(`${key}`, keepStale), brief.expire(`${key}`))
-      })
+      refresh: (key, version) =>
+        isRecent ? brief.refresh(`${key}`, Effect.succeed(version)) : brief.put(`${key}`, version),
+      "expire beside keepStale": (key) =>
+        isRecent ? together(brief.expire(`${key}`, keepStale), brief.expire(`${key}`)) : brief.delete(`${key}`)
     }
   },
   plain: {
@@ -145,10 +145,10 @@ const families = {
     writes: {
       expireTags: (key) => GhostDB.expireTags([`tag-${key}`]),
       delete: (key) => tagged.delete(`${key}`),
-      ...ifRecent<Family["writes"]>({
-        "expireTags beside keepStale": (key) =>
-          together(GhostDB.expireTags([`tag-${key}`], keepStale), GhostDB.expireTags([`tag-${key}`]))
-      })
+      "expireTags beside keepStale": (key) =>
+        isRecent
+          ? together(GhostDB.expireTags([`tag-${key}`], keepStale), GhostDB.expireTags([`tag-${key}`]))
+          : GhostDB.expireTags([`tag-${key}`])
     }
   },
   clearable: {
