@@ -37,8 +37,6 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
   deadline: number | undefined = undefined
   /** Whether nothing runs in the background: the client was closed, or the effect has interrupted itself. */
   isOnItsOwn = false
-  /** The keys that it has looked up again because another caller's value was out of date. */
-  renewed: Set<string> | undefined = undefined
 
   constructor(
     readonly db: GhostDBService,
@@ -49,6 +47,7 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
     readonly clock: Clock.Clock = Fibers.clockOf(fiber),
     readonly door = PerClient.of(db),
     readonly calls = Calls.of(door),
+    readonly began = calls.count,
     readonly variant = entries.variantFor(door),
     readonly stats = StoreStats.of(door, entries.name)
   ) {}
@@ -211,8 +210,8 @@ const read = <A, E, R>(
   caller: Caller<A, E, R>,
   keys: ReadonlyArray<string>
 ): Effect.Effect<Calls.Leading<Outcome<A, E>>> => {
-  const { calls, clock, db, entries, source, variant } = caller
-  return calls.lead(clock, "lookup", keys, variant, (led) => {
+  const { calls, db, entries, source } = caller
+  return calls.lead(caller, "lookup", keys, (led) => {
     const commands = source.isMany ? ManyKeys.of(db) : ManyKeys.oneByOne(db)
     return Effect.flatMap(entries.reading(db, commands.get(led.map(({ key }) => key))), (all) => {
       const hits = all.map((one) => (Either.isRight(one) ? hitOf(caller, one.right) : undefined))
@@ -378,19 +377,13 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Judged
 
 /** Whether the key may have been written after the call's effect began, and before this caller did. */
 const isOutdated = ({ call: { state }, since }: Calls.Joined): boolean =>
-  state._tag === "ended" && state.isOutdated && since !== "start" && since !== "before"
+  state._tag === "ended" && state.isOutdated && (since === "during" || since === "after")
 
 /** Whether this caller cannot use the outcome of a call, and reads again. */
 const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: Calls.Joined, outcome: Outcome<A, E>): boolean => {
-  const { key, kind } = one.call
   if (one.since === "start") return false
   if (one.since === "after" || outcome._tag === "Absent") return true
   if (outcome._tag === "Failed" && outcome.isOfMany === true) return caller.source.isOwnFailure
-  // What was found under another process's lock may have been read before this caller began.
-  if (!isOutdated(one) && (kind === "lookup" || outcome._tag !== "Read")) return false
-  // Once: what is loaded next began after this caller, and so is new enough for it.
-  caller.renewed ??= new Set()
-  if (caller.renewed.has(key)) return false
-  caller.renewed.add(key)
-  return true
+  // What was found under another process's lock may have been read before this caller joined.
+  return one.call.kind !== "lookup" && outcome._tag === "Read" ? one.since !== "earlier" : isOutdated(one)
 }

@@ -72,6 +72,8 @@ class OwnedCall implements Call {
   isShared = false
   /** Another call for the same key. */
   next: OwnedCall | undefined = undefined
+  /** Its place among the calls of its client. */
+  number = 0
 
   constructor(
     readonly key: string,
@@ -147,11 +149,22 @@ export interface Led<A> {
   readonly result: A
 }
 
+/** Who asks for keys. */
+export interface Asker {
+  readonly clock: Clock.Clock
+  readonly variant: Variant
+  /** {@link Calls.count} when it began: whatever later calls find is new enough for it. */
+  readonly began: number
+}
+
 /** A call that a caller can wait for. */
 export interface Joined {
   readonly call: Call
-  /** When this caller came: it has started the call, in the background, or joined before, during or after its work. */
-  readonly since: "start" | "before" | "during" | "after"
+  /**
+   * When this caller came: it has started the call, in the background; began earlier than the call; or joined before,
+   * during or after its work.
+   */
+  readonly since: "start" | "earlier" | "before" | "during" | "after"
 }
 
 /** What {@link Calls.lead} has done, and what is left to wait for. */
@@ -200,10 +213,16 @@ export const putFenced = (
 export class Calls implements Guest {
   /** The calls of a key are linked, the latest first. */
   #calls = new Map<string, OwnedCall>()
-  /** The number of calls that were added to that map. */
-  #added = 0
+  #count = 0
+  /** The count when that map was made. */
+  #copiedAt = 0
 
   constructor(readonly shared: Shared) {}
+
+  /** How many calls there have been. */
+  get count(): number {
+    return this.#count
+  }
 
   /** Whether no other caller looks for the key. */
   isFree(key: string): boolean {
@@ -225,10 +244,9 @@ export class Calls implements Guest {
    * their order. An interruption ends them without any. What others do is left to {@link join}.
    */
   lead<A, E, R>(
-    clock: Clock.Clock,
+    asker: Asker,
     kind: "lookup" | "load",
     keys: ReadonlyArray<string>,
-    variant: Variant,
     work: (led: ReadonlyArray<Call>) => Effect.Effect<ReadonlyArray<A>, E, R>
   ): Effect.Effect<Leading<A>, E, R> {
     if (keys.length === 0) return Effect.succeed(nothing)
@@ -238,10 +256,10 @@ export class Calls implements Guest {
         const joined: Array<Joined> = []
         const led: Array<Call> = []
         for (const key of keys) {
-          const other = this.#joinable(clock, key, variant, kind, waiting)
+          const other = this.#joinable(asker, key, kind, waiting)
           if (other !== undefined) joined.push(other)
-          else if (kind === "lookup") led.push(this.look(key, variant))
-          else led.push(this.#add(new OwnedCall(key, kind, variant, CallState.loading())))
+          else if (kind === "lookup") led.push(this.look(key, asker.variant))
+          else led.push(this.#add(new OwnedCall(key, kind, asker.variant, CallState.loading())))
         }
         if (led.length === 0) return Effect.succeed({ led: [], joined })
         return Effect.matchCauseEffect(restore(work(led)), {
@@ -264,19 +282,19 @@ export class Calls implements Guest {
    * it ends without a result. The call ends with the last caller that waits for it, unless it is a refresh.
    */
   background<A, R>(
-    clock: Clock.Clock,
+    asker: Asker,
     key: string,
-    variant: Variant,
     { joinableFor, kind, limit, onLimit }: BackgroundOptions,
     work: (call: Call) => Effect.Effect<A, never, R>
   ): Effect.Effect<Joined, never, R> {
     return Effect.flatMap(ofFiber.get, (own) => {
-      const other = this.#joinable(clock, key, variant, "load", withWaiting(own))
+      const other = this.#joinable(asker, key, "load", withWaiting(own))
       if (other !== undefined) {
         if (kind === "refresh") audienceOf(other.call).isKept = true
         return Effect.succeed(other)
       }
-      const call = this.#add(new OwnedCall(key, kind, variant, CallState.loading(Fibers.now(clock) + joinableFor)))
+      const state = CallState.loading(Fibers.now(asker.clock) + joinableFor)
+      const call = this.#add(new OwnedCall(key, kind, asker.variant, state))
       const audience = audienceOf(call)
       audience.isKept = kind === "refresh"
       return work(call).pipe(
@@ -486,15 +504,19 @@ export class Calls implements Guest {
 
   /**
    * The call that a caller joins: one that loads the value, or for a lookup one that has just begun to read the entry.
-   * Whoever wants a value that is being stored waits for that, and looks again.
+   * Whoever comes when a value is being stored waits for that, and looks again.
    */
   #joinable(
-    clock: Clock.Clock,
+    { began, clock, variant }: Asker,
     key: string,
-    variant: Variant,
     kind: "lookup" | "load",
     waiting: ReadonlySet<object>
   ): Joined | undefined {
+    const joining = (call: OwnedCall, since: Joined["since"]): Joined => {
+      if (call.number > began) return { call, since: "earlier" }
+      call.isShared ||= since === "during"
+      return { call, since }
+    }
     let lookup: OwnedCall | undefined
     for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
       const { state } = call
@@ -513,7 +535,7 @@ export class Calls implements Guest {
     if (this.shared.guests.length === 1 || waiting.size > 0 || this.shared.isolatesCallers) return undefined
     const call = new OwnedCall(key, kind, variant, CallState.loading())
     const isFollowed = this.shared.guests.some((guest) => guest !== this && guest.follow(key, () => this.end(call)))
-    return isFollowed ? joining(call, "after") : undefined
+    return isFollowed ? { call, since: "after" } : undefined
   }
 
   /** Waits for the end of a call, but not for longer than others may join it. */
@@ -554,21 +576,17 @@ export class Calls implements Guest {
   }
 
   #add(call: OwnedCall): OwnedCall {
+    call.number = ++this.#count
     // A map whose keys come and go copies its table again and again, and an old table keeps all later ones from being
     // collected.
-    if (++this.#added > 1024 + 2 * this.#calls.size) {
+    if (this.#count - this.#copiedAt > 1024 + 2 * this.#calls.size) {
       this.#calls = new Map(this.#calls)
-      this.#added = 0
+      this.#copiedAt = this.#count
     }
     call.next = this.#calls.get(call.key)
     this.#calls.set(call.key, call)
     return call
   }
-}
-
-const joining = (call: OwnedCall, since: Joined["since"]): Joined => {
-  call.isShared ||= since === "during"
-  return { call, since }
 }
 
 /** Every call is made here. */

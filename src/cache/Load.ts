@@ -10,7 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Fence from "../model/Fence.js"
-import type { StoreResult } from "../model/GhostDBService.js"
+import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import * as JsonCodec from "../model/JsonCodec.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CallState from "./CallState.js"
@@ -34,10 +34,10 @@ export const here = <A, E, R>(
   lookup: Lookup<A, E, R>,
   missing: ReadonlyArray<Missing>
 ): Effect.Effect<Calls.Leading<Outcome<A, E>>, never, R> => {
-  const { calls, clock, freshness, variant } = lookup
+  const { calls, freshness } = lookup
   const lead = (missing: ReadonlyArray<Missing>) => {
     const byKey = new Map(missing.map((one) => [one.key, one]))
-    return calls.lead(clock, "load", [...byKey.keys()], variant, (own) => {
+    return calls.lead(lookup, "load", [...byKey.keys()], (own) => {
       const led = own.map((call) => ({ ...byKey.get(call.key), key: call.key, call }))
       const loaded = freshness.lock === undefined ? run(lookup, led) : Effect.forEach(led, (one) => inTurn(lookup, one))
       // Lets callers that started at the same time join.
@@ -96,12 +96,12 @@ export const refresh = <A, E, R>(
 
 /** Starts work that may outlive its caller. It has a scope of its own, since the caller's may close earlier. */
 const background = <A, E, R>(
-  { calls, clock, door, variant }: Lookup<A, E, R>,
+  lookup: Lookup<A, E, R>,
   key: string,
   options: Omit<Calls.BackgroundOptions, "onLimit">,
   work: (call: Calls.Call) => Effect.Effect<Outcome<A, E> | undefined, never, R>
 ): Effect.Effect<Calls.Joined, never, R> =>
-  calls.background(clock, key, variant, { ...options, onLimit: Outage.recordAbandoned(door, key) }, (call) =>
+  lookup.calls.background(lookup, key, { ...options, onLimit: Outage.recordAbandoned(lookup.door, key) }, (call) =>
     Effect.scopedWith((scope) => Effect.provideService(work(call), Scope.Scope, scope))
   )
 
@@ -315,10 +315,16 @@ const put = <A, E, R>(
   Effect.gen(function* () {
     if (own.length === 0) return new Map()
     const { calls, db, entries, freshness } = lookup
+    // Callers that joined a load may have begun after one of its tags expired.
+    const joined = own.filter(({ call, stamps }) => call.isShared && stamps.length > 0)
+    const ended = joined.length === 0 ? undefined : yield* endedAmong(db, joined)
+    // An ended entry would take the place of a later load's.
+    const useful = own.filter((one) => ended?.has(one) !== true || Marks.isPartial(one))
     const { version } = entries.format
     const writes =
-      version === undefined ? own : yield* Versions.besideOthers(db, version, own, freshness.staleFor, true)
+      version === undefined ? useful : yield* Versions.besideOthers(db, version, useful, freshness.staleFor, true)
     const answers = yield* calls.put(db, writes)
+    for (const { call } of ended ?? []) calls.refuse(call)
     const outages = writes.flatMap(({ call, key }) => {
       const outage = outageOf(answers.get(key))
       // No server has said whether the key was written meanwhile.
@@ -327,16 +333,12 @@ const put = <A, E, R>(
     })
     if (outages[0] !== undefined && freshness.onOutage === "run")
       yield* Outage.record(lookup.door, outages[0], outages.length)
-    const joined = writes.filter(({ call, stamps }) => call.isShared && stamps.length > 0)
-    if (joined.length > 0) yield* checkStamps(lookup, joined)
     return answers
   })
 
-/** Refuses calls whose tag may have expired during the load: callers that joined it may have begun after that. */
-const checkStamps = <A, E, R>({ calls, db }: Lookup<A, E, R>, joined: ReadonlyArray<Write>): Effect.Effect<void> =>
-  Effect.map(Marks.judge(db, joined), (verdicts) => {
-    for (const [at, { call }] of joined.entries()) {
-      const verdict = verdicts[at]
-      if (verdict?._tag !== "Right" || verdict.right.isEnded) calls.refuse(call)
-    }
-  })
+/** The entries that their stamps have ended already, or may have. */
+const endedAmong = (db: GhostDBService, writes: ReadonlyArray<Write>): Effect.Effect<ReadonlySet<Write>> =>
+  Effect.map(
+    Marks.judge(db, writes),
+    (verdicts) => new Set(writes.filter((_, at) => verdicts[at]?._tag !== "Right" || verdicts[at].right.isEnded))
+  )

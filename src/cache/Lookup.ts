@@ -1,6 +1,5 @@
 /** What the steps of a lookup pass on: `CacheAside` reads, judges and answers, `Load` loads and stores. */
 import type * as Cause from "effect/Cause"
-import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { ParseError } from "effect/ParseResult"
 import type { Fence } from "../model/Fence.js"
@@ -16,13 +15,11 @@ import type { LoadTimeout } from "./LoadTimeout.js"
 import type { Recorder } from "./StoreStats.js"
 
 /** One call of `getOrElse` or `getOrElseMany`. */
-export interface Lookup<A, E, R> {
+export interface Lookup<A, E, R> extends Calls.Asker {
   readonly db: GhostDBService
   readonly door: Door
   readonly calls: Calls.Calls
-  readonly variant: Calls.Variant
   readonly stats: Recorder
-  readonly clock: Clock.Clock
   readonly entries: Entries<A, R>
   readonly freshness: Freshness<A, E, R>
   readonly source: Source<A, E, R>

@@ -5,7 +5,7 @@ import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, TestClock } 
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as Clocks from "../support/Clocks.js"
-import { settle } from "../support/cache.js"
+import { counter, settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version: Schema.Number }) {}
@@ -131,4 +131,41 @@ describe("when the clock is set ahead during a load", () => {
       }).pipe(Effect.provide(TestCluster.layer()))
     )
   }
+})
+
+describe("costs no load that it need not", () => {
+  it.scoped("a caller that began before a load shares its value, although the key was written before it joined", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      const [db, other] = [yield* cluster.client(), inProcess(yield* cluster.client())]
+      const [reply, { effect, state, ...gate }] = [yield* Effect.makeLatch(false), yield* counter]
+      let lookups = 0
+      const mine = inProcess({
+        ...db,
+        get: (key) => (++lookups === 1 ? Effect.zipLeft(db.get(key), reply.await) : db.get(key))
+      })
+      yield* gate.close
+      const slow = yield* Effect.zipLeft(Effect.fork(mine(store.getOrElse("a", effect))), settle)
+      const leader = yield* Effect.zipLeft(Effect.fork(mine(store.getOrElse("a", effect))), settle)
+      expect([lookups, state.runs]).toEqual([2, 1])
+      yield* other(store.delete("a"))
+      yield* Effect.zipRight(reply.open, settle)
+      yield* gate.open
+      expect([yield* Fiber.join(slow), yield* Fiber.join(leader), state.runs]).toEqual([1, 1, 1])
+    }).pipe(Effect.provide(TestCluster.layer()))
+  )
+
+  it.scoped("a shared load whose tag has expired leaves the entry of a later one alone", () =>
+    Effect.gen(function* () {
+      const other = inProcess(yield* (yield* TestCluster).client())
+      const { effect, state, ...gate } = yield* counter
+      const read = Effect.zipLeft(Effect.fork(store.getOrElse("a", effect, { tags })), settle)
+      yield* gate.close
+      const [leader, joiner] = [yield* read, yield* read]
+      yield* other(GhostDB.expireTags(tags))
+      yield* other(store.getOrElse("a", Effect.succeed(7), { tags }))
+      yield* gate.open
+      expect([yield* Fiber.join(leader), yield* Fiber.join(joiner), state.runs]).toEqual([1, 7, 1])
+    }).pipe(Effect.provide(TestCluster.layer()))
+  )
 })

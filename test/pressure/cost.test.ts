@@ -75,7 +75,7 @@ describe("a large cluster", () => {
     assert.deepStrictEqual([...after.keys()], nodes)
     assert.deepStrictEqual(
       nodes.map((_, position) => after.at(position)),
-      after.states
+      [...after.states]
     )
     const shifted = NodeTable.make(after.states.slice(1))
     assert.deepStrictEqual(shifted.since(before), changed.slice(1))

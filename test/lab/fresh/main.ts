@@ -227,7 +227,8 @@ const run = (start: (typeof places)[string][1]) =>
       })
     const lives = Effect.forEach(
       Array.from({ length: processes }, (_, me) => me),
-      (me) => Effect.repeat(live(me, Random.make(seed, `lives ${me}`)), { while: () => end - performance.now() > 1000 }),
+      (me) =>
+        Effect.repeat(live(me, Random.make(seed, `lives ${me}`)), { while: () => end - performance.now() > 1000 }),
       { concurrency: "unbounded", discard: true }
     )
     let faults = 0
