@@ -70,7 +70,7 @@ export const make = Effect.fnUntraced(function* (
     unwatched: (node) => ref.update((self) => ClusterState.leaderLost(self, node)),
     reload: Effect.fnUntraced(function* (nodes) {
       const { after, before } = yield* ref.update((self, now) => ClusterState.reloaded(self, nodes, { dialect, now }))
-      for (const node of before.nodes.keys()) if (!after.nodes.has(node)) yield* connections.release(node)
+      for (const node of after.nodes.removedSince(before.nodes)) yield* connections.release(node)
     }),
     topology: ref.changes.pipe(
       Stream.changesWith((before, after) => before.view === after.view),

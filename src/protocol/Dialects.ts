@@ -31,32 +31,32 @@ export interface Greeting {
 }
 
 /**
- * The handshake: a {@link ping} that also asks whether the node replaces entries, and for a fence. Only a node that
- * does takes notice, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never
- * see them.
+ * The handshake: a ping that also asks whether the node replaces entries, and for a fence. Only a node that does takes
+ * notice, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never see them.
+ * The form of the reply shows the server's dialect.
  */
 export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   command: "ping",
   encode: () => '{"Replaces":null,"Fence":""}',
   decode: (reply) => {
+    if (reply.status !== 200) return notOk(reply)
     const parsed = parse(reply.body)
-    const replaces = isRecord(parsed) && parsed.Replaces === true
-    const fence = isRecord(parsed) && typeof parsed.Fence === "string" ? parsed.Fence : undefined
-    if (replaces && reply.status === 200 && parsed.Gobj === undefined) return ok({ dialect: "v1", replaces, fence })
-    const answered = ping.decode(reply)
-    return answered.ok ? ok({ dialect: answered.answer, replaces, fence }) : answered
+    const { Fence, Gobj, Replaces } = isRecord(parsed) ? parsed : {}
+    const replaces = Replaces === true
+    const isV1 = reply.body === "" || (replaces && Gobj === undefined)
+    const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
+    return dialect === undefined
+      ? bad("the body is not an answer to a ping")
+      : ok({ dialect, replaces, fence: typeof Fence === "string" ? Fence : undefined })
   }
 }
 
-/** A ping: the form of the answer to a ping shows the server's dialect. */
+/** A ping that asks for nothing but the dialect. */
 export const ping: Omit<Request<Dialect>, "whenTooLarge"> = {
   command: "ping",
   encode: () => "{}",
   decode: (reply) => {
-    if (reply.status !== 200) return notOk(reply)
-    if (reply.body === "") return ok("v1")
-    const parsed = parse(reply.body)
-    if (isV2(parsed)) return ok("v2")
-    return isRaft(parsed) ? ok("raft") : bad("the body is not an answer to a ping")
+    const greeting = greet.decode(reply)
+    return greeting.ok ? ok(greeting.answer.dialect) : greeting
   }
 }

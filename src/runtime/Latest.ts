@@ -37,12 +37,14 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   { onUpdate = () => Effect.void, whenClosed = (last) => last }: LatestOptions<S> = {}
 ): Effect.fn.Return<Latest<S>, never, Scope.Scope> {
   let closed = false
-  /** A latch for each stream; open while the stream has not seen the latest state. */
-  const followers = new Set<Effect.Latch>()
+  /** Opens when the current state is replaced. */
+  let replaced = Effect.unsafeMakeLatch()
   const looks = new Set<() => void>()
   const publish = (state: S) => {
     latest.current = state
-    for (const follower of followers) follower.unsafeOpen()
+    const before = replaced
+    replaced = Effect.unsafeMakeLatch()
+    before.unsafeOpen()
     for (const look of looks) look()
   }
   yield* Effect.addFinalizer(() =>
@@ -52,31 +54,21 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       publish(whenClosed(latest.current))
     })
   )
-  const follow = Effect.acquireRelease(
-    Effect.sync(() => {
-      const follower = Effect.unsafeMakeLatch(true)
-      followers.add(follower)
-      return follower
-    }),
-    (follower) => Effect.sync(() => followers.delete(follower))
-  )
   const latest: Latest<S> & { current: S } = {
     current: initial,
     get: Effect.sync(() => latest.current),
-    changes: Stream.unwrapScoped(
-      Effect.map(follow, (follower) =>
-        Stream.repeatEffect(
-          Effect.zipRight(
-            Fibers.stay(follower.await),
-            Effect.sync(() => {
-              if (closed) return undefined
-              follower.unsafeClose()
-              return latest.current
-            })
-          )
-        ).pipe(Stream.takeWhile((state) => state !== undefined))
+    // Without a scope: `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every bundle.
+    changes: Stream.suspend(() => {
+      let news = Effect.void
+      const next = Effect.map(
+        Effect.suspend(() => news),
+        () => {
+          news = Fibers.stay(replaced.await)
+          return closed ? undefined : latest.current
+        }
       )
-    ),
+      return Stream.takeWhile(Stream.repeatEffect(next), (state) => state !== undefined)
+    }),
     onChange: (look) => {
       let seen = latest.current
       looks.add(() => {
