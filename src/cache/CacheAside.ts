@@ -48,7 +48,7 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
     readonly door = PerClient.of(db),
     readonly calls = Calls.of(door),
     readonly began = calls.count,
-    readonly variant = entries.variantFor(door),
+    readonly shape = entries.shape(),
     readonly stats = StoreStats.of(door, entries.name)
   ) {}
 
@@ -103,34 +103,43 @@ const spanned = <A, E, R>(name: string, attributes: object, lookup: Effect.Effec
 const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> =>
   Effect.uninterruptibleMask((restore) => {
     const { calls, db, entries } = caller
-    const call = calls.look(key, caller.variant)
-    const giveUp = (cause: Cause.Cause<never>) => {
-      calls.end(call)
-      return Effect.failCause(cause)
-    }
-    const goOn = (read: Entries.Read) =>
-      Effect.matchCauseEffect(restore(Entries.examine(db, entries, [read])), {
-        onFailure: giveUp,
-        onSuccess: ([found]) => {
-          const outcome = found && outcomeOf<A, E>(found)
-          calls.end(call, outcome)
-          return restore(findOne(caller, key, outcome))
-        }
-      })
+    const call = calls.look(key, caller)
     return Effect.matchCauseEffect(restore(entries.reading(db, db.get(key))), {
       onFailure: (cause) => {
         const error = Cause.failureOrCause(cause)
-        return Either.isLeft(error) ? goOn(Either.left(error.left)) : giveUp(error.right)
+        if (Either.isRight(error)) return giveUp(caller, call, error.right)
+        return lookCloser(caller, call, Either.left(error.left), restore)
       },
       onSuccess: (json) => {
         const hit = hitOf(caller, json)
-        if (hit === undefined) return goOn(Either.right(json))
+        if (hit === undefined) return lookCloser(caller, call, Either.right(json), restore)
         calls.end(call, hit)
         caller.report("Hit", key)
         return Effect.succeed(hit.value)
       }
     })
   })
+
+/** Ends a lookup that is no plain hit, and goes on by the whole way. */
+const lookCloser = <A, E, R>(
+  caller: Caller<A, E, R>,
+  call: Calls.Call,
+  read: Entries.Read,
+  restore: <B, F, S>(effect: Effect.Effect<B, F, S>) => Effect.Effect<B, F, S>
+): Effect.Effect<A, E | LookupError, R> =>
+  Effect.matchCauseEffect(restore(Entries.examine(caller.db, caller.entries, [read])), {
+    onFailure: (cause) => giveUp(caller, call, cause),
+    onSuccess: ([found]) => {
+      const outcome = found && outcomeOf<A, E>(found)
+      caller.calls.end(call, outcome)
+      return restore(findOne(caller, call.key, outcome))
+    }
+  })
+
+const giveUp = <A, E, R>({ calls }: Caller<A, E, R>, call: Calls.Call, cause: Cause.Cause<never>) => {
+  calls.end(call)
+  return Effect.failCause(cause)
+}
 
 const findOne = <A, E, R>(caller: Caller<A, E, R>, key: string, result?: Outcome<A, E>) =>
   Effect.flatMap(
@@ -347,7 +356,7 @@ const timedOut = <A, E, R>(caller: Caller<A, E, R>, key: string): Cause.Cause<Lo
 /** What a call has brought this caller, who has waited for it. */
 const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Judged<A, E, R> => {
   const { key, state } = one.call
-  // All work for one key and variant has one type.
+  // All work for one key and shape has one type.
   const outcome = (state._tag === "ended" ? state.result : undefined) as Outcome<A, E> | undefined
   if (one.stale !== undefined) {
     const stale = answer<A, E>(Exit.succeed(one.stale.value))

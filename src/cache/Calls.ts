@@ -24,12 +24,15 @@ import * as PerClient from "./PerClient.js"
 /** What a call is: it reads the entry, loads a value that is missing, or one that is to replace an old one. */
 export type Kind = "lookup" | "load" | "refresh"
 
-/** Callers share a call only if its result means the same to them. */
-export interface Variant {
+/** Who asks for keys. Callers share a call only if their `door` and `shape` are the same. */
+export interface Asker {
   /** The services of one client may answer differently. */
   readonly door: Door
   /** The same for stores whose entries are interchangeable. */
   readonly shape: string
+  readonly clock: Clock.Clock
+  /** {@link Calls.count} when it began: whatever later calls find is new enough for it. */
+  readonly began: number
 }
 
 let moments = 0
@@ -78,7 +81,7 @@ class OwnedCall implements Call {
   constructor(
     readonly key: string,
     readonly kind: Kind,
-    readonly variant: Variant | undefined,
+    readonly asker: Asker | undefined,
     public state: CallState.CallState
   ) {}
 }
@@ -147,14 +150,6 @@ export interface BackgroundOptions {
 export interface Led<A> {
   readonly key: string
   readonly result: A
-}
-
-/** Who asks for keys. */
-export interface Asker {
-  readonly clock: Clock.Clock
-  readonly variant: Variant
-  /** {@link Calls.count} when it began: whatever later calls find is new enough for it. */
-  readonly began: number
 }
 
 /** A call that a caller can wait for. */
@@ -230,8 +225,8 @@ export class Calls implements Guest {
   }
 
   /** A lookup that this caller leads. {@link end} must follow. */
-  look(key: string, variant: Variant): Call {
-    return this.#add(new OwnedCall(key, "lookup", variant, CallState.looking(moment())))
+  look(key: string, asker: Asker): Call {
+    return this.#add(new OwnedCall(key, "lookup", asker, CallState.looking(moment())))
   }
 
   /** A call that no caller joins; it shows whether its key is written meanwhile. {@link end} must follow. */
@@ -258,8 +253,8 @@ export class Calls implements Guest {
         for (const key of keys) {
           const other = this.#joinable(asker, key, kind, waiting)
           if (other !== undefined) joined.push(other)
-          else if (kind === "lookup") led.push(this.look(key, asker.variant))
-          else led.push(this.#add(new OwnedCall(key, kind, asker.variant, CallState.loading())))
+          else if (kind === "lookup") led.push(this.look(key, asker))
+          else led.push(this.#add(new OwnedCall(key, kind, asker, CallState.loading())))
         }
         if (led.length === 0) return Effect.succeed({ led: [], joined })
         return Effect.matchCauseEffect(restore(work(led)), {
@@ -294,7 +289,7 @@ export class Calls implements Guest {
         return Effect.succeed(other)
       }
       const state = CallState.loading(Fibers.now(asker.clock) + joinableFor)
-      const call = this.#add(new OwnedCall(key, kind, asker.variant, state))
+      const call = this.#add(new OwnedCall(key, kind, asker, state))
       const audience = audienceOf(call)
       audience.isKept = kind === "refresh"
       return work(call).pipe(
@@ -507,7 +502,7 @@ export class Calls implements Guest {
    * Whoever comes when a value is being stored waits for that, and looks again.
    */
   #joinable(
-    { began, clock, variant }: Asker,
+    { began, clock, door, shape }: Asker,
     key: string,
     kind: "lookup" | "load",
     waiting: ReadonlySet<object>
@@ -520,7 +515,7 @@ export class Calls implements Guest {
     let lookup: OwnedCall | undefined
     for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
       const { state } = call
-      if (call.variant?.door !== variant.door || call.variant.shape !== variant.shape || waiting.has(call)) continue
+      if (call.asker?.door !== door || call.asker.shape !== shape || waiting.has(call)) continue
       if (state._tag === "looking") {
         if (kind === "lookup" && state.moment === moment()) lookup = call
       } else if (state._tag === "loading") {
@@ -533,7 +528,7 @@ export class Calls implements Guest {
     if (kind === "lookup") return lookup && joining(lookup, "during")
     // Another copy's load may itself wait for this fiber's, or be lost, and nothing here would show it.
     if (this.shared.guests.length === 1 || waiting.size > 0 || this.shared.isolatesCallers) return undefined
-    const call = new OwnedCall(key, kind, variant, CallState.loading())
+    const call = new OwnedCall(key, kind, undefined, CallState.loading())
     const isFollowed = this.shared.guests.some((guest) => guest !== this && guest.follow(key, () => this.end(call)))
     return isFollowed ? { call, since: "after" } : undefined
   }

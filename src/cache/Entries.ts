@@ -17,8 +17,6 @@ import * as JsonCodec from "../model/JsonCodec.js"
 import { shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Variant } from "./Calls.js"
-import type { Door } from "./Door.js"
 import * as EntryFormat from "./EntryFormat.js"
 import * as Freshness from "./Freshness.js"
 import * as Intent from "./Intent.js"
@@ -44,7 +42,7 @@ export interface Entries<A, R> {
   /** The store's own options. */
   readonly freshness: Freshness.Freshness<A>
   /** How callers share their work: the same for stores whose entries are interchangeable. */
-  readonly variantFor: (door: Door) => Variant
+  readonly shape: () => string
   /** The keys of the stamps that can invalidate an entry with these tags. */
   readonly stampKeys: (tags: ReadonlyArray<string>) => ReadonlyArray<string>
   /** The JSON of a value. Fails if JSON cannot represent it exactly; the error names the key and the path. */
@@ -80,9 +78,9 @@ export const make = <A, I, R>(
     name,
     format,
     freshness,
-    variantFor: (door) => {
+    shape: () => {
       shape ??= `${format.isExact}:${format.version}:${SchemaKey.of(schema.ast)}`
-      return { door, shape }
+      return shape
     },
     stampKeys: (tags) => {
       const keys = tags.map(ReservedKeys.tag)

@@ -7,7 +7,6 @@ import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import type * as Calls from "./Calls.js"
-import type { Door } from "./Door.js"
 import type { Entries } from "./Entries.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 import type { Freshness } from "./Freshness.js"
@@ -17,7 +16,6 @@ import type { Recorder } from "./StoreStats.js"
 /** One call of `getOrElse` or `getOrElseMany`. */
 export interface Lookup<A, E, R> extends Calls.Asker {
   readonly db: GhostDBService
-  readonly door: Door
   readonly calls: Calls.Calls
   readonly stats: Recorder
   readonly entries: Entries<A, R>

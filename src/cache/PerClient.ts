@@ -33,8 +33,8 @@ export const manyOf = (db: GhostDBService): ManyKeys | undefined => onMany.get(d
 const byHand = () => perProcess(`${version}/byHand`, () => new WeakMap<GhostDBService, Door>())
 
 /** The door of a service. One that was written by hand gets it at first use, with a client's default deadline. */
-export const of = (db: GhostDBService): Door => {
-  let door: Door | undefined = Reflect.get(db, id) ?? byHand().get(db)
+export const of = (db: GhostDBService & { readonly [id]?: Door }): Door => {
+  let door = db[id] ?? byHand().get(db)
   if (door === undefined) {
     door = make({
       scope: undefined,
