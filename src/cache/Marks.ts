@@ -100,7 +100,7 @@ export const of = ({ at, earlier, stamps }: LoadStart, keys: ReadonlyArray<strin
   return { loadedAt: own.reduce((time, stamp) => Math.max(time, stamp.at + 1), at), seen }
 }
 
-/** Whether a stamp was not known before the load. Such an entry is ended, but tells the next load what to read first. */
+/** Whether a stamp was unknown before the load. Such an entry is ended, but tells the next load what to read first. */
 export const isPartial = ({ seen }: Mark): boolean => seen.includes(unknown.id)
 
 /** What its stamps have done to an entry. */

@@ -84,31 +84,23 @@ describe("a large cluster", () => {
 })
 
 describe("topology", () => {
+  const nodes = addresses(200)
+
   it.live("a slow consumer gets the latest state, not every state", () =>
     Effect.gen(function* () {
-      const nodes = addresses(200)
-      let seen = 0
+      const [began, goesOn] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
       const consumer = yield* GhostDB.topology.pipe(
-        Stream.tap(() => Effect.sync(() => void seen++)),
-        Stream.tap(() => Effect.sleep("20 millis")),
-        Stream.takeUntil(({ live }) => live.every(({ dialect }) => Option.isSome(dialect))),
-        Stream.runLast,
+        Stream.map(({ live }) => live.filter(({ dialect }) => Option.isSome(dialect)).length),
+        Stream.tap(() => Effect.zipRight(began.open, goesOn.await)),
+        Stream.takeUntil((known) => known === nodes.length),
+        Stream.runCollect,
         Effect.fork
       )
-      yield* Effect.yieldNow()
+      yield* began.await
       yield* Effect.forEach(nodes, (node) => GhostDB.nodeSize(node), { discard: true })
-      const last = Option.getOrThrow(yield* Fiber.join(consumer))
-      assert.strictEqual(last.live.length, 200)
-      assert.isBelow(seen, 100)
-    }).pipe(
-      Effect.provide(
-        Effect.sync(() => addresses(200)).pipe(
-          Effect.map((nodes) => Layer.provide(Client.layer({ nodes }), FakeTransport.layer(FakeTransport.hit))),
-          Layer.unwrapEffect
-        )
-      ),
-      Effect.timeout("30 seconds")
-    )
+      yield* goesOn.open
+      assert.deepStrictEqual([...(yield* Fiber.join(consumer))], [0, 200])
+    }).pipe(Effect.provide(Layer.provide(Client.layer({ nodes }), FakeTransport.layer(FakeTransport.hit))))
   )
 })
 

@@ -111,13 +111,13 @@ for (const name of ifInstalled(() => ["a server"])) {
       Effect.gen(function* () {
         const { client, db, prefix } = yield* both
         const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))
-        yield* db.put(first, { value: 1, expiresAt: 0 }, 1)
-        yield* db.put(second, "plain", 1)
+        yield* db.put(first, { value: 1, expiresAt: 0 }, 60)
+        yield* db.put(second, "plain", 60)
         yield* claim(db, true, [first])
         yield* claim(db, false, [second])
         expect(yield* left(first)).toBeGreaterThan(60_000)
         // Its readers rely on the server.
-        expect(yield* left(second)).toBeLessThanOrEqual(1000)
+        expect(yield* left(second)).toBeLessThanOrEqual(60_000)
         yield* Effect.promise(() => client.rpush(`${prefix}list`, "own"))
         expect(yield* claim(db, true, ["list"])).toEqual([undefined])
         expect(yield* left("list")).toBe(-1)

@@ -46,8 +46,8 @@ const install = async (tarball: string) => {
   await succeed("npm", ["install", ...support.quiet, "--save-dev", "typescript@5", "@types/node@20"])
 }
 
-/** Bundles a program that uses `get` and `put` over a layer. By default, the size is without Effect. */
-const bundleOf = async (importing: string, layer = 'GhostDBLive("gdb.conf")', external = ["effect", "@effect/*"]) => {
+/** Bundles a program that uses `get` and `put` over a layer. */
+const bundleOf = async (importing: string, layer: string, external: Array<string>) => {
   const contents = `import * as Effect from "effect/Effect"
 ${importing}
 Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effect.provide(${layer})))`
@@ -62,11 +62,13 @@ Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effec
     write: false
   })
   const rooms = new Map<string, number>()
-  for (const [path, { bytesInOutput }] of Object.entries(Object.values(metafile.outputs)[0]?.inputs ?? {})) {
+  const inputs = Object.entries(Object.values(metafile.outputs)[0]?.inputs ?? {})
+  for (const [path, { bytesInOutput }] of inputs) {
     const room = /\/dist\/([^/.]+)/.exec(path)?.[1] ?? "the program"
     rooms.set(room, (rooms.get(room) ?? 0) + bytesInOutput)
   }
-  return { kibibytes: gzipSync(outputFiles[0]?.contents ?? "").length / 1024, rooms }
+  const hasQueues = inputs.some(([path, { bytesInOutput }]) => path.endsWith("/internal/queue.js") && bytesInOutput > 0)
+  return { kibibytes: gzipSync(outputFiles[0]?.contents ?? "").length / 1024, rooms, hasQueues }
 }
 
 /** The share of each folder of `src/` in a bundle, before compression. */
@@ -80,21 +82,26 @@ const composition = (rooms: ReadonlyMap<string, number>): string => {
 
 /** The bounds are slightly above the measured sizes: if one is exceeded, the bundle has probably gained a module. */
 const bundles = async () => {
-  const asTag = await bundleOf(`import { GhostDB, GhostDBLive } from "effect-ghostdb"`)
-  const asModule = await bundleOf(
-    `import * as GhostDB from "effect-ghostdb/GhostDB"; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`
-  )
-  console.log(`get and put in a bundle: ${asModule.kibibytes.toFixed(1)} KiB compressed (${composition(asModule.rooms)}),
-${asTag.kibibytes.toFixed(1)} as statics of the tag (${composition(asTag.rooms)})`)
-  const overFetch = `import * as Layer from "effect/Layer"; import * as GhostDB from "effect-ghostdb/GhostDB"
+  const asModule = `import * as GhostDB from "effect-ghostdb/GhostDB"`
+  const overFetch = `${asModule}; import * as Layer from "effect/Layer"
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
-  const layer = 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)'
-  const [edge, whole] = [await bundleOf(overFetch, layer), await bundleOf(overFetch, layer, [])]
-  console.log(`over fetch: ${edge.kibibytes.toFixed(2)} KiB, ${whole.kibibytes.toFixed(1)} with Effect`)
-  ok(edge.kibibytes < 35, "a program at the edge has gained code")
-  ok(asModule.kibibytes < 49.5, "the functions of the module bring more than the client and themselves")
-  // Larger, because a bundler keeps all statics of a class, including the cache policies.
-  ok(asTag.kibibytes < 72)
+  const live = 'GhostDBLive("gdb.conf")'
+  const programs = [
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 35],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 49.5],
+    // Larger, because a bundler keeps all statics of a class, including the cache policies.
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 72]
+  ] as const
+  for (const [name, importing, layer, bound] of programs) {
+    const [own, whole] = [
+      await bundleOf(importing, layer, ["effect", "@effect/*"]),
+      await bundleOf(importing, layer, [])
+    ]
+    const sizes = `${own.kibibytes.toFixed(2)} KiB compressed, ${whole.kibibytes.toFixed(1)} with Effect`
+    console.log(`get and put ${name}: ${sizes} (${composition(own.rooms)})`)
+    ok(own.kibibytes < bound, `a program ${name} has gained code`)
+    if (importing === overFetch) ok(!whole.hasQueues, "a program at the edge has gained Effect's queues")
+  }
 }
 
 /** What Node.js loads before a program begins: each file takes it about a millisecond. */
