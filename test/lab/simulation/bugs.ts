@@ -173,6 +173,7 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff("tags go by the clocks", "src/cache/Marks.ts", "] = seen[place]", "] = seen[-1]"),
   switchedOff("callers share a load whose tag has expired", "src/cache/Load.ts", " || verdicts[at].right.isEnded", ""),
   switchedOff("callers share a value that was refused", "src/cache/CacheAside.ts", "state.isOutdated && ", "false && "),
+  switchedOff("every caller counts as earlier than a load", "src/cache/Calls.ts", "call.number > began", "true"),
   switchedOff(
     "a resolver looks at the stamps after its load",
     "src/adapters/ResolverBatch.ts",
