@@ -4,7 +4,7 @@ interface Named {
 }
 
 /** A change copies one page, and comparisons skip the others: each node's first answer is a change, of thousands. */
-const pageSize = 128
+export const pageSize = 128
 
 /** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */
 export class NodeTable<State extends Named> {
@@ -12,7 +12,8 @@ export class NodeTable<State extends Named> {
 
   private constructor(
     private readonly positions: ReadonlyMap<string, number>,
-    private readonly pages: ReadonlyArray<ReadonlyArray<State>>
+    /** The states in their order, {@link pageSize} to a page. */
+    readonly pages: ReadonlyArray<ReadonlyArray<State>>
   ) {}
 
   /** A table of these states in their order. No two may have the same address. */
@@ -28,18 +29,13 @@ export class NodeTable<State extends Named> {
     return this.#states
   }
 
-  /** The state at a position in the nodes file. */
-  at(position: number): State | undefined {
-    return this.pages[(position / pageSize) | 0]?.[position % pageSize]
-  }
-
   has(node: string): boolean {
     return this.positions.has(node)
   }
 
   get(node: string): State | undefined {
     const position = this.positions.get(node)
-    return position === undefined ? undefined : this.at(position)
+    return position === undefined ? undefined : this.pages[(position / pageSize) | 0]?.[position % pageSize]
   }
 
   /** The table with a new state for a node. The same table if the node is not in it. */

@@ -4,6 +4,8 @@ import { Array as Arr, Effect, Fiber, Layer, Logger, Option, Stream } from "effe
 import { Client, GhostDB } from "effect-ghostdb"
 import * as ClusterState from "../../src/cluster/ClusterState.js"
 import { NodeTable } from "../../src/cluster/NodeTable.js"
+import * as Routing from "../../src/cluster/Routing.js"
+import * as Ring from "../../src/ring/Ring.js"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { until } from "../support/RawServer.js"
@@ -15,12 +17,12 @@ const addresses = (count: number) => Arr.makeBy(count, (i) => `10.${i >> 16}.${(
 const countingLooks = Effect.acquireRelease(
   Effect.sync(() => {
     const table: NodeTable<{ readonly node: string }> = NodeTable.prototype
-    const { at } = table
+    const { get } = table
     const all = Object.getOwnPropertyDescriptor(table, "states")!
-    const looks = { count: 0, restore: () => Object.defineProperties(table, { states: all, at: { value: at } }) }
-    table.at = function (position) {
+    const looks = { count: 0, restore: () => Object.defineProperties(table, { states: all, get: { value: get } }) }
+    table.get = function (node) {
       looks.count++
-      return at.call(this, position)
+      return get.call(this, node)
     }
     Object.defineProperty(table, "states", {
       get() {
@@ -65,6 +67,16 @@ describe("a large cluster", () => {
     })
   )
 
+  it("routes each key to its owner on the ring", () => {
+    const state = ClusterState.make(addresses(300), { replicas: 10, dialect: "v2", now: 0 })
+    for (const key of addresses(1000)) {
+      assert.strictEqual(
+        Routing.ownerOf(state, key),
+        Ring.find(state.ring, key, (at) => state.ring.addresses[at])
+      )
+    }
+  })
+
   it("tells which nodes have changed or gone, wherever they stand", () => {
     const nodes = addresses(300)
     const before = NodeTable.make(nodes.map((node) => ({ node, mark: 0 })))
@@ -74,7 +86,7 @@ describe("a large cluster", () => {
     assert.deepStrictEqual(after.removedSince(before), [])
     assert.deepStrictEqual([...after.keys()], nodes)
     assert.deepStrictEqual(
-      nodes.map((_, position) => after.at(position)),
+      nodes.map((node) => after.get(node)),
       [...after.states]
     )
     const shifted = NodeTable.make(after.states.slice(1))
