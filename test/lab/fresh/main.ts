@@ -9,7 +9,8 @@
  *   --costs ROOT    judges nothing, and compares the CPU time of commands with that release's: for `nodes` and `redis`
  *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
- * Exits with 1 if a read was too old, unless that release read or loaded it, or if a command failed without a fault.
+ * Exits with 1 if a read was too old, or if a command failed without a fault. An old value does not count if that
+ * release read or loaded it, or replaced it in a mode with faults.
  */
 
 import { type ChildProcess, fork } from "node:child_process"
@@ -50,6 +51,8 @@ const [seconds, seed, pace] = [Number(values.seconds), Number(values.seed), Numb
 const release = values.instead ?? values.beside
 
 const processes = 5
+
+const runsOther = (me: number) => values.instead !== undefined || (release !== undefined && me % 2 === 1)
 
 /** The longest life of a process, in seconds: one that begins knows nothing of what others have written. */
 const lifetime = 60 / pace
@@ -167,7 +170,9 @@ class Verdict {
 
   add(all: ReadonlyArray<Old>): void {
     for (const one of all) {
-      if (!Number.isInteger(one.read[1])) this.ofOthers.add(one)
+      // The other release does not tell a node what it has replaced while that was away.
+      const isUntold = this.place.trouble !== undefined && runsOther(one.write[0] % processes)
+      if (!Number.isInteger(one.read[1]) || isUntold) this.ofOthers.add(one)
       else if (this.place.excuses?.(one) === true) this.withinBound.add(one)
       else {
         this.old.add(one)
@@ -209,7 +214,7 @@ const run = (start: (typeof places)[string][1]) =>
           me,
           processes,
           pace,
-          isOther: values.instead !== undefined || (release !== undefined && me % 2 === 1),
+          isOther: runsOther(me),
           seconds: Math.min(left, random.between(lifetime / 6, lifetime))
         }
         const child = fork(work.isOther ? other : own, [JSON.stringify(work)], {
