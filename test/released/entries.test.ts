@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Record, TestClock } from "effect"
-import { ifInstalled } from "../redis/servers.js"
+import { isInstalled } from "../redis/programs.js"
 import { inProcess } from "../support/clusters.js"
 import { type Kind, kinds } from "./entries.js"
 import { type Entry, load, nodesOf, type Place, type Release, redis, releases, sources } from "./releases.js"
@@ -15,6 +15,12 @@ type Entries = Readonly<Record<string, ReadonlyArray<Entry>>>
 
 const recordOf = (release: string): { readonly at: number; readonly nodes: Entries; readonly redis?: Entries } =>
   JSON.parse(readFileSync(new URL(`./${release}/entries.json`, import.meta.url), "utf8"))
+
+/**
+ * A node gives a tag that was never expired a random id, and entries with the id of another node count as ended. So a
+ * recorded entry gets the id `?` of a server that names none, as it has on Redis.
+ */
+const portable = (entry: Entry): Entry => ({ ...entry, value: entry.value.replace(/"\?[0-9a-f]{8}/g, '"?') })
 
 /** Runs a step for each kind in turn, each in a new process. */
 const forKinds = (place: Place, release: Release, step: (kind: Kind, name: string) => ReturnType<Kind["read"]>) =>
@@ -42,11 +48,11 @@ for (const name of releases) {
   const places = [
     { at: "nodes of the sources", make: nodesOf(sources), entries: recorded.nodes },
     { at: `nodes of ${name}`, make: nodesOf(before), entries: recorded.nodes },
-    ...ifInstalled(() => (recorded.redis ? [{ at: "Redis", make: redis, entries: recorded.redis }] : []))
+    ...(recorded.redis ? [{ at: "Redis", make: redis, entries: recorded.redis }] : [])
   ]
 
   for (const { at, entries, make } of places) {
-    describe(`${name}, on ${at}`, () => {
+    describe.skipIf(make === redis && !isInstalled)(`${name}, on ${at}`, () => {
       it.scoped("the sources read what was recorded", () =>
         Effect.gen(function* () {
           // The nodes were there when the entries were stored.
@@ -54,7 +60,7 @@ for (const name of releases) {
           const place = yield* make
           yield* TestClock.setTime(recorded.at + 60_000)
           const found = yield* forKinds(place, sources, (kind, name) =>
-            Effect.zipRight(Effect.forEach(entries[name] ?? [], place.write), kind.read(sources))
+            Effect.zipRight(Effect.forEach((entries[name] ?? []).map(portable), place.write), kind.read(sources))
           )
           assert.deepStrictEqual(found, expected)
         })

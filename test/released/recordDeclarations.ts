@@ -208,7 +208,9 @@ const counts = ({ parameters }: ts.SignatureDeclaration): string => {
 const given = (name: string, type: ts.Node, current: string, generic?: Generic) => {
   if (ts.isFunctionTypeNode(type) || ts.isMethodDeclaration(type)) {
     const released = `${declared(type)}(${type.parameters.map(parameter).join(", ")}) => ${type.type ? text(type.type) : "any"}`
-    state(name, `Calls<${released}, ${current}, ${counts(type)}>`, generic)
+    // A function with a rest parameter has no number of arguments to keep.
+    const hasRest = type.parameters.some(({ dotDotDotToken }) => dotDotDotToken !== undefined)
+    state(name, hasRest ? `Gives<${released}, ${current}>` : `Calls<${released}, ${current}, ${counts(type)}>`, generic)
   } else state(name, `Gives<${text(type)}, ${current}>`, generic)
 }
 
@@ -286,10 +288,14 @@ for (const { node, path } of all) {
   if (!ts.isClassDeclaration(node)) continue
   const type = base(path, node)
   if (type) follow(type, "given")
-  for (const member of node.members.filter(isStatic)) {
+  const statics = node.members.filter(isStatic)
+  for (const [at, member] of statics.entries()) {
     follow(member, "given")
+    const name = member.name?.getText()
     const value = ts.isPropertyDeclaration(member) ? member.type : member
-    if (value) given(`${path}.${member.name?.getText()}`, value, `(typeof ${path})["${member.name?.getText()}"]`)
+    // The last overload keeps the plain name, since that signature is the one that a function had before it got others.
+    const later = statics.slice(at + 1).filter((other) => other.name?.getText() === name).length
+    if (value) given(`${path}.${name}${later === 0 ? "" : `, overload ${later}`}`, value, `(typeof ${path})["${name}"]`)
   }
 }
 for (const { node, path, symbol } of all) {

@@ -24,6 +24,7 @@ mkdirSync(out, { recursive: true })
 const modules = {
   KeyValueStore: "adapters/KeyValueStore.js",
   Persistence: "adapters/Persistence.js",
+  RateLimiter: "adapters/RateLimiter.js",
   Redis: "redis/Redis.js",
   StandaloneNode: "server/StandaloneNode.js"
 }

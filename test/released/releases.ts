@@ -4,6 +4,7 @@ import { Context, Effect, Layer, type Scope, TestClock } from "effect"
 import * as current from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
+import * as RateLimiter from "effect-ghostdb/RateLimiter"
 import * as Redis from "effect-ghostdb/Redis"
 import { freePort, start } from "../redis/servers.js"
 import { host } from "../support/host.js"
@@ -12,14 +13,15 @@ import { host } from "../support/host.js"
 export type Release = typeof current & {
   readonly KeyValueStore: typeof KeyValueStore
   readonly Persistence: typeof Persistence
+  readonly RateLimiter: typeof RateLimiter
   readonly Redis: typeof Redis
 }
 
 /** The current sources. */
-export const sources: Release = { ...current, KeyValueStore, Persistence, Redis }
+export const sources: Release = { ...current, KeyValueStore, Persistence, RateLimiter, Redis }
 
 /** The folders of the releases on record, the oldest first: a version and the commit from which it was built. */
-export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b"] as const
+export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f"] as const
 
 /** The file with the code of a release. */
 export const fileOf = (release: string): string => new URL(`./${release}/package.mjs`, import.meta.url).href
@@ -31,6 +33,8 @@ export const load = async (release: string): Promise<Release> => await import(fi
 export interface Entry {
   readonly key: string
   readonly value: string
+  /** True for the claim of a key on Redis whose value is being loaded. A claim is a list with one element. */
+  readonly isClaim?: true
 }
 
 /** Servers that processes share. */
@@ -79,12 +83,17 @@ export const nodesOf = (release: Release): Effect.Effect<Place, never, Scope.Sco
 export const redis: Effect.Effect<Place, never, Scope.Scope> = Effect.gen(function* () {
   yield* timePasses
   const { client, port } = yield* Effect.flatMap(freePort, start)
+  const entryOf = async (key: string): Promise<Entry> =>
+    (await client.type(key)) === "list"
+      ? { key, value: (await client.lindex(key, 0)) ?? "", isClaim: true }
+      : { key, value: (await client.get(key)) ?? "" }
   return {
     join: ({ Redis }) => Redis.make({ url: `redis://127.0.0.1:${port}` }),
-    write: ({ key, value }) => Effect.promise(() => client.set(key, value)),
+    write: ({ isClaim, key, value }) =>
+      Effect.promise<unknown>(() => (isClaim ? client.rpush(key, value) : client.set(key, value))),
     entries: Effect.promise(async () => {
       const keys = (await client.keys("*")).sort()
-      return Promise.all(keys.map(async (key) => ({ key, value: (await client.get(key)) ?? "" })))
+      return Promise.all(keys.map(entryOf))
     })
   }
 })
