@@ -3,7 +3,7 @@
  * processes.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema } from "effect"
+import { Effect, Option, Request, RequestResolver, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import { all, settle } from "../support/cache.js"
 import { load, type Release, sources } from "./releases.js"
@@ -11,13 +11,18 @@ import { load, type Release, sources } from "./releases.js"
 const storeOf = ({ GhostDB }: Release) =>
   GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60, expiry: "exact", tags: ["n"], clearable: true })
 
+class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number }> {}
+
 const oldest = await load("0.1.0-61ab8d7")
 const released = await load("0.1.0-450521b")
+const newest = await load("0.1.0-7e3bb5f")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
   { name: "0.1.0-450521b, on its client", before: released, client: released },
-  { name: "0.1.0-450521b, on the sources' client", before: released, client: sources }
+  { name: "0.1.0-450521b, on the sources' client", before: released, client: sources },
+  { name: "0.1.0-7e3bb5f, on its client", before: newest, client: newest },
+  { name: "0.1.0-7e3bb5f, on the sources' client", before: newest, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -54,15 +59,18 @@ describe.each([
   )
 })
 
-it.effect("a load of the sources, on their client, replaces nothing that the release writes meanwhile", () =>
+it.effect.each([
+  { name: "0.1.0-450521b", before: released },
+  { name: "0.1.0-7e3bb5f", before: newest }
+])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
-    const [one, other] = [storeOf(released), storeOf(sources)]
+    const [one, other] = [storeOf(before), storeOf(sources)]
     yield* other.getOrElse("a", Effect.as(one.put("a", 200), 100))
     expect([yield* one.get("a"), yield* other.get("a")]).toEqual([Option.some(200), Option.some(200)])
   }).pipe(Effect.provide(sources.GhostDBTest))
 )
 
-it.effect("the release takes absences, versions and stale entries for misses, and its writes end them", () =>
+it.effect("0.1.0-450521b takes absences, versions and stale entries for misses, and its writes end them", () =>
   Effect.gen(function* () {
     const options = {
       prefix: "n:",
@@ -90,3 +98,41 @@ it.effect("the release takes absences, versions and stale entries for misses, an
     expect(yield* versioned.get("a")).toEqual(Option.none())
   }).pipe(Effect.provide(sources.GhostDBTest))
 )
+
+describe.each([
+  { name: "its client", client: newest },
+  { name: "the sources' client", client: sources }
+])("0.1.0-7e3bb5f and the sources, on $name", ({ client }) => {
+  for (const [who, mine, theirs] of [
+    ["the release", newest, sources],
+    ["the sources", sources, newest]
+  ] as const) {
+    it.effect(`a function's result that ${who} refreshed or deleted is so for both`, () =>
+      Effect.gen(function* () {
+        const returning = ({ GhostDB }: Release, result: number) =>
+          GhostDB.cachedFunction(() => Effect.succeed(result), {
+            args: Schema.Tuple(Schema.Struct({ id: Schema.Number })),
+            schema: Schema.Number,
+            prefix: "f:"
+          })
+        expect(yield* returning(theirs, 1)({ id: 7 })).toBe(1)
+        yield* returning(mine, 2).refresh({ id: 7 })
+        expect(yield* returning(theirs, 100)({ id: 7 })).toBe(2)
+        yield* returning(mine, 100).delete({ id: 7 })
+        expect(yield* returning(theirs, 3)({ id: 7 })).toBe(3)
+      }).pipe(Effect.provide(client.GhostDBTest))
+    )
+
+    it.effect(`a resolver of ${who} uses a bound store of the other copy`, () =>
+      Effect.gen(function* () {
+        const store = yield* theirs.GhostDB.forSchema(Schema.String, { prefix: "name:", key: Schema.Number }).bound
+        const source = RequestResolver.fromFunction(({ id }: NameOf) => `user ${id}`)
+        const resolver = mine.Resolver.cached(source, { store, key: ({ id }) => id })
+        yield* store.put(1, "Ann")
+        const names = Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { batching: true })
+        expect(yield* names).toEqual(["Ann", "user 2"])
+        expect(yield* store.get(2)).toEqual(Option.some("user 2"))
+      }).pipe(Effect.provide(client.GhostDBTest))
+    )
+  }
+})

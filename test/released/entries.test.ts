@@ -4,11 +4,11 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Exit, Record, TestClock } from "effect"
+import { Context, Effect, Exit, Layer, Option, Record, Schedule, TestClock } from "effect"
 import { isInstalled } from "../redis/programs.js"
 import { inProcess } from "../support/clusters.js"
-import { type Kind, kinds } from "./entries.js"
-import { type Entry, load, nodesOf, type Place, type Release, redis, releases, sources } from "./releases.js"
+import { type Kind, type Kinds, kindsOf } from "./entries.js"
+import { type Entry, isSince, load, nodesOf, type Place, type Release, redis, releases, sources } from "./releases.js"
 
 /** The entries of each kind. */
 type Entries = Readonly<Record<string, ReadonlyArray<Entry>>>
@@ -23,7 +23,12 @@ const recordOf = (release: string): { readonly at: number; readonly nodes: Entri
 const portable = (entry: Entry): Entry => ({ ...entry, value: entry.value.replace(/"\?[0-9a-f]{8}/g, '"?') })
 
 /** Runs a step for each kind in turn, each in a new process. */
-const forKinds = (place: Place, release: Release, step: (kind: Kind, name: string) => ReturnType<Kind["read"]>) =>
+const forKinds = (
+  kinds: Kinds,
+  place: Place,
+  release: Release,
+  step: (kind: Kind, name: string) => ReturnType<Kind["read"]>
+) =>
   Effect.all(
     Record.map(kinds, (kind, name) =>
       Effect.flatMap(place.join(release), (db) => Effect.exit(inProcess(db)(step(kind, name))))
@@ -31,20 +36,42 @@ const forKinds = (place: Place, release: Release, step: (kind: Kind, name: strin
   )
 
 /** {@link forKinds} for steps that must succeed. */
-const doForKinds = (place: Place, release: Release, step: (kind: Kind) => ReturnType<Kind["read"]>) =>
-  Effect.map(forKinds(place, release, step), (done) => assert.deepStrictEqual(Record.filter(done, Exit.isFailure), {}))
+const doForKinds = (kinds: Kinds, place: Place, release: Release, step: (kind: Kind) => ReturnType<Kind["read"]>) =>
+  Effect.map(forKinds(kinds, place, release, step), (done) =>
+    assert.deepStrictEqual(Record.filter(done, Exit.isFailure), {})
+  )
 
-const expected = Record.map(kinds, ({ expected }) => Exit.succeed(expected))
+const expectedOf = (kinds: Kinds) => Record.map(kinds, ({ expected }) => Exit.succeed(expected))
 
-const reads = (place: Place, release: Release) =>
+const reads = (kinds: Kinds, place: Place, release: Release) =>
   Effect.map(
-    forKinds(place, release, (kind) => kind.read(release)),
-    (found) => assert.deepStrictEqual(found, expected)
+    forKinds(kinds, place, release, (kind) => kind.read(release)),
+    (found) => assert.deepStrictEqual(found, expectedOf(kinds))
+  )
+
+/** A new process with a near cache that hears of writes through the servers. */
+const nearCacheOf = (place: Place, release: Release) =>
+  Effect.gen(function* () {
+    const { GhostDB, Invalidations, NearCache } = release
+    const layer = NearCache.layer({ capacity: 10, ttl: "1 day", invalidations: Invalidations.throughNodes })
+    const context = yield* inProcess(yield* place.join(release))(Layer.build(layer))
+    return { db: Context.get(context, GhostDB), stats: Context.get(context, NearCache).stats }
+  })
+
+/** Repeats a check for up to 20 seconds of the test's clock, which is far less than the TTL of the near caches. */
+const eventually = <E>(what: string, check: Effect.Effect<boolean, E>) =>
+  Effect.map(
+    Effect.repeat(check, {
+      until: (isTrue) => isTrue,
+      schedule: Schedule.passthrough(Schedule.upTo(Schedule.spaced(20), "20 seconds"))
+    }),
+    (isTrue) => assert.isTrue(isTrue, what)
   )
 
 for (const name of releases) {
   const before = await load(name)
   const recorded = recordOf(name)
+  const kinds = kindsOf(name)
   const places = [
     { at: "nodes of the sources", make: nodesOf(sources), entries: recorded.nodes },
     { at: `nodes of ${name}`, make: nodesOf(before), entries: recorded.nodes },
@@ -55,14 +82,15 @@ for (const name of releases) {
     describe.skipIf(make === redis && !isInstalled)(`${name}, on ${at}`, () => {
       it.scoped("the sources read what was recorded", () =>
         Effect.gen(function* () {
+          assert.sameMembers(Object.keys(entries), Object.keys(kinds))
           // The nodes were there when the entries were stored.
           yield* TestClock.setTime(recorded.at - 60_000)
           const place = yield* make
           yield* TestClock.setTime(recorded.at + 60_000)
-          const found = yield* forKinds(place, sources, (kind, name) =>
+          const found = yield* forKinds(kinds, place, sources, (kind, name) =>
             Effect.zipRight(Effect.forEach((entries[name] ?? []).map(portable), place.write), kind.read(sources))
           )
-          assert.deepStrictEqual(found, expected)
+          assert.deepStrictEqual(found, expectedOf(kinds))
         })
       )
 
@@ -74,13 +102,38 @@ for (const name of releases) {
           Effect.gen(function* () {
             yield* TestClock.setTime(recorded.at)
             const place = yield* make
-            yield* doForKinds(place, writer, (kind) => kind.write(writer))
+            yield* doForKinds(kinds, place, writer, (kind) => kind.write(writer))
             yield* TestClock.adjust("30 seconds")
             // What one release has ended, has ended for the other.
-            yield* doForKinds(place, reader, ({ end = () => Effect.void }) => end(reader))
+            yield* doForKinds(kinds, place, reader, ({ end = () => Effect.void }) => end(reader))
             yield* TestClock.adjust("30 seconds")
-            yield* reads(place, reader)
-            yield* reads(place, writer)
+            yield* reads(kinds, place, reader)
+            yield* reads(kinds, place, writer)
+          })
+        )
+      }
+
+      if (!isSince("0.1.0-7e3bb5f", name)) return
+      // Nodes tell of writes by a command. On Redis, the near caches leave notices for each other in an entry.
+      for (const [who, writer, reader] of [
+        ["its near cache hears what one of the sources writes", sources, before],
+        ["a near cache of the sources hears what its one writes", before, sources]
+      ] as const) {
+        it.scoped(who, () =>
+          Effect.gen(function* () {
+            const place = yield* make
+            yield* Effect.flatMap(place.join(writer), (db) => db.put("near", 1))
+            const [writing, reading] = yield* Effect.all([nearCacheOf(place, writer), nearCacheOf(place, reader)])
+            const get = reading.db.get("near")
+            yield* eventually(
+              "the value is held",
+              Effect.map(Effect.zipRight(get, reading.stats), ({ hits }) => hits > 0)
+            )
+            yield* writing.db.put("near", 2)
+            yield* eventually(
+              "the value is dropped",
+              Effect.map(get, (found) => Option.getOrNull(found) === 2)
+            )
           })
         )
       }
@@ -88,27 +141,45 @@ for (const name of releases) {
   }
 }
 
-it.scoped("a changed format is noticed: a member or a key with another name", () =>
-  Effect.gen(function* () {
-    const [oldest] = releases
-    const { at, nodes } = recordOf(oldest)
-    yield* TestClock.setTime(at)
-    const place = yield* nodesOf(sources)
-    const before = yield* Effect.promise(() => load(oldest))
-    const run = inProcess(yield* place.join(before))
-    for (const [name, text, replacement] of [
-      ["a value with exact expiry", "expiresAt", "expires"],
-      ["a cached failure", "failure", "error"],
-      ["a value with an expired tag", "tag:", "tags:"],
-      ["a string of a KeyValueStore", "generation", "version"],
-      ["a value of a Persistence", "Persistence:", "Persisted:"]
-    ] as const) {
-      const entries = nodes[name] ?? []
-      assert.include(JSON.stringify(entries), text)
-      for (const { key, value } of entries) {
-        yield* place.write({ key: key.replace(text, replacement), value: value.replace(text, replacement) })
+const changes = {
+  "0.1.0-61ab8d7": [
+    ["a value with exact expiry", "expiresAt", "expires"],
+    ["a cached failure", "failure", "error"],
+    ["a value with an expired tag", "tag:", "tags:"],
+    ["a string of a KeyValueStore", "generation", "version"],
+    ["a value of a Persistence", "Persistence:", "Persisted:"]
+  ],
+  "0.1.0-7e3bb5f": [
+    ["versions of a value, side by side", '"versions"', '"others"'],
+    ["a remembered absence", "absentUntil", "until"],
+    ["a remembered absence with an expired tag", "tag:", "tags:"],
+    ["a value whose tag was made stale", "~", "+"],
+    ["keys that are instances of a class", '"x":1,"y":2', '"y":2,"x":1'],
+    ["results of a function with a string", '["a"]', "a"],
+    ["the count of a fixed window", "tokens", "taken"],
+    ["the count of a token bucket", ":bucket:", ":buckets:"],
+    ["a report of stores", "savedMillis", "saved"]
+  ]
+} as const
+
+for (const [release, changed] of Object.entries(changes)) {
+  it.scoped(`a changed format of ${release} is noticed: a member or a key with another name`, () =>
+    Effect.gen(function* () {
+      const { at, nodes } = recordOf(release)
+      const kinds = kindsOf(release)
+      yield* TestClock.setTime(at - 60_000)
+      const place = yield* nodesOf(sources)
+      yield* TestClock.setTime(at + 60_000)
+      const before = yield* Effect.promise(() => load(release))
+      const run = inProcess(yield* place.join(before))
+      for (const [name, text, replacement] of changed) {
+        const entries = (nodes[name] ?? []).map(portable)
+        assert.include(entries.flatMap(({ key, value }) => [key, value]).join(), text)
+        for (const { key, value } of entries) {
+          yield* place.write({ key: key.replace(text, replacement), value: value.replace(text, replacement) })
+        }
+        assert.notDeepEqual(yield* Effect.exit(run(kinds[name]!.read(before))), expectedOf(kinds)[name], name)
       }
-      assert.notDeepEqual(yield* Effect.exit(run(kinds[name]!.read(before))), expected[name], name)
-    }
-  })
-)
+    })
+  )
+}

@@ -2,16 +2,17 @@
  * Every kind of entry that the package stores. Each is written and read by the functions that users call: by those of the current
  * sources, or by those of a release.
  */
+import { RateLimiter } from "@effect/experimental"
 import type { Scope } from "effect"
-import { Deferred, Effect, Fiber, Option, Schema, TestClock } from "effect"
-import type { GhostDB } from "effect-ghostdb"
+import { Deferred, Effect, Fiber, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
-import type { Release } from "./releases.js"
+import { isSince, type Release } from "./releases.js"
 
-/** One kind of entry. */
+/** One kind of entry. The keys and tags of two kinds differ, since the tests store all kinds side by side. */
 export interface Kind {
   readonly write: (from: Release) => Effect.Effect<unknown, unknown, GhostDB | Scope.Scope>
-  /** Ends what was written, as another process may. */
+  /** Ends or changes what was written, as another process may. */
   readonly end?: (from: Release) => Effect.Effect<unknown, unknown, GhostDB | Scope.Scope>
   readonly read: (from: Release) => Effect.Effect<unknown, unknown, GhostDB | Scope.Scope>
   readonly expected: unknown
@@ -36,8 +37,10 @@ const keyValueStore = ({ KeyValueStore }: Release) => KeyValueStore.make({ prefi
 const persisted = ({ Persistence }: Release) =>
   Effect.flatMap(Persistence.make({ prefix: "p:" }), (backing) => backing.make("store"))
 
-/** The kinds of entries by name. Their keys differ. */
-export const kinds: Readonly<Record<string, Kind>> = {
+/** Kinds of entries by name. */
+export type Kinds = Readonly<Record<string, Kind>>
+
+const ofAllReleases: Kinds = {
   "a value of a command": {
     write: ({ GhostDB }) => GhostDB.put("json", { text: "é\u2028😀", list: [1, null, true] }, "1 hour"),
     read: ({ GhostDB }) => GhostDB.get("json"),
@@ -152,3 +155,262 @@ export const kinds: Readonly<Record<string, Kind>> = {
     expected: Option.none()
   }
 }
+
+const versioned = ({ GhostDB }: Release, prefix: string, version: string | number | undefined) =>
+  GhostDB.forSchema(Schema.String, { prefix, ttl: "1 hour", expiry: "exact", version })
+
+/** The name of an automatic version is a hash of the schema, so it must be the same in every release. */
+const automatic = ({ GhostDB }: Release) =>
+  GhostDB.forSchema(Schema.Struct({ name: Schema.String, scores: Schema.Array(Schema.Number) }), {
+    prefix: "auto:",
+    expiry: "exact",
+    version: "auto"
+  })
+
+const versions = [undefined, 2, "next"] as const
+
+const loadVersions = (from: Release, prefix: string) =>
+  Effect.forEach(versions, (version) => versioned(from, prefix, version).getOrElse("1", Effect.succeed(`${version}`)))
+
+const getVersions = (from: Release, prefix: string) =>
+  Effect.forEach(versions, (version) => Effect.map(versioned(from, prefix, version).get("1"), Option.getOrNull))
+
+const absences = ({ GhostDB }: Release, prefix: string) =>
+  GhostDB.forSchema(User, { prefix, expiry: "exact", absenceTtl: "1 hour", tags: [prefix] })
+
+const staleStore = ({ GhostDB }: Release, prefix: string) =>
+  GhostDB.forSchema(User, {
+    prefix,
+    ttl: "1 hour",
+    expiry: "exact",
+    staleFor: "1 hour",
+    tags: [prefix],
+    clearable: true
+  })
+
+/** A value that was made stale is gone for `get`, and `getOrElse` serves it while the new one is loaded. */
+const madeStale = (prefix: string, end: (store: ReturnType<typeof staleStore>) => ReturnType<Kind["read"]>): Kind => ({
+  write: (from) => staleStore(from, prefix).getOrElse("1", Effect.succeed(ann)),
+  end: (from) => end(staleStore(from, prefix)),
+  read: (from) => Effect.all([staleStore(from, prefix).get("1"), staleStore(from, prefix).getOrElse("1", never)]),
+  expected: [Option.none(), ann]
+})
+
+const ownTags = ({ GhostDB }: Release) => GhostDB.forSchema(User, { prefix: "own:", expiry: "exact", tags: ["own"] })
+
+/** Each key has its place in the list as its value, so that two keys with one text are noticed. */
+const keysOf = <K, I>(name: string, key: Schema.Schema<K, I> & JsonEncoded<I>, keys: ReadonlyArray<K>): Kinds => {
+  const store = ({ GhostDB }: Release) => GhostDB.forSchema(Schema.Number, { prefix: `${name}:`, key })
+  return {
+    [`keys that are ${name}`]: {
+      write: (from) => Effect.forEach(keys, (key, at) => store(from).put(key, at)),
+      read: (from) => Effect.forEach(keys, (key) => store(from).getOrElse(key, never)),
+      expected: [...keys.keys()]
+    }
+  }
+}
+
+/** Each call has its place in the list as its result, as in {@link keysOf}. */
+const callsWith = <P extends ReadonlyArray<unknown>, I>(
+  name: string,
+  args: Schema.Schema<P, I> & JsonEncoded<I>,
+  calls: ReadonlyArray<NoInfer<P>>
+): Kinds => {
+  const cached = ({ GhostDB }: Release, result: Effect.Effect<number>) =>
+    GhostDB.cachedFunction(() => result, { args, schema: Schema.Number, prefix: `f(${name}):` })
+  return {
+    [`results of a function with ${name}`]: {
+      write: (from) => Effect.forEach(calls, (call, at) => cached(from, Effect.succeed(at))(...call)),
+      read: (from) => Effect.forEach(calls, (call) => cached(from, never)(...call)),
+      expected: [...calls.keys()]
+    }
+  }
+}
+
+class Point extends Schema.Class<Point>("Point")({ y: Schema.Number, x: Schema.Number }) {}
+class ById extends Schema.TaggedClass<ById>()("ById", { id: Schema.Number }) {}
+class ByName extends Schema.TaggedClass<ByName>()("ByName", { name: Schema.String }) {}
+const Query = Schema.Struct({ text: Schema.String, page: Schema.optional(Schema.Number) })
+
+class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number }> {}
+
+/** Asks for two names through a cached resolver. */
+const resolved = ({ GhostDB, Resolver }: Release, nameOf: (id: number) => Effect.Effect<string>) => {
+  const key = Schema.Struct({ id: Schema.Number })
+  const store = GhostDB.forSchema(Schema.String, { prefix: "resolved:", key, expiry: "exact", tags: ["resolved"] })
+  const source = RequestResolver.fromEffect(({ id }: NameOf) => nameOf(id))
+  const resolver = Resolver.cached(source, { store, key: ({ id }) => ({ id }), ttl: "1 hour" })
+  return Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { batching: true })
+}
+
+/** One release takes two of five tokens and the other one more. A token returns after a day. */
+const rateLimit = (algorithm: "fixed-window" | "token-bucket"): Kind => {
+  const take = (tokens: number) => (from: Release) =>
+    RateLimiter.RateLimiter.pipe(
+      Effect.flatMap((limiter) => limiter.consume({ algorithm, key: "ann", limit: 5, window: "5 days", tokens })),
+      Effect.map(({ remaining }) => remaining),
+      Effect.provide(from.RateLimiter.layer({ prefix: "a:b%" }))
+    )
+  return { write: take(2), end: take(1), read: take(0), expected: 2 }
+}
+
+const since7e3bb5f: Kinds = {
+  "versions of a value, side by side": {
+    write: (from) => loadVersions(from, "versions:"),
+    read: (from) => getVersions(from, "versions:"),
+    expected: ["undefined", "2", "next"]
+  },
+  "versions of a value, which a write of one has ended": {
+    write: (from) => loadVersions(from, "replaced:"),
+    end: (from) => versioned(from, "replaced:", 2).put("1", "new"),
+    read: (from) => getVersions(from, "replaced:"),
+    expected: [null, "new", null]
+  },
+  "a value with an automatic version": {
+    write: (from) => automatic(from).put("1", { name: "Ann", scores: [1] }),
+    read: (from) => automatic(from).getOrElse("1", never),
+    expected: { name: "Ann", scores: [1] }
+  },
+  "a remembered absence": {
+    write: (from) => absences(from, "absent:").getOrElseMany(["1", "2"], () => Effect.succeed([["2", ann]])),
+    read: (from) =>
+      Effect.map(
+        absences(from, "absent:").getOrElseMany(["1", "2"], () => never),
+        Object.fromEntries
+      ),
+    expected: { 2: ann }
+  },
+  "a remembered absence with an expired tag": {
+    write: (from) => absences(from, "arrived:").getOrElseMany(["1"], () => Effect.succeed([])),
+    end: ({ GhostDB }) => GhostDB.expireTags(["arrived:"]),
+    read: (from) =>
+      Effect.map(
+        absences(from, "arrived:").getOrElseMany(["1"], () => Effect.succeed([["1", ann]])),
+        Object.fromEntries
+      ),
+    expected: { 1: ann }
+  },
+  "a value that was made stale": madeStale("stale:", (store) => store.expire("1", { keepStale: true })),
+  "a value whose tag was made stale": madeStale("stale-tag:", (store) =>
+    store.expireTags(["stale-tag:"], { keepStale: true })
+  ),
+  "a value whose store was made stale": madeStale("stale-store:", (store) => store.expireAll({ keepStale: true })),
+  "a value whose tag was expired, and then made stale": {
+    write: (from) => staleStore(from, "ended:").put("1", ann),
+    end: ({ GhostDB }) =>
+      Effect.zipRight(GhostDB.expireTags(["ended:"]), GhostDB.expireTags(["ended:"], { keepStale: true })),
+    read: (from) => Effect.flip(staleStore(from, "ended:").getOrElse("1", Effect.fail("not served"))),
+    expected: "not served"
+  },
+  "values that were put with tags of their own": {
+    write: (from) =>
+      Effect.all([
+        ownTags(from).put("1", ann, { extraTags: ["own:ended"] }),
+        ownTags(from).put("2", ann, { tags: ["own:kept"] })
+      ]),
+    end: ({ GhostDB }) => GhostDB.expireTags(["own:ended"]),
+    read: (from) => Effect.all([ownTags(from).get("1"), ownTags(from).get("2")]),
+    expected: [Option.none(), Option.some(ann)]
+  },
+  "a value that was refreshed": {
+    write: (from) => exact(from).put("refreshed", { ...ann, name: "Bob" }),
+    end: (from) => exact(from).refresh("refreshed", Effect.succeed(ann)),
+    read: (from) => exact(from).getOrElse("refreshed", never),
+    expected: ann
+  },
+  "a key whose value is being loaded": {
+    // On Redis, the load leaves a claim under the key for as long as the scope is open.
+    write: (from) =>
+      Effect.gen(function* () {
+        const loading = yield* Deferred.make<void>()
+        const load = Effect.zipRight(Deferred.succeed(loading, undefined), Effect.never)
+        yield* Effect.forkScoped(plain(from).getOrElse("claimed", load))
+        yield* Deferred.await(loading)
+      }),
+    read: (from) => Effect.zipRight(plain(from).getOrElse("claimed", Effect.succeed(ann)), plain(from).get("claimed")),
+    expected: Option.some(ann)
+  },
+  "a value under a key that looks like one of the package's": {
+    write: ({ GhostDB }) => GhostDB.put("\u0001report:mine", 1),
+    read: ({ GhostDB }) => GhostDB.get("\u0001report:mine"),
+    expected: Option.some(1)
+  },
+  ...keysOf("strings", Schema.String, ["a", "é😀 :", "", "null", "true", '"a"', "[1]", "{", "\ud800"]),
+  ...keysOf("numbers", Schema.Number, [0, 7, -1.5, 1e21, Number.NaN, Infinity]),
+  ...keysOf("booleans or null", Schema.NullOr(Schema.Boolean), [true, false, null]),
+  ...keysOf("big integers", Schema.BigInt, [1n, 2n ** 64n]),
+  ...keysOf("dates", Schema.Date, [ann.since, new Date(0)]),
+  ...keysOf("tuples", Schema.Tuple(Schema.String, Schema.Number), [
+    ["a", 1],
+    ['a",1', 2]
+  ]),
+  ...keysOf("arrays", Schema.Array(Schema.Number), [[], [1, 2], [2, 1]]),
+  ...keysOf("structs", Schema.Struct({ z: Schema.String, a: Schema.Struct({ on: Schema.Date }) }), [
+    { z: "é", a: { on: ann.since } }
+  ]),
+  ...keysOf("structs with an optional member", Query, [{ text: "a" }, { text: "a", page: 2 }]),
+  ...keysOf("records", Schema.Record({ key: Schema.String, value: Schema.Number }), [{}, { b: 1, a: 2 }]),
+  ...keysOf("instances of a class", Point, [new Point({ x: 1, y: 2 }), new Point({ x: 2, y: 1 })]),
+  ...keysOf("of a union", Schema.Union(ById, ByName), [new ById({ id: 1 }), new ByName({ name: "1" })]),
+  ...keysOf("options", Schema.Option(Schema.Number), [Option.none(), Option.some(1)]),
+  ...callsWith("no argument", Schema.Tuple(), [[]]),
+  ...callsWith("a string", Schema.Tuple(Schema.String), [["a"], [""], ['é😀"']]),
+  ...callsWith("a string or a number", Schema.Tuple(Schema.Union(Schema.String, Schema.Number)), [["7"], [7]]),
+  ...callsWith("several arguments", Schema.Tuple(Schema.String, Schema.Number, Schema.NullOr(Schema.Boolean)), [
+    ["a", 1, true],
+    ["a", Number.NaN, null]
+  ]),
+  ...callsWith("an optional argument", Schema.Tuple(Schema.String, Schema.optionalElement(Schema.Number)), [
+    ["a"],
+    ["a", 1]
+  ]),
+  ...callsWith("any number of arguments", Schema.Tuple([Schema.String], Schema.Number), [["a"], ["a", 1, 2]]),
+  ...callsWith("a struct", Schema.Tuple(Query), [[{ text: "a" }], [{ page: 2, text: "a" }]]),
+  ...callsWith(
+    "a tuple and an array",
+    Schema.Tuple(Schema.Tuple(Schema.Number, Schema.Number), Schema.Array(Schema.String)),
+    [
+      [[1, 2], []],
+      [
+        [1, 2],
+        ["a", "b"]
+      ]
+    ]
+  ),
+  ...callsWith("a date and an instance", Schema.Tuple(Schema.Date, Point), [[ann.since, new Point({ x: 1, y: 2 })]]),
+  ...callsWith("a union", Schema.Tuple(Schema.Union(ById, ByName)), [
+    [new ById({ id: 1 })],
+    [new ByName({ name: "1" })]
+  ]),
+  ...callsWith("options", Schema.Tuple(Schema.Option(Schema.String), Schema.OptionFromNullOr(Schema.Number)), [
+    [Option.none(), Option.none()],
+    [Option.some("a"), Option.some(1)]
+  ]),
+  "results of a cached resolver": {
+    write: (from) => resolved(from, (id) => Effect.succeed(`user ${id}`)),
+    read: (from) => resolved(from, () => never),
+    expected: ["user 1", "user 2"]
+  },
+  "the count of a fixed window": rateLimit("fixed-window"),
+  "the count of a token bucket": rateLimit("token-bucket"),
+  "a report of stores": {
+    // The layer writes a report when it ends.
+    write: ({ GhostDB, Stats }) =>
+      GhostDB.forSchema(User, { prefix: "reported:" })
+        .getOrElse("1", Effect.succeed(ann))
+        .pipe(Effect.repeatN(2), Effect.provide(Stats.layer({ interval: "1 hour" }))),
+    read: ({ GhostDB, Reports }) =>
+      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
+        reports.flatMap(({ stores }) =>
+          stores.map(({ hits, loads, misses, store }) => ({ store, hits, misses, loads }))
+        )
+      ),
+    expected: [{ store: "reported", hits: 2, misses: 1, loads: 1 }]
+  }
+}
+
+/** The kinds of entries that a release stores, by its folder. */
+export const kindsOf = (release: string): Kinds => ({
+  ...ofAllReleases,
+  ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {})
+})

@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url"
 import { Effect, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
 import { inProcess } from "../support/clusters.js"
-import { kinds } from "./entries.js"
+import { kindsOf } from "./entries.js"
 import { load, nodesOf, type Place, redis } from "./releases.js"
 
 const folder = resolve(process.argv[2] ?? ".")
@@ -26,6 +26,7 @@ const modules = {
   Persistence: "adapters/Persistence.js",
   RateLimiter: "adapters/RateLimiter.js",
   Redis: "redis/Redis.js",
+  Reports: "cache/Reports.js",
   StandaloneNode: "server/StandaloneNode.js"
 }
 const others = Object.entries(modules).filter(([, file]) => existsSync(join(folder, "dist", file)))
@@ -50,7 +51,7 @@ const release = await load(name)
 const at = Date.UTC(2026, 0, 1)
 
 const record = (place: Effect.Effect<Place, never, Scope.Scope>) =>
-  Effect.forEach(Object.entries(kinds), ([name, { end = () => Effect.void, write }]) =>
+  Effect.forEach(Object.entries(kindsOf(name)), ([name, { end = () => Effect.void, write }]) =>
     Effect.gen(function* () {
       yield* TestClock.setTime(at)
       const { entries, join } = yield* place

@@ -6,6 +6,7 @@ import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as RateLimiter from "effect-ghostdb/RateLimiter"
 import * as Redis from "effect-ghostdb/Redis"
+import * as Reports from "../../src/cache/Reports.js"
 import { freePort, start } from "../redis/servers.js"
 import { host } from "../support/host.js"
 
@@ -15,13 +16,22 @@ export type Release = typeof current & {
   readonly Persistence: typeof Persistence
   readonly RateLimiter: typeof RateLimiter
   readonly Redis: typeof Redis
+  /** No entry point has this module. `ghostdb stores` and `ghostdb ui` read the reports of programs with it. */
+  readonly Reports: Pick<typeof Reports, "read">
 }
 
 /** The current sources. */
-export const sources: Release = { ...current, KeyValueStore, Persistence, RateLimiter, Redis }
+export const sources: Release = { ...current, KeyValueStore, Persistence, RateLimiter, Redis, Reports }
 
 /** The folders of the releases on record, the oldest first: a version and the commit from which it was built. */
 export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f"] as const
+
+/** The folder of a release on record. */
+export type ReleaseName = (typeof releases)[number]
+
+/** Whether a release has what came with `first`. A release that is not on record yet is the newest, and has all. */
+export const isSince = (first: ReleaseName, release: string): boolean =>
+  !releases.slice(0, releases.indexOf(first)).some((earlier) => earlier === release)
 
 /** The file with the code of a release. */
 export const fileOf = (release: string): string => new URL(`./${release}/package.mjs`, import.meta.url).href
