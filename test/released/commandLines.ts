@@ -50,7 +50,20 @@ export const accepted: ReadonlyArray<string> = [
   "serve --store redis://localhost:6379 --token s3cret --host 0.0.0.0 --port 0",
   "serve --store @/etc/ghostdb/store",
   "get a --header @headers.txt --header X-Tenant:a",
-  ...["5min", "5minutes", "2hours", "1week", "1day"].map((ttl) => `put a --ttl ${ttl}`)
+  ...["5min", "5minutes", "2hours", "1week", "1day"].map((ttl) => `put a --ttl ${ttl}`),
+  // Since 0.1.0-7e3bb5f.
+  `get user:7 --explain --prefix user: --json ${connecting}`,
+  `stores --json ${connecting}`,
+  "stores --prometheus",
+  "serve --store redis://localhost:6379 --prefix shop: --health-of-store --ca ca.pem",
+  "serve --store redis://10.0.0.1:26379 --sentinel main",
+  "version",
+  "-v",
+  "-V",
+  "--wizard",
+  "put --wizard",
+  "get a --log-level WARN",
+  "get a --json=true --string=false"
 ]
 
 /** Parses a command line, up to where the command would begin its work. */

@@ -6,20 +6,27 @@ import process from "node:process"
 import { Cause, Effect, Exit, Logger, LogLevel } from "effect"
 import { isInstalled } from "../redis/programs.js"
 import { freePort, start } from "../redis/servers.js"
-import { program } from "./0.1.0-61ab8d7/program.js"
-import * as later from "./0.1.0-450521b/program.js"
+import * as third from "./0.1.0-7e3bb5f/program.js"
+import * as first from "./0.1.0-61ab8d7/program.js"
+import * as second from "./0.1.0-450521b/program.js"
 import { missing, record } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
+import type { ReleaseName } from "./releases.js"
 import { unansweredRoutes } from "./routes.js"
 
-const redis = Effect.scoped(
-  Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) => later.onRedis(`redis://127.0.0.1:${port}`))
-)
+/** Runs a part of a program on a Redis server of its own, if the machine has that. */
+const withRedis = (part: (url: string) => Effect.Effect<void, unknown>) =>
+  isInstalled
+    ? Effect.scoped(Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) => part(`redis://127.0.0.1:${port}`)))
+    : Effect.void
 
-const programs = {
-  "0.1.0-61ab8d7": program,
-  "0.1.0-450521b": isInstalled ? Effect.zipRight(later.program, redis) : later.program
+const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
+  "0.1.0-61ab8d7": first.program,
+  "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
+  "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis))
 }
+
+if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")
 
 const broken = Effect.forEach(Object.entries(programs), ([release, program]) =>
   program.pipe(

@@ -52,7 +52,7 @@ describe("the record of a release", () => {
     assert.match(found[0]?.reason ?? "", /has no exported member '?Vanished/)
   })
 
-  it.live("names a command line that is refused, and a route that is gone", () =>
+  it.live("names a command line that is refused, a route that is gone, and output that is lost", () =>
     Effect.gen(function* () {
       const lines = yield* refused(["ping --watch --vanished", "serve --dialect vanished", "vanished", "ping --watch"])
       assert.deepStrictEqual(
@@ -64,14 +64,19 @@ describe("the record of a release", () => {
         nodes: { v1: vanished, v2: vanished, raft: [] },
         page: [...vanished, ["lookup", { key: "a" }, '"found":false']],
         production: { open: [["metrics", "GET", ""]], token: [...vanished, ["metrics", "GET", "ghostdb_entries "]] },
-        gateway: { open: [["ping", {}, "Pong!"]], token: vanished }
+        gateway: { open: [["ping", {}, "Pong!"]], token: vanished },
+        outputs: [
+          ["stores --json", ['"hits":', '"vanished":']],
+          ["ring --json", ['"replicas":17'], { GHOSTDB_VANISHED: "17" }]
+        ]
       })
       assert.deepStrictEqual(
         routes.map(({ name }) => name),
         [
           ...["a v1 node", "a v2 node", "ghostdb ui"].map((server) => `/vanished of ${server}`),
           ...["/metrics of a node for production", "/vanished of a node for production"],
-          ...["/ping of a gateway", "/vanished of a gateway"]
+          ...["/ping of a gateway", "/vanished of a gateway"],
+          ...["ghostdb stores --json", "GHOSTDB_VANISHED ghostdb ring --json"]
         ]
       )
     })

@@ -1,15 +1,16 @@
 /**
  * Requests that the servers of releases answered: an embedded node in each dialect, a node for production, a gateway, and the page
- * of `ghostdb ui`.
+ * of `ghostdb ui`. The commands that scripts read, and the variables of their environment, are here too.
  */
-import { execFileSync, spawn } from "node:child_process"
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
-import { join } from "node:path"
+import { execFile, execFileSync, spawn } from "node:child_process"
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs"
+import { dirname, join } from "node:path"
 import process from "node:process"
 import { createInterface } from "node:readline"
 import type { Scope } from "effect"
-import { Effect, Schedule } from "effect"
-import { type Dialect, Gateway, GhostDBTest, NodeServer } from "effect-ghostdb"
+import { Effect, Layer, Schedule, Schema } from "effect"
+import { Client, type Dialect, Gateway, GhostDB, GhostDBTest, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
+import * as Reports from "../../src/cache/Reports.js"
 import { root } from "../support/compiler.js"
 import type { Missing } from "./check.js"
 
@@ -28,6 +29,45 @@ const gobj = (dialect: "v2" | "raft", TTL: number | string): ReadonlyArray<Route
   dialect === "v2" ? ["getAppMetrics", {}, '"Status":1'] : ["getLeader", {}, '"Message":"127.0.0.1:']
 ]
 
+type OwnDialect = "v1" | "v2"
+
+const entry = (dialect: OwnDialect, Key: string, members: object = {}) => {
+  const own = { Key, Value: "1", TTL: -1 }
+  return { ...(dialect === "v1" ? own : { Gobj: own }), ...members }
+}
+
+const stored = { v1: '"Value":"1"', v2: '"Message":"STORED"' }
+
+/** What nodes add to the protocol since 0.1.0-7e3bb5f. Clients of that release send it to every later node. */
+const added = (dialect: OwnDialect): ReadonlyArray<Route> => [
+  ["handover", { Known: 60_000 }, '"IsBehind":false'],
+  ["ping", { Replaces: true }, '"Replaces":true'],
+  ["ping", { Replaces: true, Fence: "" }, '"Fence":"'],
+  ["get", entry(dialect, "b", { Fence: "" }), '"Fence":"'],
+  ["put", entry(dialect, "b", { Fence: "broken" }), "NOT_STORED"],
+  ["put", entry(dialect, "b", { Fence: "" }), stored[dialect]],
+  ["locate", { Key: "b" }, '"KeptFor":null'],
+  ["ping", { Writes: null }, '"Next":"'],
+  ...['"Next":"', '"More":false', '"Owed":[]', '"Keys":null'].map((part): Route => ["writes", { After: "" }, part]),
+  ["handover", { Written: ["b"] }, '"IsBehind":false'],
+  ["get", entry(dialect, "b"), "CACHE_MISS"]
+]
+
+/**
+ * A node stands in for an owner until that returns. The owner's address is only a name to it. A node for production
+ * is not asked, because its first term is the time of its start instead of 0.
+ */
+const standingIn = (dialect: OwnDialect): ReadonlyArray<Route> => {
+  const owner = "owner.example:7991"
+  const request = entry(dialect, "c", { Fence: "", Absent: `${owner} 0` })
+  return [
+    ["put", request, stored[dialect]],
+    ["handover", { Owner: owner, IsBack: true }, '"Written":["c"]'],
+    ["get", request, `{"Returned":"${owner} `],
+    ["handover", { Told: owner, Id: 1 }, '"IsBehind":false']
+  ]
+}
+
 /** The routes of a node, in an order in which they can be asked. */
 export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
   v1: [
@@ -38,10 +78,16 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ["flush", {}, '"Message":"FLUSH"'],
     ["ping", {}, ""],
     ["getSnitchMetrics", {}, '"Message":'],
-    ["getWatchdogMetrics", {}, '"Message":']
+    ["getWatchdogMetrics", {}, '"Message":'],
+    ...added("v1"),
+    ...standingIn("v1")
   ],
-  v2: gobj("v2", -1),
-  raft: gobj("raft", "-1")
+  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2")],
+  raft: [
+    ...gobj("raft", "-1"),
+    ["put", { Gobj: { Key: "b", Value: 1, TTL: "-1" } }, '"Message":"STORED"'],
+    ["locate", { Key: "b" }, '"KeptFor":null']
+  ]
 }
 
 /** The routes of the page, below its address. */
@@ -52,6 +98,7 @@ export const page: ReadonlyArray<Route> = [
   ["put", { key: "a", value: '{"b":1}', ttl: "60" }, '"result":"STORED"'],
   ["lookup", { key: "a" }, '"found":true'],
   ["delete", { key: "a" }, '"result":"REMOVED"'],
+  ["stores", {}, '"store":"user"'],
   ["flush", {}, '"result":"FLUSHED"']
 ]
 
@@ -63,7 +110,9 @@ const metrics = [
   ...["refused_requests_total", "requests_total", "get_requests_total", "put_requests_total", "add_requests_total"],
   ...["delete_requests_total", "flush_requests_total", "cache_misses_total", "stored_total", "not_stored_total"],
   ...["removed_total", "not_found_total", "snapshot_timestamp_seconds", "snapshot_duration_seconds"],
-  ...["failed_snapshots_total", "start_timestamp_seconds"]
+  ...["failed_snapshots_total", "start_timestamp_seconds"],
+  // Since 0.1.0-7e3bb5f.
+  ...["evictions_total", "refused_tokens_total", "snapshot_bytes"]
 ]
 
 /** The routes of a node with a token: some need none. */
@@ -72,12 +121,60 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
   token: [
     ...gobj("v2", -1),
     ["ping", {}, "server: effect-ghostdb/"],
-    ...metrics.map((name): Route => ["metrics", "GET", `\nghostdb_${name} `])
+    ...metrics.map((name): Route => ["metrics", "GET", `\nghostdb_${name} `]),
+    ["metrics", "GET", '\nghostdb_build_info{version="'],
+    ...added("v2")
   ]
 }
 
 /** The routes of a gateway with a token. */
-export const gateway: typeof production = { open: [health], token: gobj("v2", -1) }
+export const gateway: typeof production = {
+  open: [health],
+  token: [
+    ...gobj("v2", -1),
+    ["ping", { Replaces: true, Fence: "" }, '"Fence":"by key"'],
+    ["handover", {}, '"IsBehind":false'],
+    ["handover", { Keys: ["b"], IsExact: false }, '"Fences":["'],
+    ["get", { Gobj: { Key: "b" }, Fence: "" }, '"Fence":"'],
+    ["put", { Gobj: { Key: "b", Value: 1, TTL: -1 }, Fence: "broken" }, "NOT_STORED"],
+    // Nodes in memory do not tell the gateway how long they keep an entry, but Redis does in the release's program.
+    ["locate", { Key: "b" }, "\n{}"]
+  ]
+}
+
+/** A command line, parts of what it prints, and the variables of its environment. */
+export type Output = readonly [line: string, parts: ReadonlyArray<string>, variables?: Readonly<Record<string, string>>]
+
+const members = (...names: ReadonlyArray<string>) => names.map((name) => `"${name}":`)
+
+/** What commands print about a node on which a program has left an entry of its store `user`, and a report. */
+export const outputs: ReadonlyArray<Output> = [
+  [
+    "stores --json",
+    [
+      '"store":"user"',
+      ...members("hits", "misses", "loads", "loadMillis", "savedMillis", "reloads", "unchanged"),
+      ...members("processes", "conclusion")
+    ]
+  ],
+  [
+    "stores --prometheus",
+    ["hits", "misses", "loads", "load_time", "time_saved", "reloads", "unchanged"].map(
+      (name) => `\nghostdb_client_store_${name}_total{store="user",process="`
+    )
+  ],
+  [
+    "get user:7 --explain --json",
+    [
+      ...['"found":true', '"kind":"value"', '"state":"ended"', '"tag":"users"', '"value":"Ann"'],
+      ...members("key", "node", "replicated", "standsInFor", "server", "entries"),
+      ...members("version", "ageMillis", "leftMillis", "tags", "endedBy", "at", "keepsStale")
+    ]
+  ],
+  ["ring --json", ['"replicas":17'], { GHOSTDB_REPLICAS: "17" }],
+  // The complaint about the file shows that the command has looked for it.
+  ["size", ["no-such-authority.pem"], { GHOSTDB_CA: "no-such-authority.pem" }]
+]
 
 /** What is wrong with the answer, or undefined. Reads no more than it needs: a stream of events does not end. */
 const ask = async (url: string, [, request, answer]: Route, token?: string): Promise<string | undefined> => {
@@ -149,9 +246,51 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
     })
   })
 
+/** Starts a node on which a program has left an entry with an expired tag, and a report. Gives its address. */
+const usedNode = Effect.gen(function* () {
+  const { address } = yield* NodeServer.make({ port: 0 })
+  const users = GhostDB.forSchema(Schema.String, { prefix: "user:", expiry: "exact", tags: ["users"] })
+  const client = Client.layer({ nodes: [address], attemptTimeout: "1 minute", deadline: "2 minutes" })
+  yield* Effect.gen(function* () {
+    yield* users.getOrElse("7", Effect.succeed("Ann"))
+    yield* GhostDB.expireTags(["users"])
+    const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
+    yield* isReported.pipe(
+      Effect.repeat({ until: (is) => is, schedule: Schedule.spaced("20 millis") }),
+      Effect.timeoutOption("30 seconds"),
+      Effect.provide(Stats.layer({ interval: "20 millis" }))
+    )
+  }).pipe(Effect.provide(Layer.provide(client, SocketTransport.layer)))
+  return address
+})
+
+/** The commands that no longer print what they did. */
+const unprinted = (main: string, outputs: ReadonlyArray<Output>) =>
+  Effect.gen(function* () {
+    const connection = ["--nodes", yield* usedNode, "--timeout", "1m"]
+    const missing: Array<Missing> = []
+    for (const [line, parts, variables = {}] of outputs) {
+      const text = yield* Effect.async<string>((resume) => {
+        const args = [main, ...line.split(" "), ...connection]
+        const env = { ...process.env, ...variables }
+        execFile(process.execPath, args, { env }, (_, stdout, stderr) => resume(Effect.succeed(stdout + stderr)))
+      })
+      const lost = parts.filter((part) => !text.includes(part))
+      const name = [...Object.keys(variables), "ghostdb", line].join(" ")
+      if (lost.length > 0) missing.push({ name, reason: `without ${lost.join(", ")}: ${text.slice(0, 400)}` })
+    }
+    return missing
+  })
+
+/** Operators import the dashboard from its place beside the command. */
+const missingDashboard = (main: string): ReadonlyArray<Missing> =>
+  existsSync(join(dirname(main), "grafana-dashboard.json"))
+    ? []
+    : [{ name: "dist/cli/grafana-dashboard.json", reason: "the build does not write it" }]
+
 const unansweredByPage = (main: string, routes: ReadonlyArray<Route>) =>
   Effect.gen(function* () {
-    const { address } = yield* NodeServer.make({ port: 0 })
+    const address = yield* usedNode
     return yield* unanswered("ghostdb ui", yield* start(main, ["ui", "--write", "--nodes", address]), routes)
   })
 
@@ -192,7 +331,7 @@ const unansweredByGateway = ({ open, token: needToken }: typeof gateway) =>
     ]
   }).pipe(Effect.provide(GhostDBTest))
 
-const all = { nodes, page, production, gateway }
+const all = { nodes, page, production, gateway, outputs }
 
 /** The requests that the current servers do not answer as before. */
 export const unansweredRoutes = (asked: typeof all = all): Effect.Effect<ReadonlyArray<Missing>, unknown> =>
@@ -203,7 +342,9 @@ export const unansweredRoutes = (asked: typeof all = all): Effect.Effect<Readonl
       unansweredByNode("raft", asked.nodes.raft),
       unansweredByPage(main, asked.page),
       unansweredByProduction(main, asked.production),
-      unansweredByGateway(asked.gateway)
+      unansweredByGateway(asked.gateway),
+      unprinted(main, asked.outputs),
+      Effect.sync(() => missingDashboard(main))
     ])
   ).pipe(
     Effect.scoped,

@@ -74,7 +74,7 @@ for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
   else if (dirname(path) === "examples") programs.set(name, text)
 }
 const surface = Surface.make(target)
-for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b"]) {
+for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f"]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
   deepStrictEqual(problems, [])
