@@ -31,7 +31,7 @@ export interface Cluster
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
    * An idle connection to the node was closed. A restart of the node would now go unnoticed, so it is asked again
-   * whether it leads.
+   * whether it leads, and for fences.
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to those that are not in it. */
@@ -66,8 +66,9 @@ export const make = Effect.fnUntraced(function* (
     ...suspicion,
     delay,
     ...(yield* StandIns.make(ref, connections, settings)),
-    disconnected: (node) => ref.update((self) => ClusterState.disconnected(self, node)),
-    unwatched: (node) => ref.update((self) => ClusterState.leaderLost(self, node)),
+    disconnected: (node) =>
+      ref.update((self) => ClusterState.disconnected(ClusterState.mayBeUpgraded(self, node), node)),
+    unwatched: (node) => ref.update((self) => ClusterState.leaderLost(ClusterState.mayBeUpgraded(self, node), node)),
     reload: Effect.fnUntraced(function* (nodes) {
       const { after, before } = yield* ref.update((self, now) => ClusterState.reloaded(self, nodes, { dialect, now }))
       for (const node of after.nodes.removedSince(before.nodes)) yield* connections.release(node)

@@ -235,6 +235,18 @@ const updateReset = (self: ClusterState, previous: NodeState, next: NodeState): 
 }
 
 /**
+ * The connection to the node has ended, so an upgrade of it may go unnoticed. If it had no fences, requests ask for
+ * them again: a server without fences ignores that.
+ */
+export const mayBeUpgraded = (self: ClusterState, node: string): ClusterState => {
+  const state = self.nodes.get(node)
+  // A dead node is greeted when it returns.
+  if (state?.fences !== false || state.death !== undefined) return self
+  const { fences: _, ...unknown } = state
+  return update(self, state, unknown)
+}
+
+/**
  * A connection to the node was lost, refused or reset, or the node did not answer. A raft member may have been
  * restarted empty: it no longer counts as the leader until it confirms that.
  */
