@@ -11,6 +11,7 @@ import * as SynchronizedRef from "effect/SynchronizedRef"
 import { format } from "../model/NodeAddress.js"
 import type { JsonText } from "../model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
+import * as Drops from "./node/Drops.js"
 import type { Listener } from "./production/Listener.js"
 import * as RaftGroup from "./RaftGroup.js"
 
@@ -126,8 +127,10 @@ export const make = (options: NodeServerOptions = {}): Effect.Effect<NodeServer,
 const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError, Scope.Scope> =>
   Effect.gen(function* () {
     const { host = defaultHost, port: wantedPort = 0, tls } = options
+    let address = format(host, wantedPort)
+    const drops = yield* Drops.make(() => address)
     const node = yield* Effect.acquireRelease(
-      CacheNode.make({ ...options, raftHost: options.raftHost ?? host }),
+      CacheNode.make({ ...options, raftHost: options.raftHost ?? host, onDrop: drops.report }),
       ({ leave }) => leave
     )
     // Looked up once: the fiber runtime costs more than the whole command.
@@ -148,9 +151,10 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
       stopListening
     )
     const port = Option.match(yield* SynchronizedRef.get(current), { onNone: () => wantedPort, onSome: (_) => _.port })
+    address = format(host, port)
 
     return {
-      address: format(host, port),
+      address,
       port,
       node,
       // Stop the node first: waiting for the connections would delay its raft cluster's election.

@@ -13,6 +13,7 @@ import { format } from "../model/NodeAddress.js"
 import type { JsonText } from "../model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
 import { ServeError } from "./NodeServer.js"
+import * as Drops from "./node/Drops.js"
 import { memoryUsage } from "./node/NodeMetrics.js"
 import { type Answer, FoundReply } from "./node/ServerDialect.js"
 import * as Access from "./production/Access.js"
@@ -133,6 +134,8 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     const clock = yield* Effect.clock
     const startedAt = clock.unsafeCurrentTimeMillis()
     const entries = new OffHeapKeyspace({ keyspaceSize: options.entries, maxMemory: entryBytes })
+    let address = format(host, port)
+    const drops = yield* Drops.make(() => address)
     const snapshot =
       options.snapshot === undefined
         ? undefined
@@ -141,14 +144,16 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
             entries,
             dialect,
             host,
-            interval: options.snapshotInterval
+            interval: options.snapshotInterval,
+            onDrop: drops.report
           })
     const node = yield* CacheNode.make({
       dialect,
       metricsInterval,
       makeEntries: () => entries,
       past: snapshot?.past ?? { since: startedAt, standsInSince: startedAt },
-      log: snapshot?.log
+      log: snapshot?.log,
+      onDrop: drops.report
     })
     let credentials: Credentials = options
     let access = Access.bearer(credentials.tokens)
@@ -168,6 +173,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       startedAt,
       entries: entries.length,
       evictions: entries.evictions,
+      drops: drops.counts(),
       entryBytes: entries.taken,
       maxEntryBytes: entryBytes,
       processBytes: memoryUsage()?.rss,
@@ -189,11 +195,12 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       (listener) =>
         Effect.zipRight(Effect.timeoutOption(Effect.interruptible(listener.drain), drainTime), listener.close)
     ).pipe(Effect.mapError((cause) => new ServeError({ host, port, cause })))
+    address = format(host, listener.port)
     yield* Effect.forkScoped(lookAfter(listener, entries))
     yield* Effect.forkScoped(reportCertificates(() => credentials))
     if (snapshot !== undefined) yield* snapshot.begin(node.unsafePast)
     return {
-      address: format(host, listener.port),
+      address,
       port: listener.port,
       renew: (next) =>
         Effect.try({

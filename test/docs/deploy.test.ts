@@ -32,6 +32,10 @@ describe("the files in examples/deploy", () => {
     expect(mebibytes(limit)).toBeGreaterThanOrEqual(256 + (9 / 8) * mebibytes(/--memory[", ]+(\d+)(\w)/))
   })
 
+  it("let a node see the boot id, by which it keeps its entries when it is killed", () => {
+    expect(read("examples/deploy/ghostdb.service")).not.toMatch(/^ProcSubset=pid/m)
+  })
+
   it.effect("spell the nodes as the page does", () =>
     Effect.gen(function* () {
       const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S+\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []

@@ -26,7 +26,14 @@ const start = (file: string, host: string) =>
     const log = recorder()
     const entries = new OffHeapKeyspace({ keyspaceSize: 100, maxMemory: 2 ** 20 })
     const scope = yield* Scope.make()
-    const made = NodeSnapshot.make({ file, entries, dialect: "v2", host, interval: Duration.minutes(5) })
+    const made = NodeSnapshot.make({
+      file,
+      entries,
+      dialect: "v2",
+      host,
+      interval: Duration.minutes(5),
+      onDrop: () => {}
+    })
     const snapshot = yield* Effect.provide(Scope.extend(made, scope), log.layer)
     const found = entries.use("name", 0)
     const value = found === undefined ? undefined : String(found.value)

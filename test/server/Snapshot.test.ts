@@ -58,7 +58,7 @@ describe("a snapshot", () => {
       const written = yield* Snapshot.write(file, source, "v2", { nodes: ["a"] })
       expect(written).toEqual({ entries: 301, bytes: statSync(file).size })
       const all = yield* read(file)
-      expect(all.restored).toEqual({ entries: 301, problem: undefined, nodes: ["a"] })
+      expect(all.restored).toEqual({ entries: 301, outdated: 0, unread: 0, problem: undefined, nodes: ["a"] })
       expect(contents(all.entries)).toEqual(contents(source))
       const later = yield* read(file, 5000)
       expect(later.restored).toMatchObject({ entries: 201, problem: undefined })
@@ -95,6 +95,7 @@ describe("a snapshot", () => {
         expect(restored?.problem, what).toBeTypeOf("string")
         expect(restored?.entries, what).toBe(entries.length)
         expect(entries.length, what).toBeGreaterThanOrEqual(least)
+        if (least > 0) expect(restored?.unread, what).toBe(source.length - entries.length)
         expect(contents(entries).every(([key, value]) => original.get(key) === value)).toBe(true)
       })
       for (const length of [0, 5, 8, 12, 40, 1_500_000, bytes.length - 1]) {
@@ -154,6 +155,8 @@ describe("a snapshot", () => {
       expect(yield* as("c")).toMatchObject({ entries: 300, problem: undefined })
       expect(yield* as("b")).toEqual({
         entries: 0,
+        outdated: 0,
+        unread: undefined,
         problem: "it has the entries of another node, a",
         nodes: ["a", "b"]
       })
@@ -164,7 +167,11 @@ describe("a snapshot", () => {
     Effect.gen(function* () {
       const file = newFile()
       yield* Snapshot.write(file, filled(), "v1")
-      expect((yield* read(file)).restored).toMatchObject({ entries: 0, problem: "its values are not those of v2" })
+      expect((yield* read(file)).restored).toMatchObject({
+        entries: 0,
+        unread: 300,
+        problem: "its values are not those of v2"
+      })
     })
   )
 })

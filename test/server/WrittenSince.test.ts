@@ -1,11 +1,20 @@
+import { randomUUID } from "node:crypto"
 import { cpSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Exit, Scope, TestClock } from "effect"
+import { setImmediate } from "node:timers/promises"
+import { afterEach, beforeEach, describe, expect, it } from "@effect/vitest"
+import { Duration, Effect, Exit, Logger, LogLevel, Scope, TestClock } from "effect"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import * as Machine from "../support/Machine.js"
+
+let machine: Machine.Machine
+beforeEach(() => {
+  machine = Machine.simulate()
+})
+afterEach(() => machine.restore())
 
 const newFolder = () => mkdtempSync(join(tmpdir(), "ghostdb-"))
 
@@ -14,13 +23,17 @@ const start = (folder: string) =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
     const entries = new OffHeapKeyspace({ keyspaceSize: 100_000, maxMemory: 2 ** 22 })
+    const drops: Record<string, number> = {}
     const snapshot = yield* Scope.extend(
       NodeSnapshot.make({
         file: join(folder, "1.snapshot"),
         entries,
         dialect: "v2",
         host: "a",
-        interval: Duration.minutes(5)
+        interval: Duration.minutes(5),
+        onDrop: (reason, entries) => {
+          if (entries > 0) drops[reason] = entries
+        }
       }),
       scope
     )
@@ -30,7 +43,7 @@ const start = (folder: string) =>
     const send = (command: string, Key: string, Value?: unknown) =>
       node.handle(command, JSON.stringify({ Gobj: { Key, Value, TTL: -1 } }))
     const keys = Effect.map(node.entries, (entries) => entries.map(({ key, value }) => [key, JSON.parse(value)]).sort())
-    return { past, send, keys, flush: node.handle("flush", "{}"), stop: Scope.close(scope, Exit.void) }
+    return { drops, snapshot, past, send, keys, flush: node.handle("flush", "{}"), stop: Scope.close(scope, Exit.void) }
   })
 
 /** What is left if the node is killed now. */
@@ -65,6 +78,7 @@ describe("a node that was killed", () => {
       yield* node.send("put", "b", "new")
       const again = yield* start(killed(folder))
       expect(yield* again.keys).toEqual([["c", 3]])
+      expect(again.drops).toEqual({ written_since_snapshot: 2 })
       yield* node.stop
       expect(yield* (yield* start(folder)).keys).toEqual([
         ["b", "new"],
@@ -93,7 +107,7 @@ describe("a node that was killed", () => {
       yield* node.send("delete", "b")
       const half = killed(folder)
       while (readFileSync(join(folder, "1.snapshot")).equals(before)) {
-        yield* Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
+        yield* Effect.promise(() => setImmediate())
       }
       yield* node.send("delete", "c")
       expect(yield* (yield* start(half)).keys).toEqual([["c", 3]])
@@ -106,13 +120,29 @@ describe("a node that was killed", () => {
     Effect.gen(function* () {
       const folder = yield* ended(entries)
       const node = yield* start(folder)
-      const other = killed(folder)
-      const [written = ""] = readdirSync(other).filter((name) => name.endsWith(".written"))
-      const bytes = readFileSync(join(other, written))
-      writeFileSync(join(other, written), bytes.fill(7, 16, 32))
-      expect(yield* (yield* start(other)).keys).toEqual([])
+      const beforeFlush = killed(folder)
       yield* node.flush
-      expect(yield* (yield* start(killed(folder))).keys).toEqual([])
+      const flushed = yield* start(killed(folder))
+      expect([yield* flushed.keys, flushed.drops]).toEqual([[], { written_since_snapshot: 3 }])
+      machine.bootId = `${randomUUID()}\n`
+      const rebooted = yield* start(beforeFlush)
+      expect([yield* rebooted.keys, rebooted.drops]).toEqual([[], { record_lost: 3 }])
+      // The second run of this boot has no better record than the first.
+      const again = yield* start(killed(beforeFlush))
+      expect([yield* again.keys, again.drops]).toEqual([[], { record_lost: 3 }])
+    })
+  )
+
+  it.effect("uses no entry of a snapshot whose first block is damaged, since that block names the record", () =>
+    Effect.gen(function* () {
+      const folder = yield* ended(entries)
+      yield* (yield* start(folder)).send("delete", "a")
+      const left = killed(folder)
+      writeFileSync(join(left, "1.snapshot"), readFileSync(join(left, "1.snapshot")).fill(0, 30, 31))
+      const again = yield* Logger.withMinimumLogLevel(start(left), LogLevel.None)
+      expect([yield* again.keys, again.drops]).toEqual([[], { snapshot_unreadable: 3 }])
+      expect(readdirSync(left)).toContain("1.snapshot.unread")
+      expect(readdirSync(left)).not.toContain("1.snapshot")
     })
   )
 
@@ -128,6 +158,66 @@ describe("a node that was killed", () => {
       yield* TestClock.adjust("1 minute")
       expect((yield* start(before)).past).toMatchObject({ since: 0, standsInSince: 120_000 })
       expect((yield* start(killed(folder))).past).toMatchObject({ since: 120_000 })
+    })
+  )
+})
+
+describe.each([
+  ["hides the boot id", undefined],
+  ["has an empty boot id", ""],
+  ["has a boot id of zeros", "00000000-0000-0000-0000-000000000000\n"]
+])("on a system that %s, a node", (_, bootId) => {
+  it.effect("that was killed starts empty, since the machine may have restarted", () =>
+    Effect.gen(function* () {
+      machine.bootId = bootId
+      const folder = yield* ended(entries)
+      yield* start(folder)
+      const again = yield* start(killed(folder))
+      expect([yield* again.keys, again.drops]).toEqual([[], { record_lost: 3 }])
+    })
+  )
+
+  it.effect("that was stopped cleanly keeps its entries, time after time", () =>
+    Effect.gen(function* () {
+      machine.bootId = bootId
+      const folder = yield* ended(entries)
+      const node = yield* start(folder)
+      yield* node.send("delete", "a")
+      yield* TestClock.adjust("5 minutes")
+      yield* node.stop
+      const again = yield* start(folder)
+      expect([yield* again.keys, again.drops]).toEqual([entries.slice(1), {}])
+    })
+  )
+})
+
+describe("after a loss of power, a node", () => {
+  it.effect("has its entries if it had been stopped cleanly", () =>
+    Effect.gen(function* () {
+      const folder = yield* ended(entries)
+      expect(yield* (yield* start(machine.losePower(folder))).keys).toEqual(entries)
+    })
+  )
+
+  it.effect("does not take the snapshot that it started from for that of a clean stop", () =>
+    Effect.gen(function* () {
+      const folder = yield* ended(entries)
+      yield* (yield* start(folder)).send("delete", "a")
+      const again = yield* start(machine.losePower(folder))
+      expect([yield* again.keys, again.drops]).toEqual([[], { record_lost: 3 }])
+    })
+  )
+
+  it.effect("does not take a snapshot that it wrote while it ran for that of a clean stop", () =>
+    Effect.gen(function* () {
+      const folder = newFolder()
+      const node = yield* start(folder)
+      yield* node.send("put", "a", 1)
+      yield* TestClock.adjust("5 minutes")
+      while (node.snapshot.figures().at === undefined) yield* Effect.promise(() => setImmediate())
+      yield* node.send("delete", "a")
+      const again = yield* start(machine.losePower(folder))
+      expect([yield* again.keys, again.drops]).toEqual([[], { record_lost: 1 }])
     })
   )
 })

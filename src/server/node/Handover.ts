@@ -9,6 +9,7 @@ import type { Dialect } from "../../model/Dialect.js"
 import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
 import { Absences, keptForOthers } from "./Absences.js"
+import type { OnDrop, Reason } from "./Drops.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace, Write } from "./Keyspace.js"
 import type { RecentWrites } from "./RecentWrites.js"
@@ -20,7 +21,7 @@ export interface Past {
   readonly since: number
   /** See `Fences`; absent if it may have lost a stamp. */
   readonly era?: string | undefined
-  /** When it stopped; absent if it starts without entries. */
+  /** When it stopped. Without this time, no lost stand-in empties the node: see `NodeSnapshot`. */
   readonly until?: number | undefined
   /** Since when it knows what it has written for others. */
   readonly standsInSince: number
@@ -73,6 +74,7 @@ export class Handover {
     private readonly fences: Fences,
     private readonly writes: RecentWrites,
     private readonly dialect: Dialect,
+    private readonly onDrop: OnDrop,
     private past: Past,
     public isSettled: boolean
   ) {}
@@ -101,9 +103,12 @@ export class Handover {
     if (typeof Told === "string") {
       this.absences.told(Told, Number(Id))
       this.writes.release()
-    } else if (Written === null) this.forgetAll(now)
-    else if (Array.isArray(Written)) for (const key of Written) this.forget(String(key), now)
-    else if (typeof Known === "number") this.settle(now - Known, leftAt, now)
+    } else if (Written === null) this.forgetAll("all_written_while_away", now)
+    else if (Array.isArray(Written)) {
+      let dropped = 0
+      for (const key of Written) if (this.forget(String(key), now)) dropped++
+      this.onDrop("written_while_away", dropped)
+    } else if (typeof Known === "number") this.settle(now - Known, leftAt, now)
     return replyWith({ IsBehind: this.isBehind(leftAt) })
   }
 
@@ -131,7 +136,7 @@ export class Handover {
   private settle(knownSince: number, leftAt: number | undefined, now: number): void {
     if (!this.isBehind(leftAt)) return
     // Whoever served its keys then may have forgotten what was written.
-    if (knownSince > ((this.isSettled ? leftAt : this.past.until) ?? now)) this.forgetAll(now)
+    if (knownSince > ((this.isSettled ? leftAt : this.past.until) ?? now)) this.forgetAll("stand_in_lost", now)
     this.forget(keptForOthers, now)
     this.past = { ...this.past, until: undefined }
     this.isSettled = true
@@ -146,19 +151,22 @@ export class Handover {
     return { _tag: "Put", key, entry: { value, expiresAt: Infinity } }
   }
 
-  /** A key was written elsewhere. */
-  private forget(key: string, now: number): void {
+  /** A key was written elsewhere. Returns whether an entry was dropped. */
+  private forget(key: string, now: number): boolean {
     this.fences.written(key, isStamp(key))
     if (key === keptForOthers) {
       this.absences.wasAway(now)
       this.writes.allWritten()
-    } else {
-      this.entries.apply(isStamp(key) ? this.nextStamp(key, now) : { _tag: "Delete", key }, now)
-      this.writes.written(key, now)
+      return false
     }
+    const write: Write = isStamp(key) ? this.nextStamp(key, now) : { _tag: "Delete", key }
+    const isDone = this.entries.apply(write, now)
+    this.writes.written(key, now)
+    return isDone && write._tag === "Delete"
   }
 
-  private forgetAll(now: number): void {
+  private forgetAll(reason: Reason, now: number): void {
+    this.onDrop(reason, this.entries.size(now))
     this.fences.flushed()
     this.writes.allWritten()
     this.fences.lostStamps(now)

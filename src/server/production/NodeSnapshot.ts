@@ -12,8 +12,10 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../../model/Dialect.js"
+import type { OnDrop } from "../node/Drops.js"
 import type { WriteLog } from "../node/Fences.js"
 import type { Past } from "../node/Handover.js"
+import * as Folders from "./Folders.js"
 import type { OffHeapKeyspace } from "./OffHeapKeyspace.js"
 import * as Snapshot from "./Snapshot.js"
 import * as SnapshotOwner from "./SnapshotOwner.js"
@@ -26,6 +28,8 @@ export interface NodeSnapshotOptions {
   /** The interface on which the node listens: with the machine's name, it tells nodes of one file apart. */
   readonly host: string
   readonly interval: Duration.Duration
+  /** The entries of the file that are left out are reported here. */
+  readonly onDrop: OnDrop
 }
 
 /** How writing the file went. */
@@ -71,13 +75,35 @@ const prepare = async (folder: string): Promise<void> => {
   await access(folder, constants.W_OK)
 }
 
+/**
+ * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
+ *
+ * Releases before handovers wrote none of these members. Their nodes neither listed writes for others nor were told of
+ * any, so an upgrade loses no such list: the node claims no gap as a stand-in, and has no absence that must be covered.
+ */
+const pastOf = (
+  about: Readonly<Record<string, unknown>>,
+  crash: WrittenSince.Found | undefined,
+  startedAt: number
+): Past => {
+  const time = (member: unknown) => (typeof member === "number" ? member : undefined)
+  const lostStamp = crash?.lostStamp === true
+  return {
+    since: lostStamp ? startedAt : (time(about.since) ?? 0),
+    era: !lostStamp && typeof about.era === "string" ? about.era : undefined,
+    until: crash?.until ?? time(about.until),
+    standsInSince: crash === undefined ? (time(about.standsInSince) ?? 0) : startedAt
+  }
+}
+
 /** Reads the file if it is the node's own. Whatever is wrong with it or with its folder, the node starts. */
 export const make = ({
   dialect,
   entries,
   file,
   host,
-  interval
+  interval,
+  onDrop
 }: NodeSnapshotOptions): Effect.Effect<NodeSnapshot, never, Scope.Scope> =>
   Effect.gen(function* () {
     const node = `${hostname()} ${host}`
@@ -95,9 +121,8 @@ export const make = ({
     let known = (_: number): Past => past
     /** The name of the snapshot that is there. */
     let id: string | undefined
-    /** What was written since that snapshot, and since the one that is being written. */
-    let sinceLast: WrittenSince.WrittenSince | undefined
-    let sinceNext: WrittenSince.WrittenSince | undefined
+    /** What was written since that snapshot, and since any that may have taken its place. */
+    const records = new Set<WrittenSince.WrittenSince>()
 
     const addOther = (name: string) => {
       if (name !== node && others.size < maxOthers) others.add(name)
@@ -144,8 +169,16 @@ export const make = ({
         : Effect.fail(`it is that of another node, ${owner}. Each node needs a folder or a port of its own`)
     )
 
-    const recordFor = (id: string) =>
-      Effect.try({ try: () => new WrittenSince.WrittenSince(file, id), catch: (error) => error })
+    const recordFor = (id: string) => {
+      const record = new WrittenSince.WrittenSince(file, id)
+      records.add(record)
+      return record
+    }
+
+    const removeRecords = (which: (id: string) => boolean) =>
+      Effect.sync(() => {
+        for (const record of records) if (which(record.id) && records.delete(record)) record.remove()
+      })
 
     const save = (limit = Duration.infinity, isLast = false) =>
       Effect.gen(function* () {
@@ -153,36 +186,41 @@ export const make = ({
         if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) yield* claim
         yield* checkOwner
         const about = { id: randomUUID(), ...known(yield* Clock.currentTimeMillis) }
-        if (!isLast) sinceNext = yield* recordFor(about.id)
+        if (!isLast) yield* Effect.try({ try: () => recordFor(about.id), catch: (error) => error })
         const writing = Snapshot.write(file, entries, dialect, { about, limit, nodes: [node, ...others] })
-        const [time, written] = yield* Effect.onError(Effect.timed(writing), () =>
-          Effect.sync(() => {
-            sinceNext?.remove()
-            sinceNext = undefined
-          })
+        // An interruption keeps both records, since it may come after the file was replaced.
+        const [time, written] = yield* Effect.tapError(Effect.timed(writing), () =>
+          removeRecords((id) => id === about.id)
         )
-        sinceLast?.remove()
-        sinceLast = sinceNext
-        sinceNext = undefined
+        yield* removeRecords((id) => id !== about.id)
         const at = yield* Clock.currentTimeMillis
         figures = { ...figures, at, time: Duration.toMillis(time), bytes: written.bytes }
         yield* Effect.logDebug("wrote the snapshot").pipe(Effect.annotateLogs({ file, entries: written.entries }))
       }).pipe(logged)
 
+    /** Removes the snapshot if no writes are recorded for it: after a crash it would bring back old values. */
+    const discard = Effect.promise(async () => {
+      await rm(file, { force: true }).catch(() => {})
+      await Folders.sync(dirname(file))
+    })
+
+    /** Keeps a file that was not read whole for the operator. */
+    const setAside = Effect.fnUntraced(function* (problem: string, unread: number | undefined) {
+      const kept = yield* Snapshot.keep(file)
+      if (id === undefined && kept !== undefined) yield* discard
+      const warning = Effect.logWarning(`read what is whole of the snapshot: ${problem}`)
+      yield* Effect.annotateLogs(warning, { kept, lost: unread ?? "unknown" })
+    })
+
     const restore = Effect.gen(function* () {
       yield* Effect.promise(() => Snapshot.removeUnfinished(file))
-      const choose: Snapshot.Reading["choose"] = (about, writtenAt) => {
-        // Release 0.1.0 gives them no name.
+      let crash: WrittenSince.Found | undefined
+      const choose: Snapshot.Reading["choose"] = (about) => {
+        // Releases before handovers give a snapshot no name.
         id = typeof about.id === "string" ? about.id : "0"
-        const found = WrittenSince.read(file, id)
-        const numberOr = (member: unknown, other: number) => (typeof member === "number" ? member : other)
-        past = {
-          since: found?.lostStamp === true ? startedAt : numberOr(about.since, 0),
-          era: found?.lostStamp !== true && typeof about.era === "string" ? about.era : undefined,
-          until: found?.until ?? numberOr(about.until, writtenAt),
-          standsInSince: found === undefined ? numberOr(about.standsInSince, startedAt) : startedAt
-        }
-        return found?.isWritten
+        crash = WrittenSince.read(file, id)
+        past = pastOf(about, crash, startedAt)
+        return crash?.isWritten
       }
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
       if (restored === undefined) return
@@ -194,13 +232,10 @@ export const make = ({
         owner = nodes[0]
         return yield* unmark
       }
-      yield* (
-        problem === undefined
-          ? Effect.logInfo("read the snapshot")
-          : Effect.annotateLogs(Effect.logWarning(`read what is whole of the snapshot: ${problem}`), {
-              kept: yield* Snapshot.keep(file)
-            })
-      ).pipe(Effect.annotateLogs({ file, entries: restored.entries }))
+      const report = problem === undefined ? Effect.logInfo("read the snapshot") : setAside(problem, restored.unread)
+      yield* Effect.annotateLogs(report, { file, entries: restored.entries })
+      onDrop(crash?.isIncomplete === true ? "record_lost" : "written_since_snapshot", restored.outdated)
+      onDrop("snapshot_unreadable", restored.unread ?? 0)
     })
 
     yield* logged(ready)
@@ -208,18 +243,15 @@ export const make = ({
     if (owner === undefined) yield* restore
     yield* logged(checkOwner)
 
-    /**
-     * Begins to record the writes since the snapshot that is there: one for which that fails would bring back old
-     * values.
-     */
+    /** Begins to record the writes since the snapshot that is there. The node listens already, so this blocks. */
     const record = (id: string) =>
-      recordFor(id).pipe(
-        Effect.map((made) => {
-          sinceLast = made
+      Effect.try({
+        try: () => {
+          recordFor(id).sync()
           WrittenSince.removeOthers(file, id)
-        }),
-        Effect.tapError(() => Effect.promise(() => rm(file, { force: true }).catch(() => {})))
-      )
+        },
+        catch: (error) => error
+      }).pipe(Effect.tapError(() => discard))
 
     let hasServed = false
     // Where it cannot serve, the file may be that of a node that does.
@@ -229,16 +261,13 @@ export const make = ({
       past,
       log: {
         written: (key, length) => {
-          sinceLast?.written(key, length)
-          sinceNext?.written(key, length)
+          for (const record of records) record.written(key, length)
         },
         allWritten: () => {
-          sinceLast?.allWritten()
-          sinceNext?.allWritten()
+          for (const record of records) record.allWritten()
         },
         stamped: () => {
-          sinceLast?.stamped()
-          sinceNext?.stamped()
+          for (const record of records) record.stamped()
         }
       },
       begin: Effect.fnUntraced(function* (what) {

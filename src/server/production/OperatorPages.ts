@@ -1,6 +1,7 @@
 /** The pages of a node for those who operate it: `GET /health`, and `GET /metrics` in Prometheus' text format. */
 
 import type { Dialect } from "../../model/Dialect.js"
+import type { Drops } from "../node/Drops.js"
 import type { CommandCounts, OutcomeCounts } from "../node/NodeMetrics.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 import type { ListenerCounts } from "./Listener.js"
@@ -16,6 +17,7 @@ export interface Figures extends ListenerCounts {
   readonly entries: number
   /** How many had to go for others. */
   readonly evictions: number
+  readonly drops: ReturnType<Drops["counts"]>
   /** The memory of the entries so far, and the most that it can be, in bytes. */
   readonly entryBytes: number
   readonly maxEntryBytes: number
@@ -31,12 +33,13 @@ export interface Figures extends ListenerCounts {
 
 const secondsOf = (millis: number | undefined) => (millis === undefined ? undefined : millis / 1000)
 
+type Series = readonly [labels: string, value: number]
+
 type ExposedMetric = readonly [
   name: string,
   type: "counter" | "gauge",
   help: string,
-  value: number | undefined,
-  labels?: string
+  value: number | ReadonlyArray<Series> | undefined
 ]
 
 const metricsOf = (figures: Figures): ReadonlyArray<ExposedMetric> => {
@@ -45,6 +48,12 @@ const metricsOf = (figures: Figures): ReadonlyArray<ExposedMetric> => {
   return [
     ["ghostdb_entries", "gauge", "Entries that the node holds.", figures.entries],
     ["ghostdb_evictions_total", "counter", "Entries that had to go for others.", figures.evictions],
+    [
+      "ghostdb_dropped_entries_total",
+      "counter",
+      "Entries dropped for another reason than memory, expiry or a command.",
+      figures.drops.map(([reason, entries]) => [`{reason="${reason}"}`, entries])
+    ],
     ["ghostdb_entry_bytes", "gauge", "Memory taken for entries.", figures.entryBytes],
     ["ghostdb_entry_bytes_limit", "gauge", "The most memory that entries take.", figures.maxEntryBytes],
     ["ghostdb_sys_bytes", "gauge", "Memory obtained from the operating system.", figures.processBytes],
@@ -83,17 +92,19 @@ const metricsOf = (figures: Figures): ReadonlyArray<ExposedMetric> => {
       "ghostdb_build_info",
       "gauge",
       "The version of the node.",
-      1,
-      `{version="${figures.version}",dialect="${figures.dialect}"}`
+      [[`{version="${figures.version}",dialect="${figures.dialect}"}`, 1]]
     ]
   ]
 }
 
 const metricsText = (figures: Figures): string =>
   metricsOf(figures)
-    .flatMap(([name, type, help, value, labels = ""]) =>
-      value === undefined ? [] : [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, `${name}${labels} ${value}`]
-    )
+    .flatMap(([name, type, help, value]) => {
+      if (value === undefined) return []
+      const series: ReadonlyArray<Series> = typeof value === "number" ? [["", value]] : value
+      const samples = series.map(([labels, sample]) => `${name}${labels} ${sample}`)
+      return [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, ...samples]
+    })
     .map((line) => `${line}\n`)
     .join("")
 

@@ -12,6 +12,7 @@ import { crc32 } from "node:zlib"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { Dialect } from "../../model/Dialect.js"
+import * as Folders from "./Folders.js"
 import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.js"
 
 const magic = Buffer.from("GDBSNAP")
@@ -38,6 +39,10 @@ const bucketsAtOnce = 64
 export interface Restored {
   /** How many entries there are again: expired ones were left out, and those for which there is no room. */
   readonly entries: number
+  /** How many entries {@link Reading.choose} has left out. */
+  readonly outdated: number
+  /** How many entries the {@link problem} has cost; undefined if what is left of the file does not tell. */
+  readonly unread: number | undefined
   /** Why some or all of the file could not be used, in plain words. */
   readonly problem: string | undefined
   /** The nodes that keep their entries there, or wanted to; the first one wrote the file. */
@@ -125,7 +130,7 @@ const writeAll = async (
   }
   await file.writeFile(Buffer.concat([magic, Buffer.of(version)]))
   block.start(kinds.about)
-  block.addText(JSON.stringify({ ...about, values: valuesOf(dialect), nodes }))
+  block.addText(JSON.stringify({ ...about, values: valuesOf(dialect), nodes, entries: entries.length }))
   await write()
   let count = 0
   const add = (entry: PackedEntry) => {
@@ -159,7 +164,11 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
     try {
       const written = await writeAll(file, writing)
       await file.close()
+      // A snapshot without its record of writes counts as that of a clean stop. So the new one's record must be on the
+      // disk before the rename, and the rename before the caller removes the old one's record.
+      await Folders.sync(dirname(path))
       await fs.rename(unfinished, path)
+      await Folders.sync(dirname(path))
       return written
     } finally {
       await file.close()
@@ -171,8 +180,8 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
 }
 
 /**
- * Writes the entries. The file is complete or the old one: an error, an interruption or the end of
- * the time limit leaves that in place.
+ * Writes the entries. The file is complete or the old one: an error or the end of the time limit leaves the old one in
+ * place, and an interruption either of them.
  */
 export const write = (
   path: string,
@@ -192,21 +201,24 @@ export const write = (
     })
   })
 
-/** Stores the records of a block that have not expired. */
-const restoreBlock = (
-  content: Buffer,
-  entries: OffHeapKeyspace,
-  now: number,
-  isOutdated: Outdated = () => false
-): void => {
+/** How many records of a file have been read, and how many of those were outdated. */
+interface Counts {
+  read: number
+  outdated: number
+}
+
+/** Stores the records of a block that have not expired and are not outdated. */
+const restoreBlock = (content: Buffer, { entries, now }: Reading, isOutdated: Outdated, counts: Counts): void => {
   for (let at = 1; at < content.length; ) {
     const keyLength = content.readUInt32LE(at)
     const end = at + recordHeaderBytes + keyLength + content.readUInt32LE(at + 4)
     const expiresAt = content.readDoubleLE(at + 8)
-    if (expiresAt > now && !isOutdated(content.subarray(at + recordHeaderBytes, end), keyLength)) {
-      const usedAt = content.readUInt32LE(at + 16)
-      entries.restore({ content: content.subarray(at + recordHeaderBytes, end), keyLength, expiresAt, usedAt })
+    if (expiresAt > now) {
+      const record = content.subarray(at + recordHeaderBytes, end)
+      if (isOutdated(record, keyLength)) counts.outdated++
+      else entries.restore({ content: record, keyLength, expiresAt, usedAt: content.readUInt32LE(at + 16) })
     }
+    counts.read++
     at = end
   }
 }
@@ -218,20 +230,24 @@ export interface Reading {
   readonly now: number
   /** The node that reads. It leaves alone what another node wrote, which knows it as a node of its own. */
   readonly node?: string
-  /** Gets what the file says of itself, and when it was written. Returns which of its keys to leave out. */
-  readonly choose?: (about: Readonly<Record<string, unknown>>, writtenAt: number) => Outdated | undefined
+  /** Gets what the file says of itself. Returns which of its keys to leave out. */
+  readonly choose?: (about: Readonly<Record<string, unknown>>) => Outdated | undefined
 }
 
 /** Whether an entry is outdated, by the first `length` bytes of its key. */
 type Outdated = (key: Uint8Array, length: number) => boolean
 
-const readAll = async (
-  file: fs.FileHandle,
-  { choose, dialect, entries, node = "", now }: Reading
-): Promise<Restored> => {
+const readAll = async (file: fs.FileHandle, reading: Reading): Promise<Restored> => {
+  const { choose, dialect, entries, node = "" } = reading
   const stat = await file.stat()
   let nodes: ReadonlyArray<string> = []
-  const result = (problem?: string): Restored => ({ entries: entries.length, problem, nodes })
+  const counts: Counts = { read: 0, outdated: 0 }
+  /** The last block says how many entries the file has. The first one says about how many, in case the end is lost. */
+  let total: unknown
+  const result = (problem?: string): Restored => {
+    const unread = typeof total === "number" ? Math.max(0, total - counts.read) : undefined
+    return { entries: entries.length, outdated: counts.outdated, unread, problem, nodes }
+  }
   if (!stat.isFile()) return result("it is not a file")
   let memory = Buffer.alloc(0)
   /** The next bytes, valid until the next call. New memory for each block would cost more than reading it. */
@@ -252,7 +268,9 @@ const readAll = async (
   }
   if (found !== version) return result(`it has format ${found}, and this release reads ${version}`)
   let damaged = 0
+  /** No entry is used until the first block has said whose it is, and which record of writes applies to it. */
   let isOutdated: Outdated | undefined
+  let isOtherDialect = false
   for (let at = start.length; ; ) {
     const header = await read(blockHeaderBytes)
     const [length, checksum] =
@@ -265,10 +283,14 @@ const readAll = async (
       const about = JSON.parse(content.toString("utf8", 1))
       if (Array.isArray(about.nodes)) nodes = about.nodes.map(String)
       if (nodes.indexOf(node) > 0) return result(`it has the entries of another node, ${nodes[0]}`)
-      if (about.values !== valuesOf(dialect)) return result(`its values are not those of ${dialect}`)
-      isOutdated = choose?.(about, stat.mtimeMs)
-    } else if (content[0] === kinds.entries) restoreBlock(content, entries, now, isOutdated)
-    else if (content[0] === kinds.end) {
+      total = about.entries
+      isOtherDialect = about.values !== valuesOf(dialect)
+      if (!isOtherDialect) isOutdated = choose?.(about) ?? (() => false)
+    } else if (content[0] === kinds.entries) {
+      if (isOutdated !== undefined) restoreBlock(content, reading, isOutdated, counts)
+    } else if (content[0] === kinds.end) {
+      total = JSON.parse(content.toString("utf8", 1)).entries
+      if (isOtherDialect) return result(`its values are not those of ${dialect}`)
       return result(damaged === 0 ? undefined : `${damaged} of its blocks are damaged`)
     }
   }
@@ -286,7 +308,7 @@ export const read = (path: string, reading: Reading): Effect.Effect<Restored | u
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined
       const problem = error instanceof Error ? error.message : String(error)
-      return { entries: entries.length, problem, nodes: [] }
+      return { entries: entries.length, outdated: 0, unread: undefined, problem, nodes: [] }
     } finally {
       entries.sortByUse()
       await file?.close()

@@ -4,7 +4,7 @@
  *
  * A bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a write to the
  * file, which the system keeps when the process is killed. If the machine stopped as well, nobody knows how much of the
- * file reached the disk: then all keys count as written.
+ * file reached the disk: then all keys count as written. The same holds on a system that does not name its boots.
  */
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
@@ -12,21 +12,32 @@ import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
 import { KeyHash } from "../node/KeyHash.js"
+import * as Folders from "./Folders.js"
 
 const bits = 2 ** 23
 
-/** Whether all keys were written, and whether a stamp was; the secret of the hash; the machine's run. */
-const header = { all: 0, stamp: 1, low: 8, high: 12, machine: 16 } as const
+/** Whether all keys were written, and whether a stamp was; the secret of the hash; the machine's boot. */
+const header = { all: 0, stamp: 1, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
 const size = headerBytes + bits / 8
 
-/** Another one after each start of the machine; zeros where the system does not tell. */
-const machineRun = (): Buffer => {
+/** The bits of `header.all`, which say why all keys count as written. */
+const why = { flushed: 1, incomplete: 2 } as const
+
+const bootIdBytes = headerBytes - header.boot
+
+/**
+ * Names the current boot of the machine. Where the system does not tell, as on macOS and Windows, each call gives
+ * another name, so that no reader of any release takes an unknown boot for its own.
+ */
+const bootId = (): Buffer => {
   try {
-    const id = fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1")
-    return Buffer.from(id.replaceAll("-", "").trim(), "hex")
+    const text = fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1")
+    const id = Buffer.from(text.replaceAll("-", "").trim(), "hex")
+    // A sandbox may put an empty file or zeros in its place.
+    return id.length === bootIdBytes && id.some((byte) => byte !== 0) ? id : randomBytes(bootIdBytes)
   } catch {
-    return Buffer.alloc(headerBytes - header.machine)
+    return randomBytes(bootIdBytes)
   }
 }
 
@@ -39,7 +50,7 @@ const placeOf = (hash: KeyHash, key: Uint8Array, length: number) => {
 
 const hashOf = (bytes: Buffer): KeyHash => new KeyHash(bytes.readInt32LE(header.low), bytes.readInt32LE(header.high))
 
-/** The bytes of a file; one that is damaged, or from another run of the machine, says that all keys were written. */
+/** The bytes of a file; one that is damaged, or from another boot of the machine, says that all keys were written. */
 const contentOf = (path: string): Buffer | undefined => {
   let bytes: Buffer
   try {
@@ -48,10 +59,10 @@ const contentOf = (path: string): Buffer | undefined => {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined
     bytes = Buffer.alloc(0)
   }
-  const isValid = bytes.length === size && bytes.subarray(header.machine, headerBytes).equals(machineRun())
+  const isValid = bytes.length === size && bytes.subarray(header.boot, headerBytes).equals(bootId())
   if (isValid) return bytes
   const all = Buffer.alloc(size)
-  all[header.all] = 1
+  all[header.all] = why.incomplete
   return all
 }
 
@@ -71,7 +82,7 @@ export class WrittenSince implements WriteLog {
     const found = contentOf(this.path)
     this.bytes = found ?? Buffer.alloc(size)
     if (found === undefined) randomBytes(8).copy(this.bytes, header.low)
-    machineRun().copy(this.bytes, header.machine)
+    bootId().copy(this.bytes, header.boot)
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
     // Takes its place on the disk, which may be full later.
@@ -88,7 +99,13 @@ export class WrittenSince implements WriteLog {
   }
 
   allWritten(): void {
-    this.set(header.all, 1)
+    this.set(header.all, why.flushed)
+  }
+
+  /** Makes the file survive a loss of power. Without it, its snapshot would count as that of a clean stop. */
+  sync(): void {
+    fs.fsyncSync(this.file)
+    Folders.syncBlocking(dirname(this.path))
   }
 
   /** The snapshot was replaced, or holds all. */
@@ -106,6 +123,7 @@ export class WrittenSince implements WriteLog {
     } catch {
       // Without the record, the snapshot could bring back old values.
       fs.rmSync(this.snapshot, { force: true })
+      Folders.syncBlocking(dirname(this.snapshot))
     }
   }
 }
@@ -116,6 +134,8 @@ export interface Found {
   readonly until: number
   /** Whether a stamp was written, which may be lost. */
   readonly lostStamp: boolean
+  /** Whether writes may be missing from the record, so that all keys count as written. */
+  readonly isIncomplete: boolean
   readonly isWritten: (key: Uint8Array, length: number) => boolean
 }
 
@@ -127,6 +147,7 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   return {
     until: fs.statSync(pathOf(snapshot, id)).mtimeMs,
     lostStamp: bytes[header.stamp] !== 0 || bytes[header.all] !== 0,
+    isIncomplete: ((bytes[header.all] ?? 0) & why.incomplete) !== 0,
     isWritten: (key, length) => {
       const { at, bit } = placeOf(hash, key, length)
       return bytes[header.all] !== 0 || ((bytes[at] ?? 0) & bit) !== 0
