@@ -20,6 +20,7 @@ import * as ManyKeys from "./cache/ManyKeys.js"
 import * as PerClient from "./cache/PerClient.js"
 import * as ReservedKeys from "./cache/ReservedKeys.js"
 import * as Stores from "./cache/Store.js"
+import * as StoreKeys from "./cache/StoreKeys.js"
 import type { StoreOf } from "./cache/StoreOf.js"
 import type * as StoreOptions from "./cache/StoreOptions.js"
 import * as StoreStats from "./cache/StoreStats.js"
@@ -199,7 +200,7 @@ export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
   named("GhostDB.cachedFunction", given?.prefix, () => {
     const arity = CachedFunction.arityOf(f, given?.args, given?.prefix)
     const { args, schema, ...options } = given
-    return CachedFunction.make(storeOf(schema, { ...options, key: args }), f, arity)
+    return CachedFunction.make(storeOf(schema, { ...options, key: args }), f, arity, StoreKeys.make("", args))
   })
 
 /**
@@ -517,6 +518,9 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   /**
    * Caches the results of a function by its arguments. The result has `delete` and `refresh` for the same arguments.
    * The other options are those of a store; functions among them get the arguments as the key.
+   *
+   * The function gets a copy of the arguments as they were at the call. A call is a defect if `args` would leave
+   * something of them out of the key, such as a member that it does not describe.
    *
    * @example
    * import { Effect, Schema } from "effect"

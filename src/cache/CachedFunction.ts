@@ -6,6 +6,7 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult } from "../model/GhostDBService.js"
 import * as misuse from "../model/misuse.js"
 import { illegal, shown } from "../model/shown.js"
+import type { Fixed } from "./StoreKeys.js"
 import type { StoreOf } from "./StoreOf.js"
 import type { Written } from "./StoreOptions.js"
 
@@ -40,24 +41,30 @@ export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
 export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
   store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
   f: (...args: P) => Effect.Effect<A, E, R>,
-  arity: number
+  arity: number,
+  fix: (args: P) => Fixed<P>
 ): CachedFunction<Self, P, A, E, R, G> => {
+  const copyOf = (args: P): P => (args.some((arg) => typeof arg === "object") ? fix(args).id : args)
   const taking =
-    <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
-    (...given: P) => {
+    <B, E2, R2>(use: (key: P, result: Effect.Effect<A, E, R>) => Effect.Effect<B, E2, R2>) =>
+    (...given: P): Effect.Effect<B, E2, R2> => {
       // What `Effect.forEach` passes besides them, the index, is no argument.
       const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
-      return use(
-        args,
-        Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...args)))
-      )
+      try {
+        // The caller may change its objects as soon as this returns, and the function may change those that it gets.
+        const key = copyOf(args)
+        const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
+        return use(key, result)
+      } catch (refusal) {
+        return Effect.die(refusal)
+      }
     }
   return Object.assign(
     taking((key, result) => store.getOrElse(key, result)),
     {
       delete: taking((key) => store.delete(key)),
       refresh: taking((key, result) => store.refresh(key, result)),
-      bound: Effect.map(store.bound, (store) => make(store, f, arity))
+      bound: Effect.map(store.bound, (store) => make(store, f, arity, fix))
     }
   )
 }

@@ -12,18 +12,14 @@ import type { Source } from "./Lookup.js"
 import * as ManyKeys from "./ManyKeys.js"
 import type { Loader } from "./StoreOf.js"
 
-/** `keys` has each as the user gave it, and with the store's prefix. */
+/** `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
-  keys: ReadonlyMap<K, string>,
+  ids: ReadonlyMap<string, K>,
   keyOf: (id: K) => string,
   loader: Loader<K, A, E, R>
 ): Source<A, E, R> => {
-  let ids: ReadonlyMap<string, K> | undefined
-  const idOf = (key: string) => {
-    ids ??= new Map(Array.from(keys, ([id, key]) => [key, id]))
-    // No other keys are looked up.
-    return ids.get(key) as K
-  }
+  // No other keys are looked up.
+  const idOf = (key: string) => ids.get(key) as K
   /** The most keys that the loader was asked for at once: it does not say which one failed. */
   let most = 0
   const load = (wanted: ReadonlyArray<string>) => {
@@ -68,8 +64,13 @@ const pairsOf = <K, A, E, R>(
     )
   }
   return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
-    // A key that is a number has the same entry as its text.
-    if (isRecord<A>(values)) return Object.entries(values) as Array<[K, A]>
+    // A record names a key that is a number by its text.
+    if (isRecord<A>(values)) {
+      const numbers = ids.flatMap((id) =>
+        typeof id === "number" && Object.hasOwn(values, id) ? [[id, values[id]]] : []
+      )
+      return [...Object.entries(values), ...numbers] as Array<[K, A]>
+    }
     const pairs = Arr.fromIterable(ManyKeys.iterable("values [key, value]", values))
     for (const pair of pairs) {
       if (Array.isArray(pair)) continue

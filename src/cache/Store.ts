@@ -45,6 +45,7 @@ interface Parts<Self, A, E, R, K> {
   readonly given: Options<A, E, R, K>
   readonly freshness: Freshness.Freshness<A, E, R>
   readonly entries: Entries.Entries<A, R>
+  readonly fix: (id: K) => StoreKeys.Fixed<K>
   readonly keyOf: (id: K) => string
   /** The key of the stamp that clears the store. */
   readonly stamp: string | undefined
@@ -73,8 +74,9 @@ export const make = <Self, A, I, E, R, K>(
   const entries = Entries.make(schema, format, freshness, stamp, StoreStats.nameOf(name, prefix))
   // Invalid keys of untyped code are left unchanged, so that the client rejects them.
   const asText = (id: K) => (typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string))
-  const keyOf = key === undefined ? asText : StoreKeys.make(prefix, key)
-  return methods({ tag, given, freshness, entries, keyOf, stamp, reported: new Set() })
+  const fix = key === undefined ? (id: K) => ({ key: asText(id), id }) : StoreKeys.make(prefix, key)
+  const keyOf = (id: K) => fix(id).key
+  return methods({ tag, given, freshness, entries, fix, keyOf, stamp, reported: new Set() })
 }
 
 /** The compiler asks for each method that {@link StoreOf} declares. */
@@ -122,7 +124,7 @@ const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
 }
 
 const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
-  const { entries, freshness, given, keyOf } = parts
+  const { entries, fix, freshness, given, keyOf } = parts
   const withOptions = <B, E2>(
     name: string,
     id: K | undefined,
@@ -135,15 +137,15 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       return withClient(parts, (db) => run(db, own))
     })
   const put = (id: K, value: A, options?: unknown) =>
-    withOptions("put", id, options, (db, own) => Writes.putOne(db, entries, { key: keyOf(id), id, value }, own))
+    withOptions("put", id, options, (db, own) => Writes.putOne(db, entries, { ...fix(id), value }, own))
   const add = (id: K, value: A, options?: unknown) =>
     withOptions("add", id, options, (db, own) =>
-      ManyKeys.only(Writes.add(db, ManyKeys.oneByOne(db), entries, [{ key: keyOf(id), id, value }], own))
+      ManyKeys.only(Writes.add(db, ManyKeys.oneByOne(db), entries, [{ ...fix(id), value }], own))
     )
   const many = (name: string, write: typeof Writes.put) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
     withOptions(name, undefined, { ...options }, (db, own) => {
       const distinct = ManyKeys.distinctEntries(pairs)
-      const values = Array.from(distinct, ([id, value]) => ({ key: keyOf(id), id, value }))
+      const values = Array.from(distinct, ([id, value]) => ({ ...fix(id), value }))
       const results = write(db, ManyKeys.of(db), entries, values, own)
       return Effect.map(results, (results) => ManyKeys.zip(distinct.keys(), results))
     })
@@ -156,7 +158,7 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
 }
 
 const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
-  const { entries, freshness, given, keyOf, reported } = parts
+  const { entries, fix, freshness, given, keyOf, reported } = parts
   type Call = Freshness.AnyOptions<A, E, R>
   /** Runs a call with its options, which are checked while its caller is on the stack. */
   const withOptions = <B, E2, R2>(
@@ -184,8 +186,8 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     ) =>
       withOptions("getOrElse", id, call, (own) =>
         withClient(parts, (db, fiber) => {
-          const key = keyOf(id)
-          const source = new EffectSource(key, id, entries, effect)
+          const { id: copy, key } = fix(id)
+          const source = new EffectSource(key, copy, entries, effect)
           return CacheAside.getOrElse(new CacheAside.Caller(db, entries, own, source, fiber), key)
         })
       ),
@@ -193,14 +195,22 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       withOptions("getOrElseMany", undefined, call, (own) =>
         withClient(parts, (db, fiber) => {
           const keys = new Map<K, string>()
-          for (const id of ManyKeys.iterable("keys", ids)) keys.set(id, keyOf(id))
-          const source = sourceOf(keys, keyOf, loader)
+          const copies = new Map<string, K>()
+          for (const id of ManyKeys.iterable("keys", ids)) {
+            const { id: copy, key } = fix(id)
+            keys.set(id, key)
+            copies.set(key, copy)
+          }
+          const source = sourceOf(copies, keyOf, loader)
           return CacheAside.getOrElseMany(new CacheAside.Caller(db, entries, own, source, fiber), keys)
         })
       ),
     refresh: (id: K, effect: Effect.Effect<A, E, R>, call?: Call) =>
       withOptions("refresh", id, call, (own) =>
-        withClient(parts, (db) => Writes.refresh(db, entries, keyOf(id), id, effect, own))
+        withClient(parts, (db) => {
+          const { id: copy, key } = fix(id)
+          return Writes.refresh(db, entries, key, copy, effect, own)
+        })
       )
   }
 }

@@ -4,24 +4,80 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { illegal } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
+import * as Difference from "./Difference.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SafeDecode from "./SafeDecode.js"
 
+/** A key as it was at one moment. */
+export interface Fixed<K> {
+  /** Its text in the cluster. */
+  readonly key: string
+  /** A copy of it for loads and options, which run later: by then the caller may have changed the original. */
+  readonly id: K
+}
+
 /**
  * Makes the keys of a store with a schema for them, which no server refuses. A string or a number stands for itself,
- * and need not pass the schema's filters. Any other key is encoded, and it throws if that fails.
+ * and need not pass the schema's filters. Any other key is encoded. It throws if that fails, or loses something of the
+ * key: another key would then get this one's value.
  */
-export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K) => string) => {
-  const encode = Schema.encode(schema)
-  const encoded = (id: K) => {
-    const exit = Effect.runSyncExit(SafeDecode.withoutValue(encode(id)))
-    if (Exit.isSuccess(exit)) return exit.value
-    throw illegal(`a key does not fit its schema: ${Withheld.pretty(exit.cause)}`)
+export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K) => Fixed<K>) => {
+  const encode = lossless(schema)
+  const fits = Schema.is(schema)
+  const hasKinds = isUnion(schema.ast)
+  /** In a union, a string may be the text of another kind of key. */
+  const textOfPlain = (id: K & (string | number)): string => {
+    if (!hasKinds || !fits(id)) return textOf(id)
+    encode(id)
+    return typeof id === "string" && String(Number(id)) === id && fits(Number(id)) ? canonical(id) : textOf(id)
   }
   const start = prefix.toWellFormed()
-  return (id) => ReservedKeys.ofUser(`${start}${textOf(isPlain(id) ? id : encoded(id))}`)
+  return (id) => {
+    const { copy, text } = isPlain(id) ? { copy: id, text: textOfPlain(id) } : encode(id)
+    return { key: ReservedKeys.ofUser(`${start}${text}`), id: copy }
+  }
+}
+
+const isUnion = (ast: { readonly _tag: string }): boolean =>
+  ast._tag === "Refinement" ? isUnion(Reflect.get(ast, "from")) : ast._tag === "Union"
+
+/** Encodes a key, and proves that nothing is lost by decoding it again. */
+const lossless = <K, I>(schema: Schema.Schema<K, I>) => {
+  const [encode, decode] = [Schema.encode(schema), Schema.decode(schema)]
+  const roundTrip = (id: K, onExcessProperty: "ignore" | "error") =>
+    Effect.runSyncExit(
+      Effect.flatMap(SafeDecode.withoutValue(encode(id, { onExcessProperty })), (encoded) => {
+        const text = textOf(encoded)
+        return Effect.match(decode(copyOf(encoded), { onExcessProperty }), {
+          onFailure: () => ({ text, copy: id, lost: [] }),
+          onSuccess: (copy) => ({ text, copy, lost: Difference.find(id, copy) })
+        })
+      })
+    )
+  return (id: K): { readonly text: string; readonly copy: K } => {
+    const lenient = roundTrip(id, "ignore")
+    if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Withheld.pretty(lenient.cause)}`)
+    const { lost } = lenient.value
+    if (lost === undefined) return lenient.value
+    // A union takes the first struct that fits, even if a later one has all members of the key.
+    const strict = roundTrip(id, "error")
+    if (Exit.isSuccess(strict) && strict.value.lost === undefined) return strict.value
+    const part = lost.length === 0 ? "a key" : `the part ${shown(lost.join("."))} of a key`
+    throw illegal(
+      `${part} does not come back from its schema as it was, so different keys would share one entry: ` +
+        "pass only what the schema describes, and give each member of a union an encoding of its own"
+    )
+  }
+}
+
+/** A schema passes some parts through as they are, so the decoded key would share them with the original. */
+const copyOf = <I>(json: I): I => {
+  if (typeof json !== "object" || json === null) return json
+  const members = () => Object.entries(json).map(([name, member]) => [name, copyOf(member)])
+  // The copy has the shape of the original.
+  return (Array.isArray(json) ? json.map(copyOf) : Object.fromEntries(members())) as I
 }
 
 const isPlain = (key: unknown): key is string | number => typeof key === "string" || typeof key === "number"
@@ -37,10 +93,13 @@ const canonical = (part: unknown): string => {
   if (typeof part === "string") return JSON.stringify(part)
   if (part === null || ["number", "boolean", "bigint", "undefined"].includes(typeof part)) return String(part)
   if (Array.isArray(part)) return `[${Array.from(part, canonical).join(",")}]`
-  if (typeof part !== "object" || ![Object.prototype, null].includes(Object.getPrototypeOf(part))) {
+  if (typeof part !== "object" || !Difference.isPlainObject(part)) {
     // All Maps, for instance, would be one key.
     const kind = Object.prototype.toString.call(part)
     throw illegal(`the schema of a key must encode it as JSON, not as ${kind}`)
+  }
+  if (Difference.namesOf(part).some((name) => typeof name === "symbol")) {
+    throw illegal("the schema of a key must encode it as JSON, which has no members named by symbols")
   }
   const members = Object.entries(part).filter(([, member]) => member !== undefined)
   const texts = members.map(([name, member]) => `${JSON.stringify(name)}:${canonical(member)}`)
