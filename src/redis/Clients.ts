@@ -29,6 +29,8 @@ const common = ({ attemptTimeout, deadline }: Settings, refused: Refused) =>
     enableOfflineQueue: false,
     lazyConnect: true,
     autoResendUnfulfilledCommands: false,
+    // An automatic pipeline would send ASKING after its command, with a promise that nobody can handle.
+    enableAutoPipelining: false,
     maxRetriesPerRequest: 0,
     retryStrategy: (times) => Math.min(20 * 2 ** times, 1000),
     stringNumbers: false,
@@ -46,6 +48,8 @@ const ofCluster = ({ deadline }: Settings): ClusterOptions => ({
   enableReadyCheck: false,
   // A replica may lack what was written a moment ago.
   scaleReads: "master",
+  // The cache subscribes to no channel, and these subscribers would be connections without a guard.
+  shardedSubscribers: false,
   retryDelayOnFailover: 0,
   retryDelayOnClusterDown: 0,
   slotsRefreshInterval: 5000,

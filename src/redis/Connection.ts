@@ -63,6 +63,17 @@ const notReady: Fault = {
   detail: "the server is not ready: it may be loading its data, or be a proxy that hangs up at INFO"
 }
 
+/**
+ * The target of a moving slot sends a command back unless `ASKING` came first. The detail begins with `ASK`, not with
+ * `NOPERM`, because the command itself is allowed, and is served once the slot has moved.
+ */
+const sentBack: Fault = {
+  reason: "BadReply",
+  detail: "ASK: the servers redirect the command to each other: while a slot moves, the user needs the right +asking"
+}
+
+const isSentBack = ({ message }: Error): boolean => /^Too many Cluster redirections.* (ASK|MOVED) \d/.test(message)
+
 /** Stands for all servers in the list of outages. */
 const all = ""
 
@@ -130,12 +141,18 @@ const sender = (client: Redis | Cluster, otherwise: () => Fault) => {
 
   const post = (to: Redis | Cluster, name: string, args: Array<string | Buffer>, onReply: OnReply) => {
     if (!isInTurn) startTurn()
-    to.sendCommand(
-      new Command(name, args, { replyEncoding: "utf8" }, (error, reply) =>
-        error == null ? onReply(undefined, reply) : onReply(faultOf(error, otherwise()), undefined)
-      ),
-      joined
-    )
+    const command = new Command(name, args, { replyEncoding: "utf8" }, (error, reply) => {
+      if (error == null) onReply(undefined, reply)
+      else onReply(isSentBack(error) ? sentBack : faultOf(error, otherwise()), undefined)
+    })
+    try {
+      to.sendCommand(command, joined)
+    } catch (error) {
+      // Gets and retries are sent from callbacks, where a throw would end the process. A client of ioredis 6 throws if
+      // this package imports version 5.
+      const fault: Fault = { reason: "BadReply", detail: `ioredis cannot send the command: ${String(error)}` }
+      setImmediate(onReply, fault, undefined)
+    }
   }
 
   /**
@@ -314,6 +331,8 @@ export const make = Effect.fnUntraced(function* ({
       outages.begin(`redis://${address}`, faultOf(error, notConnected), now())
     )
     client.on("+node", (node) => {
+      // A redirection that arrives after the end adds a node too, whose connection nobody would close.
+      if (isClosed) return
       first ??= addressOf(node)
       // Otherwise its first command waits until there is a connection, even if nobody waits for the command any more.
       if (!node.options.readOnly) identify(node)

@@ -5,6 +5,7 @@ import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
 import { isCluster } from "./Connection.js"
 import { isForbidden, LoginError } from "./Faults.js"
+import { guard } from "./Uncaught.js"
 
 /** What is not known stays as it is. */
 export interface Credentials {
@@ -68,9 +69,9 @@ export const connect = (client: Redis | Cluster, login: Login): void => {
       isRenewing = false
       for (const node of client.nodes()) logIn(node, credentials)
     }
-    client.on("+node", (node) => logIn(withOptionalInfo(node), credentials))
+    client.on("+node", (node) => logIn(withOptionalInfo(guard(node)), credentials))
     client.on("refresh", renew)
     client.on("node error", renew)
-  } else withOptionalInfo(client)
+  } else withOptionalInfo(guard(client))
   client.connect().catch(() => {})
 }
