@@ -1,7 +1,6 @@
 /** Shows the numbers of a program's stores in `ghostdb ui` and `ghostdb stores`. */
 
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import * as Reports from "../cache/Reports.js"
@@ -31,10 +30,7 @@ const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOpt
   }
   const process = crypto.randomUUID().slice(-12)
   const report = Effect.ignore(Reports.write(yield* tag, process, Math.max(3 * millis, minute)))
-  yield* Effect.addFinalizer(() =>
-    // A timeout needs a fiber that can be interrupted, and that has not been already.
-    Effect.flatMap(Effect.forkDaemon(Effect.interruptible(Effect.timeoutOption(report, "1 second"))), Fiber.await)
-  )
+  yield* Effect.addFinalizer(() => Effect.exit(Fibers.timeoutOption(report, 1000)))
   // Processes that start together must not write the list together again and again.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
   yield* Fibers.forkScoped(Effect.interruptible(Effect.forever(next)))

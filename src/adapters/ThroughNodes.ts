@@ -135,7 +135,7 @@ export const make = (db: GhostDBService): Effect.Effect<Invalidations, never, Sc
     })
 
     yield* Fibers.forkScoped(Stream.runForEach(db.topology, follow))
-    yield* Effect.timeoutOption(Effect.interruptible(Deferred.await(heardOfAll)), trustTime)
+    yield* Fibers.timeoutOption(Deferred.await(heardOfAll), trustTime)
     sources.hasDropped = false
     return {
       isImmediate: true,

@@ -334,7 +334,7 @@ const load = <A, E, R>(
   if (!caller.isOnItsOwn) return Effect.map(Load.behind(caller, missing), (joined) => ({ led: [], joined }))
   const tooLate = ({ key }: Missing) => ({ key, result: { _tag: "Failed", cause: timedOut(caller, key) } as const })
   return Effect.map(
-    Effect.timeoutOption(Load.here(caller, missing), (caller.deadline ?? 0) - Fibers.now(caller.clock)),
+    Fibers.timeoutOption(Load.here(caller, missing), (caller.deadline ?? 0) - Fibers.now(caller.clock)),
     Option.getOrElse(() => ({ led: missing.map(tooLate), joined: [] }))
   )
 }

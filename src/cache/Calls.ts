@@ -455,7 +455,7 @@ export class Calls implements Guest {
             )
       return Effect.flatMap(Effect.clock, (clock) => {
         const startedAt = how?.startedAt ?? Fibers.now(clock)
-        const stored = Effect.timeoutOption(Effect.interruptible(settle(before)), this.shared.deadline)
+        const stored = Fibers.timeoutOption(settle(before), this.shared.deadline)
         return Effect.flatMap(stored, () => write({ startedAt, fences }))
       })
     })
@@ -541,7 +541,7 @@ export class Calls implements Guest {
       if (Option.isNone(ended)) this.#retire(call.key)
     })
     return Number.isFinite(last)
-      ? Effect.asVoid(Effect.timeoutOption(Effect.interruptible(wait), Math.max(last - Fibers.now(clock), 0)))
+      ? Effect.asVoid(Fibers.timeoutOption(wait, Math.max(last - Fibers.now(clock), 0)))
       : wait
   }
 
@@ -553,7 +553,7 @@ export class Calls implements Guest {
     const wait = Fibers.stay(Deferred.await(ended))
     if (!this.shared.isolatesCallers) return Effect.asSome(wait)
     const here = Effect.flatten(Effect.promise((signal) => Effect.runPromiseExit(wait, { signal })))
-    return Effect.timeoutOption(Effect.interruptible(here), this.shared.deadline)
+    return Fibers.timeoutOption(here, this.shared.deadline)
   }
 
   /**

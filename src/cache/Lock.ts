@@ -19,6 +19,7 @@ import * as Schema from "effect/Schema"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
 import * as Intent from "./Intent.js"
 import * as PerClient from "./PerClient.js"
 import * as ReservedKeys from "./ReservedKeys.js"
@@ -142,10 +143,9 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
       })
     })
     const turns = Effect.repeat(turn, { schedule: options.poll, until: (isOver) => isOver })
-    const turnOrTimeout = Intent.run({ fresh: true }, turns).pipe(
-      Effect.interruptible,
-      Effect.timeoutOption(options.wait),
-      Effect.map(() => answer)
+    const turnOrTimeout = Effect.map(
+      Fibers.timeoutOption(Intent.run({ fresh: true }, turns), options.wait),
+      () => answer
     )
     return turnOrTimeout.pipe(
       Effect.catchIf(isOutage, (error) => {

@@ -12,6 +12,7 @@ import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
 import * as FiberRef from "effect/FiberRef"
 import { globalValue } from "effect/GlobalValue"
+import type * as Option from "effect/Option"
 import * as RuntimeFlags from "effect/RuntimeFlags"
 import type * as Scheduler from "effect/Scheduler"
 import type * as Scope from "effect/Scope"
@@ -155,6 +156,16 @@ export const interruptible = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Eff
       )
     ).pipe(Effect.withScheduler(here(own)))
   )
+
+/**
+ * `Effect.timeoutOption` for any caller: the timeout always interrupts the effect, and an interruption of the caller
+ * does so only if the caller is interruptible. Effect passes an interruption on to the children of a fiber even if that
+ * is uninterruptible, so the timeout runs in a daemon fiber.
+ */
+export const timeoutOption = <A, E, R>(
+  self: Effect.Effect<A, E, R>,
+  millis: number
+): Effect.Effect<Option.Option<A>, E, R> => interruptible(Effect.interruptible(Effect.timeoutOption(self, millis)))
 
 /** Forks work of the client itself, in the context of no request. Otherwise it would keep that of the first caller. */
 export const outside = <A, E, R, B, F, S>(

@@ -10,6 +10,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
+import type * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
@@ -118,6 +119,12 @@ export const stay = <A, E, R>(wait: Effect.Effect<A, E, R>): Effect.Effect<A, E,
 export const stayStream = <A, E, R>(self: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> => self
 
 export const interruptible = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => self
+
+/** The fibers of a timeout are always interruptible here, and an uninterruptible caller passes nothing on to them. */
+export const timeoutOption = <A, E, R>(
+  self: Effect.Effect<A, E, R>,
+  millis: number
+): Effect.Effect<Option.Option<A>, E, R> => Effect.timeoutOption(self, millis)
 
 /** Forks work of the client itself, in the context of no request. Otherwise it would keep that of the first caller. */
 export const outside = <A, E, R, B, F, S>(
