@@ -122,7 +122,7 @@ export const make = Effect.fnUntraced(function* ({
   /** In a fiber of its own: no caller's interruption concerns the others. */
   const start = (key: string, calls: Set<Call>) => {
     waiting.set(key, calls)
-    return Effect.map(Fibers.forkIn(scope)(Effect.interruptible(serve(key, calls))), (fiber) =>
+    return Effect.map(Fibers.forkIn(scope)(serve(key, calls)), (fiber) =>
       fiber.addObserver((exit) => {
         if (Exit.isSuccess(exit)) return
         waiting.delete(key)

@@ -33,7 +33,7 @@ const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOpt
   yield* Effect.addFinalizer(() => Effect.exit(Fibers.timeoutOption(report, 1000)))
   // Processes that start together must not write the list together again and again.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
-  yield* Fibers.forkScoped(Effect.interruptible(Effect.forever(next)))
+  yield* Fibers.forkScoped(Effect.forever(next))
 })
 
 /**

@@ -257,7 +257,7 @@ const makeChecks = Effect.fnUntraced(function* (
         const check = { startedAt: Fibers.now(clock), replies: replies(node), answered: false }
         checks.set(node, check)
         suspects.add(node)
-        return Fibers.forkIn(scope)(Effect.interruptible(run(node, check)))
+        return Fibers.forkIn(scope)(run(node, check))
       })
   }
 })

@@ -38,7 +38,9 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
   const start = (key: unknown, at: number, first: () => void) => {
     const timer: Timer = { callbacks: new Set([first]) }
     timers.set(key, timer)
-    timer.fiber = AsyncContext.outside(() => runFork(Effect.sleep(Math.max(at - Fibers.now(clock), 0))))
+    // The runtime may be that of an uninterruptible region, whose timers could not be cancelled.
+    const sleep = Effect.interruptible(Effect.sleep(Math.max(at - Fibers.now(clock), 0)))
+    timer.fiber = AsyncContext.outside(() => runFork(sleep))
     timer.fiber.addObserver((exit) => {
       if (timers.get(key) === timer) timers.delete(key)
       if (Exit.isSuccess(exit)) for (const late of timer.callbacks) late()

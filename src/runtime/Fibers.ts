@@ -167,13 +167,19 @@ export const timeoutOption = <A, E, R>(
   millis: number
 ): Effect.Effect<Option.Option<A>, E, R> => interruptible(Effect.interruptible(Effect.timeoutOption(self, millis)))
 
-/** Forks work of the client itself, in the context of no request. Otherwise it would keep that of the first caller. */
+/**
+ * Forks work of the client itself, in the context of no request. Otherwise it would keep that of the first caller. The
+ * work is interruptible even if its caller is not: otherwise closing its scope would wait for it forever.
+ */
 export const outside = <A, E, R, B, F, S>(
   work: Effect.Effect<A, E, R>,
   fork: (work: Effect.Effect<A, E, R>) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S> =>
   withOwnScheduler((own) =>
-    Effect.withScheduler(fork(Effect.withScheduler(work, own)), new Within(own, AsyncContext.outside))
+    Effect.withScheduler(
+      fork(Effect.interruptible(Effect.withScheduler(work, own))),
+      new Within(own, AsyncContext.outside)
+    )
   )
 
 /** `Effect.forkScoped` by {@link outside}. */
