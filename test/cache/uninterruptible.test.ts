@@ -154,23 +154,25 @@ const situations: Readonly<Record<string, Situation>> = {
   }
 }
 
+describe.concurrent("in a finalizer whose fiber is interrupted again during each wait", () => {
+  for (const [when, situation] of Object.entries(situations)) {
+    const { before, cluster, moves, service = Layer.effect(GhostDB, GhostDB) } = situation
+    for (const [name, write] of Object.entries(writes)) {
+      it.effect(`${name} takes effect while ${when}`, () =>
+        Effect.gen(function* () {
+          yield* before
+          const left = yield* Effect.flatten(despiteInterruptions(regions["a finalizer"], write))
+          yield* (yield* TestCluster).heal()
+          yield* TestClock.adjust("2 seconds")
+          expect(moves ? [left, Option.none()] : [left]).toContainEqual(yield* inTime(store.get("a")))
+        }).pipe(Effect.provide(service), inCluster(cluster))
+      )
+    }
+  }
+})
+
 for (const [where, region] of Object.entries(regions)) {
   describe(`in ${where}`, () => {
-    for (const [when, situation] of Object.entries(situations)) {
-      const { before, cluster, moves, service = Layer.effect(GhostDB, GhostDB) } = situation
-      for (const [name, write] of Object.entries(writes)) {
-        it.effect(`${name} takes effect while ${when}`, () =>
-          Effect.gen(function* () {
-            yield* before
-            const left = yield* Effect.flatten(despiteInterruptions(region, write))
-            yield* (yield* TestCluster).heal()
-            yield* TestClock.adjust("2 seconds")
-            expect(moves ? [left, Option.none()] : [left]).toContainEqual(yield* inTime(store.get("a")))
-          }).pipe(Effect.provide(service), inCluster(cluster))
-        )
-      }
-    }
-
     it.effect("a delete through a service written by hand takes effect while a value is being stored", () =>
       Effect.gen(function* () {
         const byHand = inProcess(anotherProcess(yield* GhostDB))
