@@ -24,7 +24,10 @@ export type Invalidation =
  * @since 0.1.0
  */
 export interface Invalidations {
-  /** Runs in the background after each write. If it fails or is slow, no caller is affected. */
+  /**
+   * Runs in the background after each write. If it fails or is slow, no caller is affected. Closing the near cache
+   * waits for it, a second at most.
+   */
   readonly publish: (invalidation: Invalidation) => Effect.Effect<void>
   /** @internal Whether `publish` neither waits nor fails, and so runs as part of the write. */
   readonly isImmediate?: boolean | undefined

@@ -36,6 +36,8 @@ export interface Door {
 export interface Shared {
   /** Where background work runs. A service written by hand has none, and tells no guest of its writes. */
   readonly scope: Scope.Scope | undefined
+  /** Starts a write in the background, which closing the client waits for. Clients of earlier releases lack it. */
+  readonly forkWrite?: ((write: Effect.Effect<void>) => Effect.Effect<void>) | undefined
   /** How long a command takes at most, in milliseconds. */
   readonly deadline: number
   /** Whether work can vanish when the request that started it ends: see `Transport.Connections`. */

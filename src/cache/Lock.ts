@@ -100,7 +100,11 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
       const after = yield* db.get(lockKey)
       return Option.isNone(after) || isOwn(after)
     }),
-    release: Effect.suspend(() => (added ? Effect.asVoid(PerClient.fork(PerClient.of(db), release)) : Effect.void))
+    release: Effect.suspend(() => {
+      if (!added) return Effect.void
+      const door = PerClient.of(db)
+      return door.shared.forkWrite?.(release) ?? Effect.asVoid(PerClient.fork(door, release))
+    })
   }
 }
 

@@ -3,14 +3,34 @@
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { perProcess } from "../model/perProcess.js"
+import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
 import { type Door, type ManyKeys, type Shared, version, type Write, type WriteOptions } from "./Door.js"
 
 /** Where a service has its door. A decorator that spreads the service has it too. */
 const id = Symbol.for(`effect-ghostdb/${version}`)
+
+/** Where the background work of a client runs. */
+export type Background = Pick<Shared, "scope" | "forkWrite">
+
+const childScope = Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.close(scope, exit))
+
+/**
+ * Starts a client in scopes of its own: a scope refuses new fibers as soon as it begins to close, while its finalizers
+ * may still send commands. Background work ends first, then the writes that it has left, and then the connections.
+ */
+export const open = <A, E, R>(
+  start: (background: Background) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, Exclude<R, Scope.Scope> | Scope.Scope> =>
+  Effect.gen(function* () {
+    const connections = yield* childScope
+    const forkWrite = yield* BackgroundWrites.make((write) => fork({ shared: { scope: connections } }, write))
+    return yield* Scope.extend(start({ scope: yield* childScope, forkWrite }), connections)
+  })
 
 /** The door of a new client. */
 export const make = (settings: Omit<Shared, "guests" | "listeners">): Door => ({
@@ -66,7 +86,7 @@ export const slot = <A>(make: (shared: Shared) => A): ((door: Door) => A) => {
  * the effect never starts: its own finalizers do not run, but `onEnd` is called.
  */
 export const fork = <A, E, R>(
-  { shared: { scope } }: Pick<Door, "shared">,
+  { shared: { scope } }: { readonly shared: Background },
   effect: Effect.Effect<A, E, R>,
   onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
 ): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {

@@ -55,9 +55,15 @@ export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
  * @since 0.1.0
  */
 export const make = (options: ClientOptions): Effect.Effect<GhostDBService, NodesFileError, Transport | Scope.Scope> =>
-  Effect.flatMap(GhostDBConfig.resolveOrDie(options), (settings) => start(options, settings))
+  Effect.flatMap(GhostDBConfig.resolveOrDie(options), (settings) =>
+    PerClient.open((background) => start(options, settings, background))
+  )
 
-const start = Effect.fnUntraced(function* (options: ClientOptions, settings: GhostDBConfig.Settings) {
+const start = Effect.fnUntraced(function* (
+  options: ClientOptions,
+  settings: GhostDBConfig.Settings,
+  background: PerClient.Background
+) {
   if (!isList(options.nodes)) {
     const problem = `nodes must be an array of addresses, as "10.0.0.1" or "10.0.0.1:7991", not ${shown(options.nodes)}`
     return yield* Effect.die(illegal(problem))
@@ -86,7 +92,7 @@ const start = Effect.fnUntraced(function* (options: ClientOptions, settings: Gho
   const post = connections.isolatesCallers === true ? postInPassing(connections, cluster) : connections.post
   const isTraced = spans === "auto" ? Fibers.isTraced : () => spans === "always"
   const state = PerClient.make({
-    scope: yield* Effect.scope,
+    ...background,
     deadline: settings.deadline,
     isTraced,
     isolatesCallers: connections.isolatesCallers === true,

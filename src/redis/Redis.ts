@@ -90,6 +90,9 @@ const defaultPrefix = "ghostdb:"
  * @since 0.1.0
  */
 export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never, Scope.Scope> =>
+  PerClient.open((background) => start(options, background))
+
+const start = (options: RedisOptions, background: PerClient.Background) =>
   Effect.gen(function* () {
     const { connect, settings } = yield* resolveOrDie(options)
     yield* logWarnings(warnings(options))
@@ -115,7 +118,7 @@ export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never
     const counted = settings.metrics ? registry : undefined
     const isTraced = settings.spans === "auto" ? Fibers.isTraced : () => settings.spans === "always"
     const state = PerClient.make({
-      scope: yield* Effect.scope,
+      ...background,
       deadline: settings.deadline,
       isTraced,
       isolatesCallers: false,

@@ -1,0 +1,128 @@
+/** Clients that are made, used and closed by finalizers, and the writes that are under way when one closes. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Fiber, Layer, Logger, Option, Schema, Stream, TestClock } from "effect"
+import {
+  GhostDB,
+  Invalidations,
+  Monitor,
+  NearCache,
+  NodeServer,
+  SocketTransport,
+  Stats,
+  TestCluster
+} from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { isInstalled } from "../redis/programs.js"
+import { freePort, start } from "../redis/servers.js"
+import { settle } from "../support/cache.js"
+import { clientOf } from "../support/clients.js"
+import { inProcess } from "../support/clusters.js"
+import { FiberCount } from "../support/FiberCount.js"
+import { despiteInterruptions, regions } from "../support/regions.js"
+
+const store = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 600 })
+const quiet = Logger.remove(Logger.defaultLogger)
+const inCluster = Effect.provide(Layer.merge(TestCluster.layer({ nodes: ["node"] }), quiet))
+const newClient = Effect.flatMap(TestCluster, ({ client }) => client())
+const slow = Effect.flatMap(TestCluster, ({ inject }) => inject("node", { latency: "200 millis" }))
+
+for (const [where, region] of Object.entries(regions)) {
+  describe(`in ${where}`, () => {
+    const client = Layer.scoped(GhostDB, newClient)
+    const layers: Readonly<Record<string, Layer.Layer<GhostDB, never, GhostDB | TestCluster>>> = {
+      "a client": client,
+      "a near cache": NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.inProcess }),
+      "a near cache that listens to the nodes": Layer.provide(
+        NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.throughNodes }),
+        client
+      ),
+      "a client with reports": Layer.provideMerge(Stats.layer(), client)
+    }
+    for (const [name, layer] of Object.entries(layers)) {
+      it.effect(`${name} is made, deletes a key, and is closed without leaving a fiber or timer`, () =>
+        Effect.gen(function* () {
+          yield* Effect.zipRight(store.put("a", "old"), slow)
+          const fibers = new FiberCount()
+          const exit = yield* despiteInterruptions(region, fibers.within(Effect.provide(store.delete("a"), layer)))
+          expect(exit).toEqual(Exit.succeed("REMOVED"))
+          // The requests of a near cache are still on their way to the node.
+          yield* TestClock.adjust(200)
+          expect(fibers.alive).toBe(0)
+        }).pipe(inCluster)
+      )
+    }
+
+    it.scoped("a monitor is made and closed", () =>
+      Effect.gen(function* () {
+        const { address } = yield* NodeServer.make()
+        const monitor = Effect.provide(Effect.scoped(Monitor.make({ nodes: [address] })), SocketTransport.layer)
+        expect(Exit.isSuccess(yield* despiteInterruptions(region, monitor))).toBe(true)
+      })
+    )
+  })
+}
+
+it.effect("a finalizer in the client's own scope is answered by a node that the client has not greeted yet", () =>
+  Effect.gen(function* () {
+    yield* store.put("a", "old")
+    yield* Effect.scoped(
+      Effect.flatMap(newClient, (db) => Effect.addFinalizer(() => Effect.ignore(inProcess(db)(store.delete("a")))))
+    )
+    expect(yield* store.get("a")).toEqual(Option.none())
+  }).pipe(inCluster)
+)
+
+describe("closing", () => {
+  /** A process is interrupted during a load, and closes its client. The next one takes the lock without waiting. */
+  const releasesLock = <E, R>(client: Layer.Layer<GhostDB, E, R>, timeout: { readonly hard?: "1 hour" }) =>
+    Effect.gen(function* () {
+      const lock = { lease: "1 hour", wait: "1 hour" } as const
+      const loading = yield* Effect.makeLatch(false)
+      const load = store.getOrElse("a", Effect.zipRight(loading.open, Effect.never), { lock, timeout })
+      const holder = yield* Effect.fork(Effect.provide(load, client))
+      yield* Effect.zipRight(loading.await, Fiber.interrupt(holder))
+      const sizes = Effect.flatMap(GhostDB, (db) => Effect.flatMap(db.ping, Effect.forEach(GhostDB.nodeSize)))
+      expect(yield* Effect.provide(sizes, client)).toEqual([Option.some(0)])
+    })
+
+  for (const [name, timeout] of Object.entries({ "its caller": {}, "the background": { hard: "1 hour" } } as const)) {
+    it.scoped(`a client releases the lock of a load in ${name}`, () =>
+      Effect.flatMap(NodeServer.make({ dialect: "v2" }), (node) => releasesLock(clientOf([node]), timeout))
+    )
+
+    describe.skipIf(!isInstalled)("on Redis", () => {
+      it.scoped(`a client releases the lock of a load in ${name}`, () =>
+        Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) =>
+          releasesLock(Redis.layer({ url: `redis://127.0.0.1:${port}` }), timeout)
+        )
+      )
+    })
+  }
+
+  const publishing = (publish: Effect.Effect<void>) =>
+    Layer.provide(
+      NearCache.layer({ capacity: 10, ttl: 600, invalidations: { publish: () => publish, stream: Stream.never } }),
+      Layer.scoped(GhostDB, newClient)
+    )
+
+  it.effect("a near cache publishes its last write", () =>
+    Effect.gen(function* () {
+      let published = 0
+      const publish = Effect.zipRight(
+        Effect.promise(() => new Promise((resolve) => setImmediate(resolve))),
+        Effect.sync(() => void published++)
+      )
+      yield* Effect.provide(store.delete("a"), publishing(publish))
+      expect(published).toBe(1)
+    }).pipe(inCluster)
+  )
+
+  it.effect("a near cache gives up a channel that hangs, even while the test's clock stands still", () =>
+    Effect.gen(function* () {
+      let interrupted = 0
+      const publish = Effect.onInterrupt(Effect.never, () => Effect.sync(() => interrupted++))
+      yield* Effect.provide(Effect.zipRight(store.delete("a"), settle), publishing(publish))
+      expect(interrupted).toBe(1)
+    }).pipe(inCluster)
+  )
+})
