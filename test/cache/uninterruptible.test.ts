@@ -7,6 +7,7 @@ import { describe, expect, it } from "@effect/vitest"
 import {
   Clock,
   Effect,
+  Either,
   Exit,
   Fiber,
   Layer,
@@ -59,8 +60,8 @@ const writes: Readonly<Record<string, Effect.Effect<Option.Option<string>, unkno
   put: leaving(store.put("a", "new"), "new"),
   putMany: leaving(store.putMany(new Map(Object.entries({ a: "new", b: "new" }))), "new"),
   add: Effect.map(store.add("a", "new"), added),
-  addMany: Effect.flatMap(store.addMany(new Map(Object.entries({ a: "new", b: "new" }))), (results) =>
-    Effect.sync(() => results.get("a")!).pipe(Effect.map((one) => added(one._tag === "Right" && one.right)))
+  addMany: Effect.map(store.addMany(new Map(Object.entries({ a: "new", b: "new" }))), (results) =>
+    added(Either.getOrThrow(results.get("a")!))
   ),
   delete: leaving(store.delete("a")),
   deleteMany: leaving(store.deleteMany(["a", "b"])),
@@ -77,10 +78,10 @@ const writes: Readonly<Record<string, Effect.Effect<Option.Option<string>, unkno
 const everywhere = (fault: NodeFault, options?: InjectOptions) =>
   Effect.flatMap(TestCluster, ({ inject, nodes }) => Effect.forEach(nodes, (node) => inject(node, fault, options)))
 
-/** Leaves a load whose value takes a second to reach its node. */
+/** Leaves a load whose value is on its way to a slow node. */
 const whileStoring = <A, E, R>(load: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    const faults = yield* everywhere({ latency: "1 second" }, { command: ["put", "add"] })
+    const faults = yield* everywhere({ latency: "400 millis" }, { command: ["put", "add"] })
     const fiber = yield* Effect.fork(load)
     yield* settle
     expect(yield* Fiber.poll(fiber)).toEqual(Option.none())
@@ -131,7 +132,7 @@ const situations: Readonly<Record<string, Situation>> = {
   },
   "the key's node fails": {
     moves: true,
-    cluster: { client: { retry: Schedule.spaced("200 millis").pipe(Schedule.upTo("300 millis")) } },
+    cluster: { client: { retry: Schedule.spaced("200 millis").pipe(Schedule.intersect(Schedule.recurs(1))) } },
     before: Effect.gen(function* () {
       yield* (yield* TestCluster).stop(yield* ownerOfKey)
       yield* slow
