@@ -68,8 +68,11 @@ const decode = Schema.decodeUnknownOption(Holder)
 interface Lock {
   /** Whether this process holds the lock now, or there is no lock to wait for. */
   readonly take: Effect.Effect<boolean, NoMoreServers | KeyError>
-  /** Releases the lock in the background, if this process still holds it. If that fails, the lease ends it. */
-  readonly release: Effect.Effect<void>
+  /**
+   * Runs the work that takes the lock, and then releases the lock in the background, if this process still holds it. If
+   * that fails, the lease ends it.
+   */
+  readonly releasing: <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 }
 
 const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock => {
@@ -100,11 +103,18 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
       const after = yield* db.get(lockKey)
       return Option.isNone(after) || isOwn(after)
     }),
-    release: Effect.suspend(() => {
-      if (!added) return Effect.void
+    releasing: (work) => {
       const door = PerClient.of(db)
-      return door.shared.forkWrite?.(release) ?? Effect.asVoid(PerClient.fork(door, release))
-    })
+      const ended = Effect.unsafeMakeLatch()
+      // The fiber starts before the work: a closing client interrupts background loads without waiting for their end.
+      const later = Effect.flatMap(Fibers.stay(ended.await), () => (added ? release : Effect.void))
+      const fork = door.shared.forkWrite?.(later) ?? Effect.asVoid(PerClient.fork(door, later))
+      return Effect.acquireUseRelease(
+        fork,
+        () => work,
+        () => ended.open
+      )
+    }
   }
 }
 
@@ -159,7 +169,7 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
       Effect.flatMap(
         (found): Effect.Effect<A, E2, R2> => (Option.isSome(found) ? Effect.succeed(found.value) : compute(reachable))
       ),
-      Effect.ensuring(lock.release)
+      lock.releasing
     )
   })
 
@@ -180,6 +190,6 @@ export const tryWithLock = <A, E, R, E2, R2>({
     )
     return Intent.run({ fresh: true }, isWanted).pipe(
       Effect.flatMap((wanted) => (wanted ? Effect.asSome(compute) : Effect.succeedNone)),
-      Effect.ensuring(lock.release)
+      lock.releasing
     )
   })

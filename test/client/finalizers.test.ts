@@ -73,7 +73,7 @@ it.effect("a finalizer in the client's own scope is answered by a node that the 
 )
 
 describe("closing", () => {
-  /** A process is interrupted during a load, and closes its client. The next one takes the lock without waiting. */
+  /** A process is interrupted during a load, and closes its client. The lock must not stay behind. */
   const releasesLock = <E, R>(client: Layer.Layer<GhostDB, E, R>, timeout: { readonly hard?: "1 hour" }) =>
     Effect.gen(function* () {
       const lock = { lease: "1 hour", wait: "1 hour" } as const
