@@ -143,17 +143,17 @@ describe("misuse", () => {
 
   const later = GhostDB.forSchema(Schema.Number, { prefix: "n:", expiry: "exact" })
   for (const [call, expected] of [
-    [() => GhostDB.put("a", 1, 0), /^GhostDB\.put of "a" at \S+misuse.test.*: a TTL is .* as "5m", .*: not 0$/],
+    [() => GhostDB.put("a", 1, 0), /^GhostDB\.put of "a" at .+misuse.test.*: a TTL is .* as "5m", .*: not 0$/],
     [() => GhostDB.add("a", 1, Number.NaN), /^GhostDB\.add of "a" at .*not NaN$/],
     [() => GhostDB.putMany([["a", 1]], { ttl: 1.5 }), /^GhostDB\.putMany at .*not 1\.5$/],
     [() => GhostDB.addMany([["a", 1]], { ttl: -7 }), /^GhostDB\.addMany at .*not -7$/],
-    [() => later.put("a", 1, 0), /^put of "n:a" at \S+misuse.test.*: a TTL is/],
+    [() => later.put("a", 1, 0), /^put of "n:a" at .+misuse.test.*: a TTL is/],
     [() => later.addMany([["a", 1]], { ttl: 0.5 }), /^addMany at .*: a TTL is/],
     [
       () => Reflect.apply(later.getOrElse, later, ["a", Effect.succeed(1), { refreshAhead: "2 seconds" }]),
-      /^getOrElse of "n:a" at \S+misuse.test.*: refreshAhead is true, or a number, .* as 1\.5, .*: not "2 seconds"$/
+      /^getOrElse of "n:a" at .+misuse.test.*: refreshAhead is true, or a number, .* as 1\.5, .*: not "2 seconds"$/
     ],
-    [() => Effect.flatMap(GhostDB, (db) => db.put("a", 1, 0)), /^put of "a" at \S+misuse.test.*: a TTL is/]
+    [() => Effect.flatMap(GhostDB, (db) => db.put("a", 1, 0)), /^put of "a" at .+misuse.test.*: a TTL is/]
   ] satisfies ReadonlyArray<readonly [() => Effect.Effect<unknown, unknown, GhostDB>, RegExp]>) {
     it.effect(`a mistake names the call and its line: ${expected.source}`, () =>
       Effect.map(defectOf(Effect.provide(call(), GhostDBTest)), (defect) => assert.match(defect, expected))
@@ -244,7 +244,7 @@ describe("misuse", () => {
   it("so does one in the options of a store", () => {
     assert.throws(
       () => GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: -7 }),
-      /^GhostDB\.forSchema of "n:" at \S+misuse.test.*: a TTL is/
+      /^GhostDB\.forSchema of "n:" at .+misuse.test.*: a TTL is/
     )
   })
 
@@ -266,7 +266,7 @@ describe("misuse", () => {
       const bundled: typeof import("effect-ghostdb/GhostDB") = await import(pathToFileURL(file).href)
       assert.throws(
         () => bundled.GhostDB.forSchema(Schema.Number, { ttl: -7 }),
-        /^GhostDB\.forSchema at \S+misuse.test.*: a TTL is/
+        /^GhostDB\.forSchema at .+misuse.test.*: a TTL is/
       )
     } finally {
       rmSync(folder, { recursive: true })
