@@ -4,10 +4,17 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { isInstalled } from "./redis/programs.js"
 import { share } from "./redis/shared.js"
+import { hasBash, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
+
+const missing = Object.entries({
+  "Redis 7 or newer (redis-server, redis-cli)": isInstalled,
+  bash: hasBash,
+  mkfifo: hasMkfifo,
+  // No program makes up for another system.
+  "script, stty and tty": hasTerminal || !isLinux
+}).flatMap(([name, isThere]) => (isThere ? [] : [name]))
 
 export default (): (() => Promise<void>) => {
-  if (!isInstalled)
-    console.log("passed over: what needs a Redis server, since there is no redis-server on this machine")
   const before = process.env.TMPDIR
   const folder = mkdtempSync(join(tmpdir(), "ghostdb-tests-"))
   process.env.TMPDIR = folder
@@ -17,5 +24,7 @@ export default (): (() => Promise<void>) => {
     if (before === undefined) delete process.env.TMPDIR
     else process.env.TMPDIR = before
     rmSync(folder, { recursive: true, force: true })
+    // The line comes last, so that it stands beside the runner's count of skipped tests.
+    if (missing.length > 0) console.log(`To run the tests that this machine skips, install: ${missing.join("; ")}.`)
   }
 }

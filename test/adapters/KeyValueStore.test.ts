@@ -24,13 +24,13 @@ let count = 0
 /** A store that no other test uses. */
 const fresh = Effect.suspend(() => GhostDBKeyValueStore.make({ prefix: `store ${count++}` }))
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["v1 nodes in memory", inMemory("v1")],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`KeyValueStore: ${name}`, () => {
+  describe.skipIf(isSkipped)(`KeyValueStore: ${name}`, () => {
     withLayer(layer)((it) => {
       it.effect("refuses what is neither text nor bytes, from untyped code", () =>
         Effect.gen(function* () {

@@ -25,12 +25,12 @@ const near = (options: Partial<NearCacheOptions> = {}) =>
     })
   )
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`NearCache: ${name}`, () => {
+  describe.skipIf(isSkipped)(`NearCache: ${name}`, () => {
     withLayer(layer)((it) => {
       it.scoped("serves a value that was read from memory, until its TTL ends", () =>
         Effect.gen(function* () {

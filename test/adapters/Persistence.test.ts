@@ -39,13 +39,13 @@ const directory = () => {
 
 const timeToLive = (_: GetUser, exit: Exit.Exit<User, NotFound>) => (Exit.isSuccess(exit) ? "5 seconds" : "1500 millis")
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["v1 nodes in memory", inMemory("v1")],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`BackingPersistence: ${name}`, () => {
+  describe.skipIf(isSkipped)(`BackingPersistence: ${name}`, () => {
     withLayer(Layer.provideMerge(GhostDBPersistence.layer(), layer))((it) => {
       const open = (storeId: string) =>
         Effect.flatMap(Persistence.BackingPersistence, (backing) => backing.make(storeId))
@@ -138,7 +138,7 @@ for (const [name, layer] of [
     })
   })
 
-  describe(`PersistedCache: ${name}`, () => {
+  describe.skipIf(isSkipped)(`PersistedCache: ${name}`, () => {
     withLayer(Layer.provideMerge(GhostDBPersistence.layerResult({ prefix: "app:" }), layer))((it) => {
       it.scoped("looks up once; a cache made later, as in another process, finds what was persisted", () =>
         Effect.gen(function* () {

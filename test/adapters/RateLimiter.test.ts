@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect, FastCheck, Fiber, Layer, Logger, Option, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
-import { onRedis } from "../redis/observed.js"
+import { type Layers, onRedis } from "../redis/observed.js"
 import { anotherProcess, inMemory, Nodes } from "../support/clusters.js"
 import { algorithms, built, type Call, limiterOn, passed } from "../support/limits.js"
 import { standaloneLayer } from "../support/standalone.js"
@@ -24,7 +24,7 @@ const stopping = Effect.fnUntraced(function* (at: "add" | "put") {
   return { limiter: yield* limiterOn(db), stopped: stopped.await, go: go.open }
 })
 
-const servers: ReadonlyArray<readonly [string, Layer.Layer<GhostDB, unknown>]> = [
+const servers: Layers<GhostDB, unknown> = [
   ...(["v1", "v2", "raft"] as const).map((dialect) => [`${dialect} nodes`, inMemory(dialect)] as const),
   ["nodes for production", standaloneLayer("v2", 3)],
   ...onRedis
@@ -34,8 +34,8 @@ for (const algorithm of algorithms) {
   const call: Call = { algorithm, key: "a", limit: 20, window: "20 hours" }
 
   describe(algorithm, () => {
-    for (const [name, layer] of servers) {
-      it.scoped(`20 of 200 calls of five limiters pass on ${name}`, () =>
+    for (const [name, layer, isSkipped] of servers) {
+      it.scoped.skipIf(isSkipped)(`20 of 200 calls of five limiters pass on ${name}`, () =>
         Effect.gen(function* () {
           const counts = yield* Effect.forEach(
             [1, 1, 2, 3, 8],

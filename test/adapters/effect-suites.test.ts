@@ -65,8 +65,8 @@ const clients = {
   "a near cache before a client that fails open": near(TestCluster.layer({ nodes: 3, client: { failOpen: true } }))
 } satisfies Record<string, Layer.Layer<GhostDB>>
 
-for (const [name, client] of [...Object.entries<Layer.Layer<GhostDB>>(clients), ...onRedis]) {
-  describe(`KeyValueStore on ${name}`, () => {
+for (const [name, client, isSkipped] of [...Object.entries<Layer.Layer<GhostDB>>(clients), ...onRedis]) {
+  describe.skipIf(isSkipped)(`KeyValueStore on ${name}`, () => {
     const withStore = <A, E>(effect: Effect.Effect<A, E, KeyValueStore.KeyValueStore>) =>
       Effect.provide(effect, Layer.provide(GhostDBKeyValueStore.layer({ prefix: "suite" }), client))
 
@@ -137,7 +137,7 @@ for (const [name, client] of [...Object.entries<Layer.Layer<GhostDB>>(clients), 
     })
   })
 
-  describe(`Persistence on ${name}`, () => {
+  describe.skipIf(isSkipped)(`Persistence on ${name}`, () => {
     const layer = Layer.provide(GhostDBPersistence.layerResult(), client)
 
     it.scoped("a PersistedCache looks up once for all caches of its store", () =>

@@ -32,12 +32,12 @@ class Unavailable extends Schema.TaggedError<Unavailable>()("Unavailable", {}) {
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60 })
 const exact = GhostDB.forSchema(Schema.Number, { prefix: "exact:", ttl: 60, expiry: "exact" })
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`cache-aside: ${name}`, () => {
+  describe.skipIf(isSkipped)(`cache-aside: ${name}`, () => {
     withLayer(layer)((it) => {
       it.effect("1,000 callers of one cold key: one GET, one run, one PUT", () =>
         Effect.gen(function* () {

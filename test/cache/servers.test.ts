@@ -1,6 +1,8 @@
+import { describe } from "@effect/vitest"
 import { Layer } from "effect"
 import { GhostDBTest, NearCache, TestCluster } from "effect-ghostdb"
 import { onRedis } from "../redis/observed.js"
+import { isInstalled } from "../redis/programs.js"
 import { storeContract } from "./store.contract.js"
 
 for (const dialect of ["v1", "v2", "raft"] as const) {
@@ -8,4 +10,6 @@ for (const dialect of ["v1", "v2", "raft"] as const) {
   storeContract(`${dialect} nodes like the published ones`, TestCluster.layer({ dialect, emulateQuirks: true }))
 }
 storeContract("a near cache", NearCache.layer({ capacity: 100, ttl: 60 }).pipe(Layer.provide(GhostDBTest)))
-for (const [name, layer] of onRedis) storeContract(name, layer)
+describe.skipIf(!isInstalled)("real servers", () => {
+  for (const [name, layer] of onRedis) storeContract(name, layer)
+})

@@ -29,13 +29,13 @@ const Nested: Schema.Schema<Nested> = Schema.Struct({
 })
 const nested = (depth: number): string => `${'{"next":'.repeat(depth)}1${"}".repeat(depth)}`
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["v1 nodes in memory", inMemory("v1")],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`Store: ${name}`, () => {
+  describe.skipIf(isSkipped)(`Store: ${name}`, () => {
     withLayer(layer)((it) => {
       it.effect("stores values as their schema's JSON, under its prefix, and reads them back", () =>
         Effect.gen(function* () {

@@ -18,12 +18,12 @@ const users = GhostDB.forSchema(User, {
 })
 const user = (id: number, team: string) => Effect.succeed({ id, team })
 
-for (const [name, layer] of [
+for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["nodes over HTTP", observedOverHttp()],
   ...observedOnRedis
 ] as const) {
-  describe(`tags: ${name}`, () => {
+  describe.skipIf(isSkipped)(`tags: ${name}`, () => {
     withLayer(layer)((it) => {
       it.effect("expireTags expires all entries with a tag, in all processes, and no others", () =>
         Effect.gen(function* () {

@@ -1,9 +1,10 @@
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { afterAll, assert, beforeAll, describe } from "@effect/vitest"
+import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import * as HostileServer from "../support/HostileServer.js"
+import { hasBash, hasTerminal, isLinux } from "../support/tools.js"
 import { both, cliFor, closedPort, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
 import { build, onTerminal, plain, type Running, session, start, until } from "./support.js"
 
@@ -322,20 +323,19 @@ describe("errors are one line", () => {
   live("a reader that closes the pipe early is not an error", () =>
     Effect.gen(function* () {
       const { file } = yield* cluster({ metricsInterval: "10 millis" })
-      const command = '"$0" "$1" metrics --json | head -c 1; echo " $PIPESTATUS"'
-      const bash = yield* start("bash", ["-c", command, process.execPath, main], { env: { GHOSTDB_NODES: file } })
-      const { stderr, stdout } = yield* bash.ended
-      assert.strictEqual(stderr, "")
-      assert.match(stdout, /^\{ (141|0)\n$/)
+      // The reader, `true`, ends without reading anything. The command's exit code follows what it has reported.
+      const command = '{ "$0" "$1" metrics --json; echo "exit $?" >&2; } | true'
+      const shell = yield* start("sh", ["-c", command, process.execPath, main], { env: { GHOSTDB_NODES: file } })
+      assert.match((yield* shell.ended).stderr, /^exit (141|0)\n$/)
     })
   )
 })
 
 describe.concurrent("as a process", () => {
-  live("output that cannot be written, as on a full disk, is reported as an error", () =>
+  it.scopedLive.skipIf(!isLinux)("output that cannot be written, as on a full disk, is reported as an error", () =>
     Effect.gen(function* () {
-      const bash = yield* start("bash", ["-c", '"$0" "$1" --help > /dev/full', process.execPath, main])
-      expectEnd(74, "", "ghostdb: the output cannot be written: ENOSPC\n")(yield* bash.ended)
+      const shell = yield* start("sh", ["-c", '"$0" "$1" --help > /dev/full', process.execPath, main])
+      expectEnd(74, "", "ghostdb: the output cannot be written: ENOSPC\n")(yield* shell.ended)
     })
   )
 
@@ -384,11 +384,11 @@ describe.concurrent("bench", () => {
 })
 
 describe.concurrent("help", () => {
-  live("of the program and of each command has examples and exit codes; completions are valid shell code", () =>
+  live("of the program and of each command has examples and exit codes", () =>
     Effect.gen(function* () {
       const { ghostdb } = cliFor("unused")
-      const [program, nothing, put, version, completions] = yield* Effect.all(
-        [["--help"], [], ["put", "--help"], ["--version"], ["--completions", "bash"]].map((args) => ghostdb(args)),
+      const [program, nothing, put, version] = yield* Effect.all(
+        [["--help"], [], ["put", "--help"], ["--version"]].map((args) => ghostdb(args)),
         both
       )
       assert.strictEqual(program?.code, 0)
@@ -401,7 +401,12 @@ describe.concurrent("help", () => {
         assert.include(put?.stdout, part)
       }
       assert.match(version?.stdout ?? "", /^\d+\.\d+\.\d+\n$/)
-      const script = fileOf(completions?.stdout ?? "")
+    })
+  )
+
+  it.scopedLive.skipIf(!hasBash)("completions are valid shell code", () =>
+    Effect.gen(function* () {
+      const script = fileOf((yield* cliFor("unused").ghostdb(["--completions", "bash"])).stdout)
       const bash = yield* start("bash", [
         "-c",
         'source "$0"; COMP_WORDS=(ghostdb put --s); COMP_CWORD=2; _ghostdb_bash_completions ghostdb; echo "$COMPREPLY"',
@@ -472,7 +477,7 @@ describe.concurrent("serve", () => {
 const alternate = "\u001b[?1049h"
 const normal = "\u001b[?1049l"
 
-describe.concurrent("on a terminal", () => {
+describe.skipIf(!hasTerminal).concurrent("on a terminal", () => {
   /** The last complete frame of the view. */
   const frame = (running: Running) => {
     const frames = running.stdout().split("\u001b[H")
@@ -526,7 +531,7 @@ describe.concurrent("on a terminal", () => {
       const { file } = yield* cluster({ nodes: 1 })
       const pid = join(folder, "top.pid")
       const shell = `echo $$ > '${pid}'; exec '${process.execPath}' '${main}' top`
-      const top = yield* onTerminal("bash", ["-c", shell], { env: { GHOSTDB_NODES: file, NO_COLOR: "1" } })
+      const top = yield* onTerminal("sh", ["-c", shell], { env: { GHOSTDB_NODES: file, NO_COLOR: "1" } })
       yield* until("a frame", () => frames(top) > 2)
       process.kill(Number(readFileSync(pid, "utf8")), "SIGTERM")
       const { exit, text } = session(yield* top.ended)

@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
 import * as NodeProcess from "../../src/cli/nodeProcess.js"
 import { recorder } from "../support/recorder.js"
+import { isLinux } from "../support/tools.js"
 
 const children = () =>
   readdirSync("/proc/self/task").flatMap((task) =>
@@ -31,7 +32,7 @@ const settings = {
   version: "test"
 } as const
 
-describe("a node in a process of its own", () => {
+describe.skipIf(!isLinux)("a node in a process of its own", () => {
   it.effect("is started again if it hangs, and not if it was only busy for most of a minute", () =>
     Effect.gen(function* () {
       const { layer, lines } = recorder()

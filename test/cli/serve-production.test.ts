@@ -5,6 +5,7 @@ import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import { isLinux } from "../support/tools.js"
 import { build, type Ended, start, until } from "./support.js"
 
 let command: Awaited<ReturnType<typeof build>>
@@ -40,44 +41,46 @@ const end = ({ child, ended }: { child: { kill: (signal: "SIGTERM") => boolean }
   })
 
 describe("ghostdb serve for production", () => {
-  it.scopedLive("gives each node a process, starts it again, and keeps the entries over a restart", () =>
-    Effect.gen(function* () {
-      const data = folder()
-      const cwd = folder()
-      const args = ["--nodes", "2", "--port", "0", "--data", data]
-      const first = yield* serve(args, { cwd })
-      for (const node of first.nodes) yield* post(node, "put", put("k"))
-      const processes = readFileSync(`/proc/${first.child.pid}/task/${first.child.pid}/children`, "utf8")
-        .trim()
-        .split(" ")
-      assert.lengthOf(processes, 2)
-      process.kill(Number(processes[0]), "SIGKILL")
-      const [one = "", other = ""] = first.nodes
-      // It comes back on its port, and without the entry: no snapshot was written yet.
-      const sizes = Effect.forEach([one, other], (node) =>
-        Effect.orElseSucceed(post(node, "nodeSize", "{}"), () => undefined)
-      )
-      let found: ReadonlyArray<string | undefined> = []
-      while (found.filter((size) => size === "0").length !== 1 || found.includes(undefined)) {
-        found = (yield* sizes).map((answer) => /"Value":(\d+)/.exec(answer?.text ?? "")?.[1])
-      }
-      for (const node of first.nodes) yield* post(node, "put", put("k"))
-      const { code, stderr } = yield* end(first)
-      assert.strictEqual(code, 0)
-      const log = stderr
-        .trimEnd()
-        .split("\n")
-        .map((line) => JSON.parse(line))
-      assert.deepStrictEqual(
-        log.map(({ message }) => message),
-        ["serving", "a node's process ended: starting it again", "SIGTERM: ending", "SIGTERM: ended"]
-      )
-      assert.deepStrictEqual(readdirSync(data).sort(), ["any-1.snapshot", "any-2.snapshot"])
-      // The operator has a nodes file.
-      assert.deepStrictEqual(readdirSync(cwd), [])
-      const again = yield* serve(args, { cwd })
-      for (const node of again.nodes) assert.include((yield* post(node, "get", get("k"))).text, '"of k"')
-    })
+  it.scopedLive.skipIf(!isLinux)(
+    "gives each node a process, starts it again, and keeps the entries over a restart",
+    () =>
+      Effect.gen(function* () {
+        const data = folder()
+        const cwd = folder()
+        const args = ["--nodes", "2", "--port", "0", "--data", data]
+        const first = yield* serve(args, { cwd })
+        for (const node of first.nodes) yield* post(node, "put", put("k"))
+        const processes = readFileSync(`/proc/${first.child.pid}/task/${first.child.pid}/children`, "utf8")
+          .trim()
+          .split(" ")
+        assert.lengthOf(processes, 2)
+        process.kill(Number(processes[0]), "SIGKILL")
+        const [one = "", other = ""] = first.nodes
+        // It comes back on its port, and without the entry: no snapshot was written yet.
+        const sizes = Effect.forEach([one, other], (node) =>
+          Effect.orElseSucceed(post(node, "nodeSize", "{}"), () => undefined)
+        )
+        let found: ReadonlyArray<string | undefined> = []
+        while (found.filter((size) => size === "0").length !== 1 || found.includes(undefined)) {
+          found = (yield* sizes).map((answer) => /"Value":(\d+)/.exec(answer?.text ?? "")?.[1])
+        }
+        for (const node of first.nodes) yield* post(node, "put", put("k"))
+        const { code, stderr } = yield* end(first)
+        assert.strictEqual(code, 0)
+        const log = stderr
+          .trimEnd()
+          .split("\n")
+          .map((line) => JSON.parse(line))
+        assert.deepStrictEqual(
+          log.map(({ message }) => message),
+          ["serving", "a node's process ended: starting it again", "SIGTERM: ending", "SIGTERM: ended"]
+        )
+        assert.deepStrictEqual(readdirSync(data).sort(), ["any-1.snapshot", "any-2.snapshot"])
+        // The operator has a nodes file.
+        assert.deepStrictEqual(readdirSync(cwd), [])
+        const again = yield* serve(args, { cwd })
+        for (const node of again.nodes) assert.include((yield* post(node, "get", get("k"))).text, '"of k"')
+      })
   )
 
   it.scopedLive("serves on when it may open no more files", () =>
@@ -115,22 +118,24 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive("serves on and keeps its entries when nobody reads its log, or the disk with it is full", () =>
-    Effect.forEach(["1", "2"], (nodes) =>
-      Effect.gen(function* () {
-        const data = folder()
-        const file = join(data, "gdb.conf")
-        const unwritable = ["-c", 'exec "$@" >/dev/full 2>&1', "sh", process.execPath, command.main, "serve"]
-        const options = ["--nodes", nodes, "--port", "0", "--data", data, "--file", file]
-        const running = yield* start("sh", [...unwritable, ...options])
-        yield* until("the nodes serve", () => existsSync(file))
-        const [, node = ""] = readFileSync(file, "utf8").split("\n")
-        yield* post(node, "put", put("k"))
-        const { code } = yield* end(running)
-        assert.strictEqual(code, 0)
-        assert.include(readFileSync(join(data, "any-1.snapshot"), "latin1"), "of k")
-      })
-    )
+  it.scopedLive.skipIf(!isLinux)(
+    "serves on and keeps its entries when nobody reads its log, or the disk with it is full",
+    () =>
+      Effect.forEach(["1", "2"], (nodes) =>
+        Effect.gen(function* () {
+          const data = folder()
+          const file = join(data, "gdb.conf")
+          const unwritable = ["-c", 'exec "$@" >/dev/full 2>&1', "sh", process.execPath, command.main, "serve"]
+          const options = ["--nodes", nodes, "--port", "0", "--data", data, "--file", file]
+          const running = yield* start("sh", [...unwritable, ...options])
+          yield* until("the nodes serve", () => existsSync(file))
+          const [, node = ""] = readFileSync(file, "utf8").split("\n")
+          yield* post(node, "put", put("k"))
+          const { code } = yield* end(running)
+          assert.strictEqual(code, 0)
+          assert.include(readFileSync(join(data, "any-1.snapshot"), "latin1"), "of k")
+        })
+      )
   )
 
   it.scopedLive("goes on saving its entries, however many signals ask it to end", () =>

@@ -7,7 +7,9 @@ import { Effect, Either, Fiber, Option } from "effect"
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { tlsFile, tlsLines } from "../redis/certificates.js"
-import { freePort, ifInstalled, masters, sentinelOf, start } from "../redis/servers.js"
+import { isInstalled } from "../redis/programs.js"
+import { freePort, masters, sentinelOf, start } from "../redis/servers.js"
+import { hasMkfifo } from "../support/tools.js"
 import { runHere, startHere, until } from "./support.js"
 
 const temporaryFolder = Effect.acquireRelease(
@@ -42,7 +44,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive("does not wait for a named pipe in place of its nodes file", () =>
+  it.scopedLive.skipIf(!hasMkfifo)("does not wait for a named pipe in place of its nodes file", () =>
     Effect.gen(function* () {
       const file = join(yield* temporaryFolder, "gdb.conf")
       execFileSync("mkfifo", [file])
@@ -68,28 +70,27 @@ describe("ghostdb serve", () => {
     })
   )
 
-  for (const server of ifInstalled(() => [freePort])) {
-    it.scopedLive("--store answers from a Redis server, whose password it does not show", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* Effect.flatMap(server, start)
-        yield* Effect.promise(() => client.set("ghostdb:a", "1"))
-        const folder = yield* temporaryFolder
-        const url = join(folder, "url")
-        writeFileSync(url, `redis://127.0.0.1:${port}\n`)
-        const file = join(folder, "gdb.conf")
-        const { fiber, stderr } = yield* startHere(["serve", "--port", "0", "--store", `@${url}`, "--file", file])
-        yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
-        const a = yield* Effect.provide(GhostDB.get("a"), GhostDBLive(file))
-        assert.deepStrictEqual(a, Option.some(1))
-        yield* Fiber.interrupt(fiber)
-      })
-    )
-  }
+  it.scopedLive.skipIf(!isInstalled)("--store answers from a Redis server, whose password it does not show", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, start)
+      yield* Effect.promise(() => client.set("ghostdb:a", "1"))
+      const folder = yield* temporaryFolder
+      const url = join(folder, "url")
+      writeFileSync(url, `redis://127.0.0.1:${port}\n`)
+      const file = join(folder, "gdb.conf")
+      const { fiber, stderr } = yield* startHere(["serve", "--port", "0", "--store", `@${url}`, "--file", file])
+      yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
+      const a = yield* Effect.provide(GhostDB.get("a"), GhostDBLive(file))
+      assert.deepStrictEqual(a, Option.some(1))
+      yield* Fiber.interrupt(fiber)
+    })
+  )
 
-  for (const cluster of ifInstalled(() => [masters([8191, 16383], "--cluster-require-full-coverage", "no")])) {
-    it.scopedLive("--store finds the Cluster of a server, and uses the prefix of other programs", () =>
+  it.scopedLive.skipIf(!isInstalled)(
+    "--store finds the Cluster of a server, and uses the prefix of other programs",
+    () =>
       Effect.gen(function* () {
-        const { options, servers } = yield* cluster
+        const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
         const folder = yield* temporaryFolder
         const file = join(folder, "gdb.conf")
         const [url = ""] = options.url
@@ -118,25 +119,22 @@ describe("ghostdb serve", () => {
         yield* health(503)
         yield* Fiber.interrupt(fiber)
       })
-    )
-  }
+  )
 
-  for (const server of ifInstalled(() => [freePort])) {
-    it.scopedLive("--store asks Sentinels, and trusts an authority of one's own", () =>
-      Effect.gen(function* () {
-        const [plain, encrypted, secure] = yield* Effect.all([server, server, server])
-        yield* start(plain, "--tls-port", `${encrypted}`, ...tlsLines.flatMap((line) => `--${line}`.split(" ")))
-        yield* sentinelOf(encrypted, ...tlsLines, "tls-replication yes", `tls-port ${secure}`)
-        const file = join(yield* temporaryFolder, "gdb.conf")
-        const store = ["--store", `rediss://127.0.0.1:${secure}`, "--sentinel", "main", "--ca", tlsFile("ca.crt")]
-        const { fiber, stderr } = yield* startHere(["serve", "--port", "0", ...store, "--file", file])
-        yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
-        const stored = Effect.repeat(Effect.either(GhostDB.put("a", 1)), { until: Either.isRight })
-        yield* Effect.provide(stored, GhostDBLive(file))
-        yield* Fiber.interrupt(fiber)
-      })
-    )
-  }
+  it.scopedLive.skipIf(!isInstalled)("--store asks Sentinels, and trusts an authority of one's own", () =>
+    Effect.gen(function* () {
+      const [plain, encrypted, secure] = yield* Effect.all([freePort, freePort, freePort])
+      yield* start(plain, "--tls-port", `${encrypted}`, ...tlsLines.flatMap((line) => `--${line}`.split(" ")))
+      yield* sentinelOf(encrypted, ...tlsLines, "tls-replication yes", `tls-port ${secure}`)
+      const file = join(yield* temporaryFolder, "gdb.conf")
+      const store = ["--store", `rediss://127.0.0.1:${secure}`, "--sentinel", "main", "--ca", tlsFile("ca.crt")]
+      const { fiber, stderr } = yield* startHere(["serve", "--port", "0", ...store, "--file", file])
+      yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
+      const stored = Effect.repeat(Effect.either(GhostDB.put("a", 1)), { until: Either.isRight })
+      yield* Effect.provide(stored, GhostDBLive(file))
+      yield* Fiber.interrupt(fiber)
+    })
+  )
 
   it.effect("--store takes no options for entries of its own, and names a wrong URL without its password", () =>
     Effect.gen(function* () {

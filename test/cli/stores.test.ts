@@ -4,7 +4,7 @@ import { Clock, Effect, Layer, Schema, TestClock } from "effect"
 import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { conclusionOf } from "../../src/cli/stores.js"
-import { ifInstalled } from "../redis/servers.js"
+import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
 import { clientOf } from "../support/clients.js"
 import { cliFor, cluster, expectEnd, live } from "./scene.js"
@@ -26,7 +26,7 @@ const kinds = [
     [`${dialect} nodes`, onNodes({ dialect })] as const,
     [`published ${dialect} servers`, onNodes({ dialect, emulateQuirks: true })] as const
   ]),
-  ...ifInstalled(() => (["server", "cluster"] as const).map((kind) => [`a Redis ${kind}`, onRedis(kind)] as const))
+  ...(["server", "cluster"] as const).map((kind) => [`a Redis ${kind}`, onRedis(kind), !isInstalled] as const)
 ]
 
 const exact = { expiry: "exact", ttl: "1h" } as const
@@ -41,49 +41,51 @@ const explainer =
       return stdout
     })
 
-describe.each(kinds)("on %s", (name, start) => {
-  live("get --explain tells the time left, and what has ended an entry", () =>
-    Effect.gen(function* () {
-      const scene = yield* start
-      const says = explainer(scene)
-      yield* Effect.gen(function* () {
-        yield* GhostDB.put("plain", 1, "1h")
-        yield* says("plain", name.startsWith("published") ? /^time left +unknown/m : /^time left +(5\dm|1h)/m)
-        yield* GhostDB.put("plain", 1)
-        const text = yield* says("plain", name.startsWith("published") ? /left +unknown/ : /left +forever/)
-        assert.strictEqual(/^server +redis:\/\/127/m.test(text), name.includes("Redis"))
-        yield* users.put("1", 7)
-        yield* says("user:1", /^value +7\nstate +fresh\nage +\d.*\ntime left +(5\dm|1h).*\ntags +"a", "b"$/m)
-        yield* GhostDB.expireTags(["b"], { keepStale: true })
-        yield* says("user:1", /^state +stale.*\nstale by +the tag "b", expired .* ago\nage/m)
-        yield* GhostDB.expireTags(["b"])
-        yield* says("user:1", /^state +ended.*\nended by +the tag "b", expired .* ago\nage/m)
-        for (const _ of ["without a stamp of the store", "with one"]) {
+for (const [name, start, isSkipped] of kinds) {
+  describe.skipIf(isSkipped)(`on ${name}`, () => {
+    live("get --explain tells the time left, and what has ended an entry", () =>
+      Effect.gen(function* () {
+        const scene = yield* start
+        const says = explainer(scene)
+        yield* Effect.gen(function* () {
+          yield* GhostDB.put("plain", 1, "1h")
+          yield* says("plain", name.startsWith("published") ? /^time left +unknown/m : /^time left +(5\dm|1h)/m)
+          yield* GhostDB.put("plain", 1)
+          const text = yield* says("plain", name.startsWith("published") ? /left +unknown/ : /left +forever/)
+          assert.strictEqual(/^server +redis:\/\/127/m.test(text), name.includes("Redis"))
           yield* users.put("1", 7)
-          yield* says("user:1", /^state +fresh/m)
-          yield* users.clear
-          yield* says("user:1", /^state +ended.*\nended by +the store "user:", cleared/m)
-        }
-      }).pipe(Effect.provide(scene.client))
-    })
-  )
+          yield* says("user:1", /^value +7\nstate +fresh\nage +\d.*\ntime left +(5\dm|1h).*\ntags +"a", "b"$/m)
+          yield* GhostDB.expireTags(["b"], { keepStale: true })
+          yield* says("user:1", /^state +stale.*\nstale by +the tag "b", expired .* ago\nage/m)
+          yield* GhostDB.expireTags(["b"])
+          yield* says("user:1", /^state +ended.*\nended by +the tag "b", expired .* ago\nage/m)
+          for (const _ of ["without a stamp of the store", "with one"]) {
+            yield* users.put("1", 7)
+            yield* says("user:1", /^state +fresh/m)
+            yield* users.clear
+            yield* says("user:1", /^state +ended.*\nended by +the store "user:", cleared/m)
+          }
+        }).pipe(Effect.provide(scene.client))
+      })
+    )
 
-  live("stores sums what processes report", () =>
-    Effect.gen(function* () {
-      const { client, ghostdb } = yield* start
-      const lookups = Effect.replicateEffect(users.getOrElse("1", Effect.succeed(1)), 3)
-      const summary = Effect.map(ghostdb(["stores", "--json"]), ({ stdout }) => JSON.parse(stdout).stores[0])
-      for (const _ of [1, 2]) {
-        yield* Effect.provide(
-          lookups,
-          yield* Layer.build(Layer.provideMerge(Stats.layer({ interval: "30ms" }), client))
-        )
-      }
-      const sums = yield* Effect.repeat(summary, { until: (sums) => sums?.hits === 5 })
-      assert.include(sums, { store: "user", misses: 1, loads: 1, processes: 2 })
-    })
-  )
-})
+    live("stores sums what processes report", () =>
+      Effect.gen(function* () {
+        const { client, ghostdb } = yield* start
+        const lookups = Effect.replicateEffect(users.getOrElse("1", Effect.succeed(1)), 3)
+        const summary = Effect.map(ghostdb(["stores", "--json"]), ({ stdout }) => JSON.parse(stdout).stores[0])
+        for (const _ of [1, 2]) {
+          yield* Effect.provide(
+            lookups,
+            yield* Layer.build(Layer.provideMerge(Stats.layer({ interval: "30ms" }), client))
+          )
+        }
+        const sums = yield* Effect.repeat(summary, { until: (sums) => sums?.hits === 5 })
+        assert.include(sums, { store: "user", misses: 1, loads: 1, processes: 2 })
+      })
+    )
+  })
+}
 
 describe("get --explain", () => {
   it.scoped("knows stale values, failures, absences, versions and missing keys, and writes nothing", () =>

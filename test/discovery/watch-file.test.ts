@@ -6,6 +6,7 @@ import * as NodeContext from "@effect/platform-node/NodeContext"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Cause, Deferred, Effect, Fiber, Option, Queue, Schedule, Stream, TestClock } from "effect"
 import * as WatchFile from "../../src/discovery/WatchFile.js"
+import { hasMkfifo } from "../support/tools.js"
 import { logged, makeLogs, never, observe, unconfirmed } from "./observe.js"
 
 describe.concurrent("watchFile", () => {
@@ -232,20 +233,22 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeContext.layer))
   )
 
-  it.scopedLive("a pipe that nobody writes ends after the timeout, and keeps no thread of the process", () =>
-    Effect.gen(function* () {
-      const { file } = yield* files
-      execFileSync("mkfifo", [file])
-      // One more than the process has threads for files.
-      for (let reads = 0; reads < 5; reads++) {
-        const { message } = yield* Effect.flip(WatchFile.watchFile(file, { timeout: "50 millis" }))
-        assert.match(message, /gdb\.conf: cannot be read within 50ms$/)
-      }
-      const reading = yield* Effect.fork(WatchFile.readFile(file))
-      yield* Effect.sleep("20 millis")
-      yield* Fiber.interrupt(reading)
-      assert.isTrue(yield* (yield* FileSystem.FileSystem).exists(file))
-    }).pipe(Effect.provide(NodeContext.layer))
+  it.scopedLive.skipIf(!hasMkfifo)(
+    "a pipe that nobody writes ends after the timeout, and keeps no thread of the process",
+    () =>
+      Effect.gen(function* () {
+        const { file } = yield* files
+        execFileSync("mkfifo", [file])
+        // One more than the process has threads for files.
+        for (let reads = 0; reads < 5; reads++) {
+          const { message } = yield* Effect.flip(WatchFile.watchFile(file, { timeout: "50 millis" }))
+          assert.match(message, /gdb\.conf: cannot be read within 50ms$/)
+        }
+        const reading = yield* Effect.fork(WatchFile.readFile(file))
+        yield* Effect.sleep("20 millis")
+        yield* Fiber.interrupt(reading)
+        assert.isTrue(yield* (yield* FileSystem.FileSystem).exists(file))
+      }).pipe(Effect.provide(NodeContext.layer))
   )
 
   it.scopedLive("says in one line what to do about a path without a file, and shows no secret of a misspelt URL", () =>

@@ -7,91 +7,94 @@ import { GhostDB } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
-import { cluster, ifInstalled, type Server, sentinel } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { cluster, type Server, sentinel } from "./servers.js"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "squares:", ttl: 60 })
 
 const keys = Array.from({ length: 30 }, (_, i) => `${i}`)
 
-for (const [name, group] of ifInstalled(() => [
-  ["a Cluster", cluster(1000)] as const,
-  ["a group under Sentinel", sentinel] as const
-])) {
-  it.scopedLive(`on ${name}, they give no old or wrong value, and fail with their own errors only`, () =>
-    Effect.gen(function* () {
-      const { options, servers } = yield* group
-      const layers = Layer.mergeAll(GhostDBKeyValueStore.layer({ prefix: "texts" }), GhostDBPersistence.layer()).pipe(
-        Layer.provideMerge(Redis.layer(options))
-      )
-      yield* Effect.gen(function* () {
-        const texts = yield* KeyValueStore.KeyValueStore
-        const values = yield* (yield* Persistence.BackingPersistence).make("values")
-        const isOver = yield* Ref.make(false)
-        /** Writes and reads until all is well after the kill. Returns the errors. */
-        const count = <E extends { readonly _tag: string }>(
-          write: (key: string, value: number) => Effect.Effect<void, E>,
-          read: (key: string) => Effect.Effect<Option.Option<unknown>, E>
-        ) =>
-          Effect.gen(function* () {
-            const errors = new Set<string>()
-            for (let value = 1; ; value++) {
-              const isLast = yield* Ref.get(isOver)
-              const results = yield* Effect.forEach(
-                keys,
-                (key) =>
-                  Effect.gen(function* () {
-                    yield* write(key, value)
-                    return Option.map(yield* read(key), Number)
-                  }).pipe(Effect.either),
-                { concurrency: "unbounded" }
-              )
-              for (const result of results) {
-                if (Either.isLeft(result)) errors.add(result.left._tag)
-                // A master that takes over may have lost it, but never has what it replaced.
-                else if (Option.isSome(result.right)) expect(result.right.value).toBe(value)
+for (const [name, group] of [
+  ["a Cluster", cluster(1000)],
+  ["a group under Sentinel", sentinel]
+] as const) {
+  it.scopedLive.skipIf(!isInstalled)(
+    `on ${name}, they give no old or wrong value, and fail with their own errors only`,
+    () =>
+      Effect.gen(function* () {
+        const { options, servers } = yield* group
+        const layers = Layer.mergeAll(GhostDBKeyValueStore.layer({ prefix: "texts" }), GhostDBPersistence.layer()).pipe(
+          Layer.provideMerge(Redis.layer(options))
+        )
+        yield* Effect.gen(function* () {
+          const texts = yield* KeyValueStore.KeyValueStore
+          const values = yield* (yield* Persistence.BackingPersistence).make("values")
+          const isOver = yield* Ref.make(false)
+          /** Writes and reads until all is well after the kill. Returns the errors. */
+          const count = <E extends { readonly _tag: string }>(
+            write: (key: string, value: number) => Effect.Effect<void, E>,
+            read: (key: string) => Effect.Effect<Option.Option<unknown>, E>
+          ) =>
+            Effect.gen(function* () {
+              const errors = new Set<string>()
+              for (let value = 1; ; value++) {
+                const isLast = yield* Ref.get(isOver)
+                const results = yield* Effect.forEach(
+                  keys,
+                  (key) =>
+                    Effect.gen(function* () {
+                      yield* write(key, value)
+                      return Option.map(yield* read(key), Number)
+                    }).pipe(Effect.either),
+                  { concurrency: "unbounded" }
+                )
+                for (const result of results) {
+                  if (Either.isLeft(result)) errors.add(result.left._tag)
+                  // A master that takes over may have lost it, but never has what it replaced.
+                  else if (Option.isSome(result.right)) expect(result.right.value).toBe(value)
+                }
+                if (isLast && results.every(Either.isRight)) return [...errors]
+                yield* Effect.sleep("10 millis")
               }
-              if (isLast && results.every(Either.isRight)) return [...errors]
-              yield* Effect.sleep("10 millis")
-            }
-          })
-        const writing = yield* Effect.all(
-          [
-            count((key, value) => texts.set(key, `${value}`), texts.get),
-            count((key, value) => values.set(key, value, Option.none()), values.get)
-          ],
-          { concurrency: "unbounded" }
-        ).pipe(Effect.fork)
-        const squares = numbers.getOrElseMany(keys, (missing) =>
-          Effect.succeed(missing.map((key) => [key, Number(key) ** 2] as const))
-        )
-        const expected = new Map(keys.map((key) => [key, Number(key) ** 2]))
-        const loading = yield* Effect.fork(
-          Effect.repeat(
-            Effect.zipRight(
-              Effect.map(squares, (found) => expect(found).toEqual(expected)),
-              Effect.zipLeft(Ref.get(isOver), Effect.sleep("10 millis"))
-            ),
-            { until: (isOver) => isOver }
+            })
+          const writing = yield* Effect.all(
+            [
+              count((key, value) => texts.set(key, `${value}`), texts.get),
+              count((key, value) => values.set(key, value, Option.none()), values.get)
+            ],
+            { concurrency: "unbounded" }
+          ).pipe(Effect.fork)
+          const squares = numbers.getOrElseMany(keys, (missing) =>
+            Effect.succeed(missing.map((key) => [key, Number(key) ** 2] as const))
           )
-        )
-        const roles = yield* Effect.forEach(servers, ({ client }) => Effect.promise(() => client.role()))
-        const victim = servers[roles.findIndex(([role]) => role === "master")]!
-        victim.client.disconnect()
-        victim.child.kill("SIGKILL")
-        const isMaster = ({ client }: Server) =>
-          Effect.map(
-            Effect.promise(() => client.role()),
-            ([role]) => role === "master"
+          const expected = new Map(keys.map((key) => [key, Number(key) ** 2]))
+          const loading = yield* Effect.fork(
+            Effect.repeat(
+              Effect.zipRight(
+                Effect.map(squares, (found) => expect(found).toEqual(expected)),
+                Effect.zipLeft(Ref.get(isOver), Effect.sleep("10 millis"))
+              ),
+              { until: (isOver) => isOver }
+            )
           )
-        const before = roles.filter(([role]) => role === "master").length
-        const others = servers.filter((server) => server !== victim)
-        // Until a replica has taken over.
-        yield* Effect.repeat(Effect.filter(others, isMaster), { until: ({ length }) => length === before })
-        yield* Ref.set(isOver, true)
-        yield* Fiber.join(loading)
-        const [ofTexts, ofValues] = yield* Fiber.join(writing)
-        expect(["SystemError", "PersistenceError"]).toEqual(expect.arrayContaining([...ofTexts, ...ofValues]))
-      }).pipe(Effect.provide(layers))
-    })
+          const roles = yield* Effect.forEach(servers, ({ client }) => Effect.promise(() => client.role()))
+          const victim = servers[roles.findIndex(([role]) => role === "master")]!
+          victim.client.disconnect()
+          victim.child.kill("SIGKILL")
+          const isMaster = ({ client }: Server) =>
+            Effect.map(
+              Effect.promise(() => client.role()),
+              ([role]) => role === "master"
+            )
+          const before = roles.filter(([role]) => role === "master").length
+          const others = servers.filter((server) => server !== victim)
+          // Until a replica has taken over.
+          yield* Effect.repeat(Effect.filter(others, isMaster), { until: ({ length }) => length === before })
+          yield* Ref.set(isOver, true)
+          yield* Fiber.join(loading)
+          const [ofTexts, ofValues] = yield* Fiber.join(writing)
+          expect(["SystemError", "PersistenceError"]).toEqual(expect.arrayContaining([...ofTexts, ...ofValues]))
+        }).pipe(Effect.provide(layers))
+      })
   )
 }

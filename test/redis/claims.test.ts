@@ -8,7 +8,8 @@ import * as ManyKeys from "../../src/cache/ManyKeys.js"
 import * as PerClient from "../../src/cache/PerClient.js"
 import type { Fence } from "../../src/model/Fence.js"
 import { onRedis, ownPrefix } from "./observed.js"
-import { freePort, ifInstalled, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { freePort, start } from "./servers.js"
 import { shared } from "./shared.js"
 
 const [first, second] = ["a", "b"]
@@ -25,67 +26,72 @@ const fill = (db: GhostDBService, fences: ReadonlyArray<Fence | undefined>, ttl 
   )
 
 for (const [name, service] of onRedis) {
-  layer(Layer.fresh(service))(`claims on ${name}`, (it) => {
-    it.effect("a loaded value is stored, and the first of two loads wins", () =>
-      Effect.gen(function* () {
-        const db = yield* GhostDB
-        const [one, other] = [yield* claim(db), yield* claim(db)]
-        expect(yield* fill(db, one)).toEqual(["STORED", "STORED"])
-        expect(yield* fill(db, other)).toEqual(["NOT_STORED", "NOT_STORED"])
-        expect([one, other].map(([fence]) => fence?.isOutdated)).toEqual([false, true])
-        expect(yield* GhostDB.get(first)).toEqual(Option.some("loaded"))
-      })
-    )
+  describe.skipIf(!isInstalled)(`claims on ${name}`, () => {
+    layer(Layer.fresh(service))((it) => {
+      it.effect("a loaded value is stored, and the first of two loads wins", () =>
+        Effect.gen(function* () {
+          const db = yield* GhostDB
+          const [one, other] = [yield* claim(db), yield* claim(db)]
+          expect(yield* fill(db, one)).toEqual(["STORED", "STORED"])
+          expect(yield* fill(db, other)).toEqual(["NOT_STORED", "NOT_STORED"])
+          expect([one, other].map(([fence]) => fence?.isOutdated)).toEqual([false, true])
+          expect(yield* GhostDB.get(first)).toEqual(Option.some("loaded"))
+        })
+      )
 
-    it.scoped("a gateway hands them on to its clients", () =>
-      Effect.gen(function* () {
-        const { address } = yield* Gateway.make()
-        const client = yield* Effect.provide(NodeClient.make({ nodes: [address] }), SocketTransport.layer)
-        const store = GhostDB.forSchema(Schema.String, { prefix: "gateway:", ttl: 60 })
-        const db = yield* GhostDB
-        const overtaken = Effect.as(db.put(`gateway:${first}`, "new"), "old")
-        const loads = [store.getOrElse(first, overtaken), store.getOrElse(second, Effect.succeed("loaded"))] as const
-        yield* Effect.provideService(Effect.all(loads), GhostDB, client)
-        expect([yield* store.get(first), yield* store.get(second)]).toEqual([Option.some("new"), Option.some("loaded")])
-      })
-    )
+      it.scoped("a gateway hands them on to its clients", () =>
+        Effect.gen(function* () {
+          const { address } = yield* Gateway.make()
+          const client = yield* Effect.provide(NodeClient.make({ nodes: [address] }), SocketTransport.layer)
+          const store = GhostDB.forSchema(Schema.String, { prefix: "gateway:", ttl: 60 })
+          const db = yield* GhostDB
+          const overtaken = Effect.as(db.put(`gateway:${first}`, "new"), "old")
+          const loads = [store.getOrElse(first, overtaken), store.getOrElse(second, Effect.succeed("loaded"))] as const
+          yield* Effect.provideService(Effect.all(loads), GhostDB, client)
+          expect([yield* store.get(first), yield* store.get(second)]).toEqual([
+            Option.some("new"),
+            Option.some("loaded")
+          ])
+        })
+      )
 
-    const writes: Readonly<Record<string, Effect.Effect<unknown, unknown, GhostDB>>> = {
-      put: GhostDB.put(first, "new"),
-      delete: GhostDB.delete(first),
-      add: Effect.zipRight(GhostDB.delete(first), GhostDB.add(first, "new")),
-      flush: GhostDB.flush
-    }
-    for (const [command, write] of Object.entries(writes)) {
-      for (const before of ["nothing", "an entry"]) {
-        it.effect(`${command} over ${before} refuses what was loaded before`, () =>
-          Effect.gen(function* () {
-            const db = yield* GhostDB
-            yield* before === "nothing" ? GhostDB.delete(first) : GhostDB.put(first, "old", 60)
-            const fences = yield* claim(db, true)
-            yield* write
-            const found = yield* GhostDB.get(first)
-            expect((yield* fill(db, fences))[0]).toBe("NOT_STORED")
-            expect(fences[0]?.isOutdated).toBe(true)
-            expect(yield* GhostDB.get(first)).toEqual(found)
-          })
-        )
+      const writes: Readonly<Record<string, Effect.Effect<unknown, unknown, GhostDB>>> = {
+        put: GhostDB.put(first, "new"),
+        delete: GhostDB.delete(first),
+        add: Effect.zipRight(GhostDB.delete(first), GhostDB.add(first, "new")),
+        flush: GhostDB.flush
       }
-    }
+      for (const [command, write] of Object.entries(writes)) {
+        for (const before of ["nothing", "an entry"]) {
+          it.effect(`${command} over ${before} refuses what was loaded before`, () =>
+            Effect.gen(function* () {
+              const db = yield* GhostDB
+              yield* before === "nothing" ? GhostDB.delete(first) : GhostDB.put(first, "old", 60)
+              const fences = yield* claim(db, true)
+              yield* write
+              const found = yield* GhostDB.get(first)
+              expect((yield* fill(db, fences))[0]).toBe("NOT_STORED")
+              expect(fences[0]?.isOutdated).toBe(true)
+              expect(yield* GhostDB.get(first)).toEqual(found)
+            })
+          )
+        }
+      }
 
-    it.effect("a claimed key has no entry: it is read as a miss, takes an add, and is not counted", () =>
-      Effect.gen(function* () {
-        const db = yield* GhostDB
-        yield* GhostDB.flush
-        yield* claim(db)
-        expect(yield* GhostDB.get(first)).toEqual(Option.none())
-        const sizes = yield* Effect.forEach(yield* GhostDB.ping, GhostDB.nodeSize)
-        expect(new Set(sizes.map(Option.getOrNull))).toEqual(new Set([0]))
-        expect(yield* GhostDB.add(first, "added", 60)).toBe("STORED")
-        expect(yield* GhostDB.add(first, "again")).toBe("NOT_STORED")
-        expect(yield* GhostDB.get(first)).toEqual(Option.some("added"))
-      })
-    )
+      it.effect("a claimed key has no entry: it is read as a miss, takes an add, and is not counted", () =>
+        Effect.gen(function* () {
+          const db = yield* GhostDB
+          yield* GhostDB.flush
+          yield* claim(db)
+          expect(yield* GhostDB.get(first)).toEqual(Option.none())
+          const sizes = yield* Effect.forEach(yield* GhostDB.ping, GhostDB.nodeSize)
+          expect(new Set(sizes.map(Option.getOrNull))).toEqual(new Set([0]))
+          expect(yield* GhostDB.add(first, "added", 60)).toBe("STORED")
+          expect(yield* GhostDB.add(first, "again")).toBe("NOT_STORED")
+          expect(yield* GhostDB.get(first)).toEqual(Option.some("added"))
+        })
+      )
+    })
   })
 }
 
@@ -105,67 +111,65 @@ const both = Effect.gen(function* () {
   }
 })
 
-for (const name of ifInstalled(() => ["a server"])) {
-  describe(`claims on ${name} of their own`, () => {
-    it.scopedLive("an entry that ends during the load does not count as written, and another's list stays", () =>
-      Effect.gen(function* () {
-        const { client, db, prefix } = yield* both
-        const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))
-        yield* db.put(first, { value: 1, expiresAt: 0 }, 60)
-        yield* db.put(second, "plain", 60)
-        yield* claim(db, true, [first])
-        yield* claim(db, false, [second])
-        expect(yield* left(first)).toBeGreaterThan(60_000)
-        // Its readers rely on the server.
-        expect(yield* left(second)).toBeLessThanOrEqual(60_000)
-        yield* Effect.promise(() => client.rpush(`${prefix}list`, "own"))
-        expect(yield* claim(db, true, ["list"])).toEqual([undefined])
-        expect(yield* left("list")).toBe(-1)
-        expect(yield* db.add("list", 1)).toBe("NOT_STORED")
-      })
-    )
+describe.skipIf(!isInstalled)("claims on a server of their own", () => {
+  it.scopedLive("an entry that ends during the load does not count as written, and another's list stays", () =>
+    Effect.gen(function* () {
+      const { client, db, prefix } = yield* both
+      const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))
+      yield* db.put(first, { value: 1, expiresAt: 0 }, 60)
+      yield* db.put(second, "plain", 60)
+      yield* claim(db, true, [first])
+      yield* claim(db, false, [second])
+      expect(yield* left(first)).toBeGreaterThan(60_000)
+      // Its readers rely on the server.
+      expect(yield* left(second)).toBeLessThanOrEqual(60_000)
+      yield* Effect.promise(() => client.rpush(`${prefix}list`, "own"))
+      expect(yield* claim(db, true, ["list"])).toEqual([undefined])
+      expect(yield* left("list")).toBe(-1)
+      expect(yield* db.add("list", 1)).toBe("NOT_STORED")
+    })
+  )
 
-    it.scopedLive("a user without scripts does without claims, and is told once", () =>
-      Effect.gen(function* () {
-        const { client, prefix, url } = yield* both
-        const username = `user-${process.pid}`
-        const rules = ["on", "nopass", "~*", "+@all", "-@scripting"]
-        yield* Effect.promise(() => client.acl("SETUSER", username, ...rules))
-        const lines: Array<unknown> = []
-        const logger = Logger.replace(
-          Logger.defaultLogger,
-          Logger.make(({ message }) => void lines.push(message))
-        )
-        yield* Effect.gen(function* () {
-          const db = yield* Redis.make({ url, prefix, username, password: Redacted.make("any") })
-          expect(yield* db.add(first, "own", 60)).toBe("STORED")
-          expect(yield* db.add(first, "again")).toBe("NOT_STORED")
-          expect(yield* claim(db)).toEqual([undefined, undefined])
-          expect(yield* claim(db)).toEqual([undefined, undefined])
-          expect(yield* fill(db, [undefined, undefined])).toEqual(["STORED", "STORED"])
-          const store = GhostDB.forSchema(Schema.Number, { prefix: "store:" })
-          const value = store.getOrElse("it", Effect.succeed(1)).pipe(Effect.provideService(GhostDB, db))
-          expect(yield* value).toBe(1)
-        }).pipe(Effect.provide(logger))
-        expect(lines.filter((line) => String(line).includes("+evalsha"))).toHaveLength(1)
-      })
-    )
+  it.scopedLive("a user without scripts does without claims, and is told once", () =>
+    Effect.gen(function* () {
+      const { client, prefix, url } = yield* both
+      const username = `user-${process.pid}`
+      const rules = ["on", "nopass", "~*", "+@all", "-@scripting"]
+      yield* Effect.promise(() => client.acl("SETUSER", username, ...rules))
+      const lines: Array<unknown> = []
+      const logger = Logger.replace(
+        Logger.defaultLogger,
+        Logger.make(({ message }) => void lines.push(message))
+      )
+      yield* Effect.gen(function* () {
+        const db = yield* Redis.make({ url, prefix, username, password: Redacted.make("any") })
+        expect(yield* db.add(first, "own", 60)).toBe("STORED")
+        expect(yield* db.add(first, "again")).toBe("NOT_STORED")
+        expect(yield* claim(db)).toEqual([undefined, undefined])
+        expect(yield* claim(db)).toEqual([undefined, undefined])
+        expect(yield* fill(db, [undefined, undefined])).toEqual(["STORED", "STORED"])
+        const store = GhostDB.forSchema(Schema.Number, { prefix: "store:" })
+        const value = store.getOrElse("it", Effect.succeed(1)).pipe(Effect.provideService(GhostDB, db))
+        expect(yield* value).toBe(1)
+      }).pipe(Effect.provide(logger))
+      expect(lines.filter((line) => String(line).includes("+evalsha"))).toHaveLength(1)
+    })
+  )
 
-    it.scopedLive("a server that takes over refuses what was loaded before", () =>
-      Effect.gen(function* () {
-        const port = yield* freePort
-        const before = yield* start(port)
-        const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...patient })
-        const fences = yield* claim(db)
-        const claims = yield* Effect.promise(() => before.client.lrange("ghostdb:a", 0, -1))
-        before.child.kill("SIGKILL")
-        const after = yield* start(port)
-        // As on a replica that lacks the last writes: another process may have deleted the key.
-        yield* Effect.promise(() => after.client.rpush("ghostdb:a", ...claims))
-        expect(yield* fill(db, fences)).toEqual(["NOT_STORED", "NOT_STORED"])
-        expect(fences.map((fence) => fence?.isOutdated)).toEqual([true, true])
-      })
-    )
-  })
-}
+  it.scopedLive("a server that takes over refuses what was loaded before", () =>
+    Effect.gen(function* () {
+      const port = yield* freePort
+      const before = yield* start(port)
+      const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...patient })
+      const fences = yield* claim(db)
+      const claims = yield* Effect.promise(() => before.client.lrange("ghostdb:a", 0, -1))
+      before.child.kill("SIGKILL")
+      const after = yield* start(port)
+      // As on a replica that lacks the last writes: another process may have deleted the key.
+      yield* Effect.promise(() => after.client.rpush("ghostdb:a", ...claims))
+      expect(yield* fill(db, fences)).toEqual(["NOT_STORED", "NOT_STORED"])
+      expect(fences.map((fence) => fence?.isOutdated)).toEqual([true, true])
+    })
+  )
+})

@@ -4,7 +4,8 @@ import { Effect, Either, Fiber, Option, Stream } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Redis as Client } from "ioredis"
-import { cluster, ifInstalled, sentinel } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { cluster, sentinel } from "./servers.js"
 
 /** Commands in a second, as long as the machine keeps up. */
 const rate = 3000
@@ -59,9 +60,12 @@ const fill = async (client: Client) => {
   await Promise.all(Array.from({ length: 12 }, (_, i) => client.set(`{${tag}}${i}`, "x".repeat(2 ** 20))))
 }
 
-const groups = ifInstalled(() => [["a Cluster", cluster(1000)] as const, ["a group under Sentinel", sentinel] as const])
+const groups = [
+  ["a Cluster", cluster(1000)],
+  ["a group under Sentinel", sentinel]
+] as const
 
-describe("a master that is killed under load", () => {
+describe.skipIf(!isInstalled)("a master that is killed under load", () => {
   for (const [name, group] of groups) {
     it.scopedLive(`${name} goes on with the replica, and never with an older value than written`, ({ annotate }) =>
       Effect.gen(function* () {

@@ -4,7 +4,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, TestClock } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { freePort, ifInstalled, listen, masters, type Server, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { freePort, listen, masters, type Server, start } from "./servers.js"
 
 const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
 
@@ -55,136 +56,134 @@ const gate = Effect.fnUntraced(function* (port: number) {
   }
 })
 
-for (const server of ifInstalled(() => [
-  Effect.flatMap(freePort, (port) => start(port, "--enable-debug-command", "yes"))
-])) {
-  describe("the first command of a program", () => {
-    const commands: ReadonlyArray<
-      readonly [
-        name: string,
-        run: (db: GhostDBService, nodes: ReadonlyArray<string>) => Effect.Effect<unknown, unknown>,
-        answer: (nodes: ReadonlyArray<string>) => unknown
-      ]
-    > = [
-      ["flush", (db) => db.flush, () => "FLUSHED"],
-      ["ping", (db) => db.ping, (nodes) => nodes],
-      ["nodeSize", (db, [node = ""]) => db.nodeSize(node), () => Option.some(0)],
-      [
-        "getSnitchMetrics",
-        (db) => Effect.map(db.getSnitchMetrics, ({ metrics }) => metrics.length),
-        ({ length }) => length
-      ]
+const server = Effect.flatMap(freePort, (port) => start(port, "--enable-debug-command", "yes"))
+
+describe.skipIf(!isInstalled)("the first command of a program", () => {
+  const commands: ReadonlyArray<
+    readonly [
+      name: string,
+      run: (db: GhostDBService, nodes: ReadonlyArray<string>) => Effect.Effect<unknown, unknown>,
+      answer: (nodes: ReadonlyArray<string>) => unknown
     ]
-    it.scopedLive("waits for the connection, whatever it is", () =>
-      Effect.gen(function* () {
-        const one = yield* server
-        const { options, servers } = yield* masters([8191, 16383])
-        for (const [group, url] of [
-          [[one], { url: urlOf(one) }],
-          [servers, options]
-        ] as const) {
-          const nodes = group.map(urlOf)
-          for (const [name, run, answer] of commands) {
-            const result = yield* Effect.scoped(Effect.flatMap(Redis.make(url), (db) => run(db, nodes)))
-            expect([name, result]).toEqual([name, answer(nodes)])
-          }
+  > = [
+    ["flush", (db) => db.flush, () => "FLUSHED"],
+    ["ping", (db) => db.ping, (nodes) => nodes],
+    ["nodeSize", (db, [node = ""]) => db.nodeSize(node), () => Option.some(0)],
+    [
+      "getSnitchMetrics",
+      (db) => Effect.map(db.getSnitchMetrics, ({ metrics }) => metrics.length),
+      ({ length }) => length
+    ]
+  ]
+  it.scopedLive("waits for the connection, whatever it is", () =>
+    Effect.gen(function* () {
+      const one = yield* server
+      const { options, servers } = yield* masters([8191, 16383])
+      for (const [group, url] of [
+        [[one], { url: urlOf(one) }],
+        [servers, options]
+      ] as const) {
+        const nodes = group.map(urlOf)
+        for (const [name, run, answer] of commands) {
+          const result = yield* Effect.scoped(Effect.flatMap(Redis.make(url), (db) => run(db, nodes)))
+          expect([name, result]).toEqual([name, answer(nodes)])
         }
-        const nobody = yield* Redis.make({ url: `redis://127.0.0.1:${yield* freePort}`, attemptTimeout: "50 millis" })
-        expect(yield* nobody.ping).toEqual([])
-        expect(yield* Effect.flip(nobody.flush)).toMatchObject({ _tag: "NoMoreServers" })
-      })
-    )
-  })
+      }
+      const nobody = yield* Redis.make({ url: `redis://127.0.0.1:${yield* freePort}`, attemptTimeout: "50 millis" })
+      expect(yield* nobody.ping).toEqual([])
+      expect(yield* Effect.flip(nobody.flush)).toMatchObject({ _tag: "NoMoreServers" })
+    })
+  )
+})
 
-  describe("in a database with many keys of others", () => {
-    it.scoped("flush and nodeSize go on where the last one ended, and begin anew after a write", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* server
-        // Some 40 steps.
-        yield* Effect.promise(() => client.call("debug", "populate", "200000", "other", "1"))
-        const way = yield* gate(port)
-        const db = yield* Redis.make({ url: way.url, prefix: "mine:", deadline: "1 hour" })
-        const write = Effect.forEach(
-          Array.from({ length: 20 }, (_, i) => `${i}`),
-          (key) => db.put(key, 1)
-        )
-        yield* write
-        const interrupted = <A, E>(command: Effect.Effect<A, E>) =>
-          Effect.gen(function* () {
-            yield* way.close(25)
-            const running = yield* Effect.fork(
-              Effect.match(command, { onFailure: (error) => error, onSuccess: (answer) => answer })
-            )
-            yield* way.held
-            yield* TestClock.adjust("1 hour")
-            yield* way.open
-            return yield* Fiber.join(running)
-          })
-        const scansOf = <A, E>(command: Effect.Effect<A, E>) =>
-          Effect.gen(function* () {
-            const before = way.scans()
-            return [yield* command, (way.scans() - before) / all > 1 ? "anew" : "the rest"] as const
-          })
-        expect(yield* db.nodeSize(way.url)).toEqual(Option.some(20))
-        const all = way.scans()
-        expect(yield* interrupted(db.nodeSize(way.url))).toMatchObject({ failures: [{ reason: "Deadline" }] })
-        expect(yield* scansOf(db.nodeSize(way.url))).toEqual([Option.some(20), "the rest"])
-        expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-        expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "the rest"])
-        expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
-        yield* write
-        expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-        yield* write
-        expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
-        expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
-        // Those who come later find what is left after the others.
-        expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-        yield* TestClock.adjust("1 hour")
-        expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
-      })
-    )
-  })
-
-  describe("a flush of a Cluster", () => {
-    const keys = Array.from({ length: 60 }, (_, i) => `k${i}`)
-
-    it.scopedLive("is ERR_FLUSH while one master is away, and complete when it is back", () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* masters([5000, 10_000, 16383], "--cluster-require-full-coverage", "no")
-        const db = yield* Redis.make({ ...options, deadline: "3 seconds" })
-        yield* Effect.forEach(keys, (key) => db.put(key, 1))
-        const [away] = servers
-        away!.child.kill("SIGSTOP")
-        expect(yield* db.flush).toBe("ERR_FLUSH")
-        away!.child.kill("SIGCONT")
-        yield* Effect.repeat(db.flush, { until: (answer) => answer === "FLUSHED" })
-        expect(yield* sizeOf(servers)).toBe(0)
-        away!.client.disconnect()
-        away!.child.kill("SIGKILL")
-        for (let i = 0; i < 5; i++) expect(yield* db.flush).toBe("ERR_FLUSH")
-      })
-    )
-
-    it.scopedLive("finds keys on a server that got them a moment ago", () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* masters([16383, -1])
-        const [from, to] = servers
-        const db = yield* Redis.make({ url: options.url[0]!, cluster: true, prefix: "" })
-        yield* Effect.forEach(keys, (key) => db.put(key, 1))
-        yield* Effect.promise(async () => {
-          const [here, there] = await Promise.all(servers.map(({ client }) => client.cluster("MYID")))
-          for (const key of keys) {
-            const slot = await from!.client.cluster("KEYSLOT", key)
-            await to!.client.cluster("SETSLOT", slot, "IMPORTING", here!)
-            await from!.client.cluster("SETSLOT", slot, "MIGRATING", there!)
-            await from!.client.migrate("127.0.0.1", to!.port, key, 0, 5000)
-            for (const { client } of servers) await client.cluster("SETSLOT", slot, "NODE", there!)
-          }
+describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
+  it.scoped("flush and nodeSize go on where the last one ended, and begin anew after a write", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* server
+      // Some 40 steps.
+      yield* Effect.promise(() => client.call("debug", "populate", "200000", "other", "1"))
+      const way = yield* gate(port)
+      const db = yield* Redis.make({ url: way.url, prefix: "mine:", deadline: "1 hour" })
+      const write = Effect.forEach(
+        Array.from({ length: 20 }, (_, i) => `${i}`),
+        (key) => db.put(key, 1)
+      )
+      yield* write
+      const interrupted = <A, E>(command: Effect.Effect<A, E>) =>
+        Effect.gen(function* () {
+          yield* way.close(25)
+          const running = yield* Effect.fork(
+            Effect.match(command, { onFailure: (error) => error, onSuccess: (answer) => answer })
+          )
+          yield* way.held
+          yield* TestClock.adjust("1 hour")
+          yield* way.open
+          return yield* Fiber.join(running)
         })
-        expect(yield* sizeOf(servers)).toBe(keys.length)
-        expect(yield* db.flush).toBe("FLUSHED")
-        expect(yield* sizeOf(servers)).toBe(0)
+      const scansOf = <A, E>(command: Effect.Effect<A, E>) =>
+        Effect.gen(function* () {
+          const before = way.scans()
+          return [yield* command, (way.scans() - before) / all > 1 ? "anew" : "the rest"] as const
+        })
+      expect(yield* db.nodeSize(way.url)).toEqual(Option.some(20))
+      const all = way.scans()
+      expect(yield* interrupted(db.nodeSize(way.url))).toMatchObject({ failures: [{ reason: "Deadline" }] })
+      expect(yield* scansOf(db.nodeSize(way.url))).toEqual([Option.some(20), "the rest"])
+      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
+      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "the rest"])
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
+      yield* write
+      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
+      yield* write
+      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
+      // Those who come later find what is left after the others.
+      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
+      yield* TestClock.adjust("1 hour")
+      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
+    })
+  )
+})
+
+describe.skipIf(!isInstalled)("a flush of a Cluster", () => {
+  const keys = Array.from({ length: 60 }, (_, i) => `k${i}`)
+
+  it.scopedLive("is ERR_FLUSH while one master is away, and complete when it is back", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* masters([5000, 10_000, 16383], "--cluster-require-full-coverage", "no")
+      const db = yield* Redis.make({ ...options, deadline: "3 seconds" })
+      yield* Effect.forEach(keys, (key) => db.put(key, 1))
+      const [away] = servers
+      away!.child.kill("SIGSTOP")
+      expect(yield* db.flush).toBe("ERR_FLUSH")
+      away!.child.kill("SIGCONT")
+      yield* Effect.repeat(db.flush, { until: (answer) => answer === "FLUSHED" })
+      expect(yield* sizeOf(servers)).toBe(0)
+      away!.client.disconnect()
+      away!.child.kill("SIGKILL")
+      for (let i = 0; i < 5; i++) expect(yield* db.flush).toBe("ERR_FLUSH")
+    })
+  )
+
+  it.scopedLive("finds keys on a server that got them a moment ago", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* masters([16383, -1])
+      const [from, to] = servers
+      const db = yield* Redis.make({ url: options.url[0]!, cluster: true, prefix: "" })
+      yield* Effect.forEach(keys, (key) => db.put(key, 1))
+      yield* Effect.promise(async () => {
+        const [here, there] = await Promise.all(servers.map(({ client }) => client.cluster("MYID")))
+        for (const key of keys) {
+          const slot = await from!.client.cluster("KEYSLOT", key)
+          await to!.client.cluster("SETSLOT", slot, "IMPORTING", here!)
+          await from!.client.cluster("SETSLOT", slot, "MIGRATING", there!)
+          await from!.client.migrate("127.0.0.1", to!.port, key, 0, 5000)
+          for (const { client } of servers) await client.cluster("SETSLOT", slot, "NODE", there!)
+        }
       })
-    )
-  })
-}
+      expect(yield* sizeOf(servers)).toBe(keys.length)
+      expect(yield* db.flush).toBe("FLUSHED")
+      expect(yield* sizeOf(servers)).toBe(0)
+    })
+  )
+})

@@ -6,7 +6,8 @@ import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
 import * as Link from "../support/Link.js"
 import { recorder } from "../support/recorder.js"
-import { freePort, ifInstalled, masters, moveSlot, type Server, sentinel, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { freePort, masters, moveSlot, type Server, sentinel, start } from "./servers.js"
 
 type Invalidation = Invalidations.Invalidation
 
@@ -38,154 +39,150 @@ const halfMinute = (server: Server) =>
     { discard: true }
   )
 
-for (const server of ifInstalled(() => [Effect.flatMap(freePort, start)])) {
-  describe("a server", () => {
-    const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
+const server = Effect.flatMap(freePort, start)
 
-    it.scopedLive("tells everybody who listens of each key that changes, in whatever way", () =>
-      Effect.gen(function* () {
-        const redis = yield* server
-        const invalidations = yield* Redis.invalidations({ url: urlOf(redis), prefix: "caf\u00e9 [*]:" })
-        const listeners = [yield* listen(invalidations), yield* listen(invalidations)]
-        const told = (isWanted: (one: Invalidation) => boolean) => Effect.forEach(listeners, (until) => until(isWanted))
-        yield* told(isHeard)
-        const key = "caf\u00e9 [*]:\u20ac"
-        const changes: ReadonlyArray<ReadonlyArray<string>> = [
-          ["SET", key, "1"],
-          ["PEXPIRE", key, "1"],
-          ["EVAL", "return redis.call('SET', KEYS[1], 2)", "1", key],
-          ["RENAME", key, "other"],
-          ["RENAME", "other", key],
-          ["MOVE", key, "1"]
-        ]
-        for (const change of changes) {
-          yield* call(redis, ...change)
-          yield* told(names("\u20ac"))
-        }
-        yield* call(redis, "SET", key, "1", "PX", "1")
-        yield* told(names("\u20ac"))
-        // It is told when it expires, too.
-        yield* told(names("\u20ac"))
-        for (const change of ["FLUSHDB", "FLUSHALL"]) {
-          yield* call(redis, change)
-          yield* told(isHeard)
-        }
-        yield* call(redis, "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
-        yield* call(redis, "SET", key, "1")
-        yield* told(names("\u20ac"))
-        yield* call(redis, "CONFIG", "SET", "maxmemory", "1")
-        yield* told(names("\u20ac"))
-      })
-    )
+describe.skipIf(!isInstalled)("a server", () => {
+  const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
 
-    it.scopedLive("needs no rights to channels; a connection that it ends is made again", () =>
-      Effect.gen(function* () {
-        const redis = yield* server
-        yield* call(redis, "ACL", "SETUSER", "app", "on", "nopass", "~*", "resetchannels", "+@all", "-@dangerous")
-        const url = `redis://app:any@127.0.0.1:${redis.port}/3`
-        const until = yield* listen(yield* Redis.invalidations({ url }))
-        for (let i = 0; i < 3; i++) {
-          yield* until(isHeard)
-          yield* call(redis, "SET", "ghostdb:k", "1")
-          yield* until(names("k"))
-          yield* call(redis, "CLIENT", "KILL", "USER", "app")
-          yield* until(isSilent)
-        }
-      })
-    )
-
-    it.scopedLive("keeps no more for a process that does not read than its limit for subscribers", () =>
-      Effect.gen(function* () {
-        const redis = yield* server
-        const until = yield* listen(yield* Redis.invalidations({ url: urlOf(redis) }))
-        yield* until(isHeard)
-        const subscribers = call(redis, "CLIENT", "LIST", "TYPE", "pubsub")
-        yield* Effect.repeat(subscribers, { until: (list) => idsOf(list).length === 1 })
-      })
-    )
-
-    it.scoped("that refuses is named in one warning, and asked again after half a minute", () =>
-      Effect.gen(function* () {
-        const redis = yield* server
-        yield* call(redis, "ACL", "SETUSER", "default", "-client|tracking")
-        const { layer, lines } = recorder()
-        const until = yield* Effect.flatMap(Redis.invalidations({ url: urlOf(redis) }), listen).pipe(
-          Effect.provide(layer)
-        )
-        yield* until(isSilent)
-        yield* Effect.repeat(turn, { until: () => lines.length > 0 })
-        const connections = yield* call(redis, "CLIENT", "LIST")
-        yield* halfMinute(redis)
-        expect(lines).toMatchObject([
-          { level: "WARN", text: /hold nothing/, annotations: { detail: expect.stringMatching(/^NOPERM/) } }
-        ])
-        expect(idsOf(yield* call(redis, "CLIENT", "LIST"))).toEqual(idsOf(connections))
-        yield* call(redis, "ACL", "SETUSER", "default", "+client|tracking")
-        yield* halfMinute(redis)
-        yield* until(isHeard)
-        yield* Effect.repeat(turn, { until: () => lines.length > 1 })
-        expect(lines[1]).toMatchObject({ level: "INFO" })
-      })
-    )
-
-    it.scoped("that is silent is not relied on after a second, and left after some more", () =>
-      Effect.gen(function* () {
-        const redis = yield* server
-        const link = yield* Link.make(redis.port)
-        const until = yield* listen(yield* Redis.invalidations({ url: `redis://${link.address}` }))
-        yield* until(isHeard)
-        const connections = () =>
-          Effect.repeat(call(redis, "CLIENT", "LIST", "TYPE", "pubsub"), { until: (list) => idsOf(list).length > 0 })
-        const before = yield* connections()
-        for (const isLeft of [false, true]) {
-          yield* link.freeze
-          yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 2)
-          yield* until(isSilent)
-          if (isLeft) yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 10)
-          yield* link.thaw
-          yield* until(isHeard)
-          expect(idsOf(yield* connections()).at(-1) === idsOf(before)[0]).toBe(!isLeft)
-        }
-      })
-    )
-  })
-}
-
-for (const group of ifInstalled(() => [sentinel])) {
-  it.scopedLive("a master that hangs is left, and its successor is heard", () =>
+  it.scopedLive("tells everybody who listens of each key that changes, in whatever way", () =>
     Effect.gen(function* () {
-      const { options, servers } = yield* group
-      const [master, replica] = servers
-      if (master === undefined || replica === undefined) return yield* Effect.dieMessage("no servers")
-      const until = yield* listen(yield* Redis.invalidations(options))
-      yield* until(isHeard)
-      master.child.kill("SIGSTOP")
-      yield* until(isSilent)
-      yield* until(isHeard)
-      yield* call(replica, "SET", "ghostdb:k", "1")
-      yield* until(names("k"))
-    })
-  )
-}
-
-for (const group of ifInstalled(() => [masters([8191, 16383, 16383])])) {
-  it.scopedLive("all masters of a Cluster are heard, also one that gets its first slot", () =>
-    Effect.gen(function* () {
-      const { options, servers } = yield* group
-      const [first, second, third] = servers
-      if (first === undefined || second === undefined || third === undefined) return yield* Effect.dieMessage("none")
-      const until = yield* listen(yield* Redis.invalidations(options))
-      yield* until(isHeard)
-      const owner = (key: string) => (new Command("get", [key]).getSlot() <= 8191 ? first : second)
-      for (const key of ["a", "b", "c", "d"]) {
-        yield* call(owner(`ghostdb:${key}`), "SET", `ghostdb:${key}`, "1")
-        yield* until(names(key))
+      const redis = yield* server
+      const invalidations = yield* Redis.invalidations({ url: urlOf(redis), prefix: "caf\u00e9 [*]:" })
+      const listeners = [yield* listen(invalidations), yield* listen(invalidations)]
+      const told = (isWanted: (one: Invalidation) => boolean) => Effect.forEach(listeners, (until) => until(isWanted))
+      yield* told(isHeard)
+      const key = "caf\u00e9 [*]:\u20ac"
+      const changes: ReadonlyArray<ReadonlyArray<string>> = [
+        ["SET", key, "1"],
+        ["PEXPIRE", key, "1"],
+        ["EVAL", "return redis.call('SET', KEYS[1], 2)", "1", key],
+        ["RENAME", key, "other"],
+        ["RENAME", "other", key],
+        ["MOVE", key, "1"]
+      ]
+      for (const change of changes) {
+        yield* call(redis, ...change)
+        yield* told(names("\u20ac"))
       }
-      yield* moveSlot(servers, new Command("get", ["ghostdb:moved"]).getSlot())
-      yield* until(isSilent)
-      yield* until(isHeard)
-      yield* call(third, "SET", "ghostdb:moved", "1")
-      yield* until(names("moved"))
+      yield* call(redis, "SET", key, "1", "PX", "1")
+      yield* told(names("\u20ac"))
+      // It is told when it expires, too.
+      yield* told(names("\u20ac"))
+      for (const change of ["FLUSHDB", "FLUSHALL"]) {
+        yield* call(redis, change)
+        yield* told(isHeard)
+      }
+      yield* call(redis, "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
+      yield* call(redis, "SET", key, "1")
+      yield* told(names("\u20ac"))
+      yield* call(redis, "CONFIG", "SET", "maxmemory", "1")
+      yield* told(names("\u20ac"))
     })
   )
-}
+
+  it.scopedLive("needs no rights to channels; a connection that it ends is made again", () =>
+    Effect.gen(function* () {
+      const redis = yield* server
+      yield* call(redis, "ACL", "SETUSER", "app", "on", "nopass", "~*", "resetchannels", "+@all", "-@dangerous")
+      const url = `redis://app:any@127.0.0.1:${redis.port}/3`
+      const until = yield* listen(yield* Redis.invalidations({ url }))
+      for (let i = 0; i < 3; i++) {
+        yield* until(isHeard)
+        yield* call(redis, "SET", "ghostdb:k", "1")
+        yield* until(names("k"))
+        yield* call(redis, "CLIENT", "KILL", "USER", "app")
+        yield* until(isSilent)
+      }
+    })
+  )
+
+  it.scopedLive("keeps no more for a process that does not read than its limit for subscribers", () =>
+    Effect.gen(function* () {
+      const redis = yield* server
+      const until = yield* listen(yield* Redis.invalidations({ url: urlOf(redis) }))
+      yield* until(isHeard)
+      const subscribers = call(redis, "CLIENT", "LIST", "TYPE", "pubsub")
+      yield* Effect.repeat(subscribers, { until: (list) => idsOf(list).length === 1 })
+    })
+  )
+
+  it.scoped("that refuses is named in one warning, and asked again after half a minute", () =>
+    Effect.gen(function* () {
+      const redis = yield* server
+      yield* call(redis, "ACL", "SETUSER", "default", "-client|tracking")
+      const { layer, lines } = recorder()
+      const until = yield* Effect.flatMap(Redis.invalidations({ url: urlOf(redis) }), listen).pipe(
+        Effect.provide(layer)
+      )
+      yield* until(isSilent)
+      yield* Effect.repeat(turn, { until: () => lines.length > 0 })
+      const connections = yield* call(redis, "CLIENT", "LIST")
+      yield* halfMinute(redis)
+      expect(lines).toMatchObject([
+        { level: "WARN", text: /hold nothing/, annotations: { detail: expect.stringMatching(/^NOPERM/) } }
+      ])
+      expect(idsOf(yield* call(redis, "CLIENT", "LIST"))).toEqual(idsOf(connections))
+      yield* call(redis, "ACL", "SETUSER", "default", "+client|tracking")
+      yield* halfMinute(redis)
+      yield* until(isHeard)
+      yield* Effect.repeat(turn, { until: () => lines.length > 1 })
+      expect(lines[1]).toMatchObject({ level: "INFO" })
+    })
+  )
+
+  it.scoped("that is silent is not relied on after a second, and left after some more", () =>
+    Effect.gen(function* () {
+      const redis = yield* server
+      const link = yield* Link.make(redis.port)
+      const until = yield* listen(yield* Redis.invalidations({ url: `redis://${link.address}` }))
+      yield* until(isHeard)
+      const connections = () =>
+        Effect.repeat(call(redis, "CLIENT", "LIST", "TYPE", "pubsub"), { until: (list) => idsOf(list).length > 0 })
+      const before = yield* connections()
+      for (const isLeft of [false, true]) {
+        yield* link.freeze
+        yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 2)
+        yield* until(isSilent)
+        if (isLeft) yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 10)
+        yield* link.thaw
+        yield* until(isHeard)
+        expect(idsOf(yield* connections()).at(-1) === idsOf(before)[0]).toBe(!isLeft)
+      }
+    })
+  )
+})
+
+it.scopedLive.skipIf(!isInstalled)("a master that hangs is left, and its successor is heard", () =>
+  Effect.gen(function* () {
+    const { options, servers } = yield* sentinel
+    const [master, replica] = servers
+    if (master === undefined || replica === undefined) return yield* Effect.dieMessage("no servers")
+    const until = yield* listen(yield* Redis.invalidations(options))
+    yield* until(isHeard)
+    master.child.kill("SIGSTOP")
+    yield* until(isSilent)
+    yield* until(isHeard)
+    yield* call(replica, "SET", "ghostdb:k", "1")
+    yield* until(names("k"))
+  })
+)
+
+it.scopedLive.skipIf(!isInstalled)("all masters of a Cluster are heard, also one that gets its first slot", () =>
+  Effect.gen(function* () {
+    const { options, servers } = yield* masters([8191, 16383, 16383])
+    const [first, second, third] = servers
+    if (first === undefined || second === undefined || third === undefined) return yield* Effect.dieMessage("none")
+    const until = yield* listen(yield* Redis.invalidations(options))
+    yield* until(isHeard)
+    const owner = (key: string) => (new Command("get", [key]).getSlot() <= 8191 ? first : second)
+    for (const key of ["a", "b", "c", "d"]) {
+      yield* call(owner(`ghostdb:${key}`), "SET", `ghostdb:${key}`, "1")
+      yield* until(names(key))
+    }
+    yield* moveSlot(servers, new Command("get", ["ghostdb:moved"]).getSlot())
+    yield* until(isSilent)
+    yield* until(isHeard)
+    yield* call(third, "SET", "ghostdb:moved", "1")
+    yield* until(names("moved"))
+  })
+)

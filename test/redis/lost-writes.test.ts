@@ -4,7 +4,8 @@ import { Effect, Option } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
-import { freePort, ifInstalled, masters, moveSlot, restart, type Server, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { freePort, masters, moveSlot, restart, type Server, start } from "./servers.js"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -22,11 +23,11 @@ const save = ({ client }: Server) => Effect.promise(() => client.save())
 const numberOf = async (client: Server["client"], field: string) =>
   Number(new RegExp(`${field}:(\\d+)`).exec(await client.info())?.[1])
 
-for (const [rights, user] of ifInstalled(() => [
-  ["any user", ["app", "on", "nopass", "~*", "+@all"]] as const,
-  ["a user who may not ask for INFO", ["app", "on", "nopass", "~*", "+@all", "-info"]] as const
-])) {
-  describe(`a server, for ${rights}`, () => {
+for (const [rights, user] of [
+  ["any user", ["app", "on", "nopass", "~*", "+@all"]],
+  ["a user who may not ask for INFO", ["app", "on", "nopass", "~*", "+@all", "-info"]]
+] as const) {
+  describe.skipIf(!isInstalled)(`a server, for ${rights}`, () => {
     const connected = Effect.gen(function* () {
       const server = yield* start(yield* freePort, "--user", ...user)
       const db = yield* Redis.make({ url: `redis://app:any@127.0.0.1:${server.port}`, ...patient })
@@ -77,86 +78,86 @@ for (const [rights, user] of ifInstalled(() => [
   })
 }
 
-for (const group of ifInstalled(() => [masters([8191, 16383, 16383])])) {
-  describe("a Cluster", () => {
-    it.scopedLive("answers with nothing old after a master has started again, and loses nothing to a new master", () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* group
-        const [server] = servers
-        if (server === undefined) return yield* Effect.dieMessage("no server")
-        const natMap = (address: string) => ({ host: "localhost", port: Number(address.split(":")[1]) })
-        const client = new Cluster([{ host: "127.0.0.1", port: server.port }], { natMap, lazyConnect: true })
-        const clients = [yield* Redis.make({ ...options, ...patient }), yield* Redis.make({ client, ...patient })]
+const group = masters([8191, 16383, 16383])
 
-        for (const [at, db] of clients.entries()) {
-          const own = keys.map((key) => `${at} ${key}`)
-          yield* Effect.forEach(own, (key) => db.put(key, key), { concurrency: "unbounded" })
-        }
-        // It moves at once.
-        const used = new Set(clients.flatMap((_, at) => keys.map((key) => slotOf(`ghostdb:${at} ${key}`))))
-        const free = Array.from({ length: 10_000 }, (_, i) => `free ${i}`).find(
-          (key) => !used.has(slotOf(`ghostdb:${key}`))
-        )!
-        yield* moveSlot(servers, slotOf(`ghostdb:${free}`))
-        for (const [at, db] of clients.entries()) {
-          expect(yield* db.put(free, at)).toBe("STORED")
-          const found = yield* Effect.forEach(keys, (key) => db.get(`${at} ${key}`), { concurrency: "unbounded" })
-          expect(found.filter(Option.isNone)).toEqual([])
-        }
+describe.skipIf(!isInstalled)("a Cluster", () => {
+  it.scopedLive("answers with nothing old after a master has started again, and loses nothing to a new master", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* group
+      const [server] = servers
+      if (server === undefined) return yield* Effect.dieMessage("no server")
+      const natMap = (address: string) => ({ host: "localhost", port: Number(address.split(":")[1]) })
+      const client = new Cluster([{ host: "127.0.0.1", port: server.port }], { natMap, lazyConnect: true })
+      const clients = [yield* Redis.make({ ...options, ...patient }), yield* Redis.make({ client, ...patient })]
 
-        const [db] = clients
-        if (db === undefined) return
-        const slots = yield* Effect.promise(() => server.client.dbsize())
-        expect(slots).toBeGreaterThan(0)
-        yield* save(server)
-        yield* Effect.forEach(keys, (key) => db.put(`0 ${key}`, "new"), { concurrency: "unbounded" })
-        yield* crash(server)
-        const found = yield* Effect.forEach(keys, (key) => db.get(`0 ${key}`), { concurrency: "unbounded" })
-        expect(new Set(found.flatMap(Option.toArray))).toEqual(new Set(["new"]))
-        expect(found.some(Option.isNone)).toBe(true)
+      for (const [at, db] of clients.entries()) {
+        const own = keys.map((key) => `${at} ${key}`)
+        yield* Effect.forEach(own, (key) => db.put(key, key), { concurrency: "unbounded" })
+      }
+      // It moves at once.
+      const used = new Set(clients.flatMap((_, at) => keys.map((key) => slotOf(`ghostdb:${at} ${key}`))))
+      const free = Array.from({ length: 10_000 }, (_, i) => `free ${i}`).find(
+        (key) => !used.has(slotOf(`ghostdb:${key}`))
+      )!
+      yield* moveSlot(servers, slotOf(`ghostdb:${free}`))
+      for (const [at, db] of clients.entries()) {
+        expect(yield* db.put(free, at)).toBe("STORED")
+        const found = yield* Effect.forEach(keys, (key) => db.get(`${at} ${key}`), { concurrency: "unbounded" })
+        expect(found.filter(Option.isNone)).toEqual([])
+      }
+
+      const [db] = clients
+      if (db === undefined) return
+      const slots = yield* Effect.promise(() => server.client.dbsize())
+      expect(slots).toBeGreaterThan(0)
+      yield* save(server)
+      yield* Effect.forEach(keys, (key) => db.put(`0 ${key}`, "new"), { concurrency: "unbounded" })
+      yield* crash(server)
+      const found = yield* Effect.forEach(keys, (key) => db.get(`0 ${key}`), { concurrency: "unbounded" })
+      expect(new Set(found.flatMap(Option.toArray))).toEqual(new Set(["new"]))
+      expect(found.some(Option.isNone)).toBe(true)
+    })
+  )
+
+  it.scopedLive("keeps what another process has written since on the other masters", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* group
+      const db = yield* Redis.make({ ...options, ...patient })
+      const putAll = (db: GhostDBService, value: string) =>
+        Effect.forEach(keys, (key) => db.put(key, value), { concurrency: "unbounded" })
+      yield* putAll(db, "old")
+      yield* save(servers[0]!)
+      yield* putAll(db, "own")
+      yield* Effect.scoped(Effect.flatMap(Redis.make({ ...options, ...patient }), (db) => putAll(db, "other")))
+      yield* crash(servers[0]!)
+      const expected = keys.map((key) => (slotOf(`ghostdb:${key}`) <= 8191 ? Option.none() : Option.some("other")))
+      // The first reads of the other masters may come before the client knows of the crash.
+      for (const _ of ["first", "second"]) {
+        expect(yield* Effect.forEach(keys, (key) => db.get(key), { concurrency: "unbounded" })).toEqual(expected)
+      }
+    })
+  )
+
+  it.scopedLive("answers with nothing old from a master that crashes while a slot moves to it", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* group
+      const [to, from] = [servers[0]!, servers[1]!]
+      const key = keys.find((key) => slotOf(`ghostdb:${key}`) > 8191)!
+      const slot = slotOf(`ghostdb:${key}`)
+      yield* Effect.promise(async () => {
+        await to.client.cluster("SETSLOT", slot, "IMPORTING", String(await from.client.cluster("MYID")))
+        await from.client.cluster("SETSLOT", slot, "MIGRATING", String(await to.client.cluster("MYID")))
+        await to.client.cluster("SAVECONFIG")
       })
-    )
-
-    it.scopedLive("keeps what another process has written since on the other masters", () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* group
-        const db = yield* Redis.make({ ...options, ...patient })
-        const putAll = (db: GhostDBService, value: string) =>
-          Effect.forEach(keys, (key) => db.put(key, value), { concurrency: "unbounded" })
-        yield* putAll(db, "old")
-        yield* save(servers[0]!)
-        yield* putAll(db, "own")
-        yield* Effect.scoped(Effect.flatMap(Redis.make({ ...options, ...patient }), (db) => putAll(db, "other")))
-        yield* crash(servers[0]!)
-        const expected = keys.map((key) => (slotOf(`ghostdb:${key}`) <= 8191 ? Option.none() : Option.some("other")))
-        // The first reads of the other masters may come before the client knows of the crash.
-        for (const _ of ["first", "second"]) {
-          expect(yield* Effect.forEach(keys, (key) => db.get(key), { concurrency: "unbounded" })).toEqual(expected)
-        }
-      })
-    )
-
-    it.scopedLive("answers with nothing old from a master that crashes while a slot moves to it", () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* group
-        const [to, from] = [servers[0]!, servers[1]!]
-        const key = keys.find((key) => slotOf(`ghostdb:${key}`) > 8191)!
-        const slot = slotOf(`ghostdb:${key}`)
-        yield* Effect.promise(async () => {
-          await to.client.cluster("SETSLOT", slot, "IMPORTING", String(await from.client.cluster("MYID")))
-          await from.client.cluster("SETSLOT", slot, "MIGRATING", String(await to.client.cluster("MYID")))
-          await to.client.cluster("SAVECONFIG")
-        })
-        const db = yield* Redis.make({ ...options, ...patient })
-        yield* db.put(key, "old")
-        yield* save(to)
-        yield* db.put(key, "new")
-        yield* crash(to)
-        expect(yield* db.get(key)).toEqual(Option.none())
-      })
-    )
-  })
-}
+      const db = yield* Redis.make({ ...options, ...patient })
+      yield* db.put(key, "old")
+      yield* save(to)
+      yield* db.put(key, "new")
+      yield* crash(to)
+      expect(yield* db.get(key)).toEqual(Option.none())
+    })
+  )
+})
 
 function slotOf(key: string): number {
   return new Command("get", [key]).getSlot()

@@ -5,7 +5,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Either, Fiber, Schedule, type Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { recorder } from "../support/recorder.js"
-import { folder, freePort, type Group, ifInstalled, listen, masters, replicaOf, type Server, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { folder, freePort, type Group, listen, masters, replicaOf, type Server, start } from "./servers.js"
 
 const single = Effect.map(Effect.flatMap(freePort, start), (server) => ({
   servers: [server],
@@ -40,15 +41,13 @@ const kill = ({ child, client }: Server) =>
     child.kill("SIGKILL")
   })
 
-const groups: ReadonlyArray<readonly [name: string, group: Effect.Effect<Group, never, Scope.Scope>]> = ifInstalled(
-  () => [
-    ["a server", single],
-    ["a Cluster", masters([8191, 16383])]
-  ]
-)
+const groups: ReadonlyArray<readonly [name: string, group: Effect.Effect<Group, never, Scope.Scope>]> = [
+  ["a server", single],
+  ["a Cluster", masters([8191, 16383])]
+]
 
 for (const [name, group] of groups) {
-  describe(`the log, on ${name}`, () => {
+  describe.skipIf(!isInstalled)(`the log, on ${name}`, () => {
     it.scopedLive("has no line for connections that end while nobody uses them", () =>
       Effect.gen(function* () {
         const { options, servers } = yield* group
@@ -82,24 +81,25 @@ for (const [name, group] of groups) {
   })
 }
 
-for (const group of ifInstalled(() => [masters([8191, 16383], "--cluster-require-full-coverage", "no")])) {
-  it.scopedLive("a Cluster with a dead master serves the keys of the others", () =>
-    Effect.gen(function* () {
-      const { options, servers } = yield* group
-      const db = yield* Redis.make({ ...options, attemptTimeout: "200 millis" })
-      const stored = Effect.forEach(keys, (key) => Effect.either(db.put(key, 1)))
-      yield* Effect.repeat(stored, { until: (results) => results.every(Either.isRight) })
-      yield* kill(servers[0]!)
-      for (let i = 0; i < 5; i++) {
-        const results = yield* stored
-        expect([results.some(Either.isLeft), results.some(Either.isRight)]).toEqual([true, true])
-      }
-    })
-  )
-}
+it.scopedLive.skipIf(!isInstalled)("a Cluster with a dead master serves the keys of the others", () =>
+  Effect.gen(function* () {
+    const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
+    const db = yield* Redis.make({ ...options, attemptTimeout: "200 millis" })
+    const stored = Effect.forEach(keys, (key) => Effect.either(db.put(key, 1)))
+    yield* Effect.repeat(stored, { until: (results) => results.every(Either.isRight) })
+    yield* kill(servers[0]!)
+    for (let i = 0; i < 5; i++) {
+      const results = yield* stored
+      expect([results.some(Either.isLeft), results.some(Either.isRight)]).toEqual([true, true])
+    }
+  })
+)
 
-for (const server of ifInstalled(() => [Effect.flatMap(freePort, (port) => start(port))])) {
-  it.scopedLive("the log has one line for a replica, however many writes it refuses, and one when it takes over", () =>
+const server = Effect.flatMap(freePort, start)
+
+it.scopedLive.skipIf(!isInstalled)(
+  "the log has one line for a replica, however many writes it refuses, and one when it takes over",
+  () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(server, replicaOf)
       const { layer, lines } = recorder()
@@ -117,92 +117,89 @@ for (const server of ifInstalled(() => [Effect.flatMap(freePort, (port) => start
       )
       expect(lines.map(({ level }) => level)).toEqual(["WARN", "INFO"])
     })
+)
+
+describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
+  const refusals: ReadonlyArray<
+    readonly [
+      name: string,
+      text: RegExp,
+      refuse: (server: Server, dir: string) => Promise<unknown>,
+      end: (server: Server) => Promise<unknown>
+    ]
+  > = [
+    [
+      "a script keeps it busy",
+      /BUSY (Redis|Valkey) is busy running a script\)/,
+      async ({ client }) => {
+        await client.config("SET", "busy-reply-threshold", "1")
+        const other = client.duplicate()
+        other.on("error", () => {})
+        other.eval("while true do end", 0).catch(() => other.disconnect())
+        while (
+          !(await client.get("ghostdb:k").then(
+            () => false,
+            (error) => String(error).includes("BUSY")
+          ))
+        );
+      },
+      ({ client }) => client.script("KILL")
+    ],
+    [
+      "it has no replica",
+      /NOREPLICAS Not enough good replicas to write\)/,
+      ({ client }) => client.config("SET", "min-replicas-to-write", "1"),
+      ({ client }) => client.config("SET", "min-replicas-to-write", "0")
+    ],
+    [
+      "it cannot write its snapshot",
+      /MISCONF (Redis|Valkey) is configured to save RDB snapshots, but it's currently unable to persist to disk\)/,
+      async ({ client }, dir) => {
+        await client.config("SET", "save", "3600 1")
+        rmSync(dir, { recursive: true })
+        await client.bgsave()
+        while (!(await client.info("persistence")).includes("rdb_last_bgsave_status:err"));
+      },
+      ({ client }) => client.config("SET", "stop-writes-on-bgsave-error", "no")
+    ]
+  ]
+  for (const [name, text, refuse, end] of refusals) {
+    it.scopedLive(`gets the command again until attemptTimeout, and then its own words are shown: ${name}`, () =>
+      Effect.gen(function* () {
+        const dir = yield* folder
+        const server = yield* start(yield* freePort, "--dir", dir)
+        const url = `redis://127.0.0.1:${server.port}`
+        const [db, other] = yield* Effect.all([Redis.make({ url }), Redis.make({ url, ...patient })])
+        yield* Effect.all([db.put("k", 1), other.put("k", 1)])
+        yield* Effect.promise(() => refuse(server, dir))
+        const waiting = yield* Effect.fork(other.put("k", 2))
+        expect((yield* Effect.flip(db.put("k", 3))).message).toMatch(text)
+        yield* Effect.promise(() => end(server))
+        expect(yield* Fiber.join(waiting)).toBe("STORED")
+      })
+    )
+  }
+
+  it.scopedLive("says that it has too many clients, and serves when one has gone", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* server
+      yield* Effect.promise(() => client.config("SET", "maxclients", "1"))
+      const url = `redis://127.0.0.1:${port}`
+      const db = yield* Redis.make({ url })
+      expect((yield* Effect.flip(db.put("k", 1))).message).toContain("(ERR max number of clients reached)")
+      yield* Effect.promise(() => client.config("SET", "maxclients", "100"))
+      yield* Effect.repeat(Effect.either(db.put("k", 1)), { until: Either.isRight })
+    })
   )
 
-  describe("a server that refuses for a moment", () => {
-    const refusals: ReadonlyArray<
-      readonly [
-        name: string,
-        text: RegExp,
-        refuse: (server: Server, dir: string) => Promise<unknown>,
-        end: (server: Server) => Promise<unknown>
-      ]
-    > = [
-      [
-        "a script keeps it busy",
-        /BUSY (Redis|Valkey) is busy running a script\)/,
-        async ({ client }) => {
-          await client.config("SET", "busy-reply-threshold", "1")
-          const other = client.duplicate()
-          other.on("error", () => {})
-          other.eval("while true do end", 0).catch(() => other.disconnect())
-          while (
-            !(await client.get("ghostdb:k").then(
-              () => false,
-              (error) => String(error).includes("BUSY")
-            ))
-          );
-        },
-        ({ client }) => client.script("KILL")
-      ],
-      [
-        "it has no replica",
-        /NOREPLICAS Not enough good replicas to write\)/,
-        ({ client }) => client.config("SET", "min-replicas-to-write", "1"),
-        ({ client }) => client.config("SET", "min-replicas-to-write", "0")
-      ],
-      [
-        "it cannot write its snapshot",
-        /MISCONF (Redis|Valkey) is configured to save RDB snapshots, but it's currently unable to persist to disk\)/,
-        async ({ client }, dir) => {
-          await client.config("SET", "save", "3600 1")
-          rmSync(dir, { recursive: true })
-          await client.bgsave()
-          while (!(await client.info("persistence")).includes("rdb_last_bgsave_status:err"));
-        },
-        ({ client }) => client.config("SET", "stop-writes-on-bgsave-error", "no")
-      ]
-    ]
-    for (const [name, text, refuse, end] of refusals) {
-      it.scopedLive(`gets the command again until attemptTimeout, and then its own words are shown: ${name}`, () =>
-        Effect.gen(function* () {
-          const dir = yield* folder
-          const server = yield* start(yield* freePort, "--dir", dir)
-          const url = `redis://127.0.0.1:${server.port}`
-          const [db, other] = yield* Effect.all([Redis.make({ url }), Redis.make({ url, ...patient })])
-          yield* Effect.all([db.put("k", 1), other.put("k", 1)])
-          yield* Effect.promise(() => refuse(server, dir))
-          const waiting = yield* Effect.fork(other.put("k", 2))
-          expect((yield* Effect.flip(db.put("k", 3))).message).toMatch(text)
-          yield* Effect.promise(() => end(server))
-          expect(yield* Fiber.join(waiting)).toBe("STORED")
-        })
-      )
-    }
-
-    it.scopedLive("says that it has too many clients, and serves when one has gone", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* server
-        yield* Effect.promise(() => client.config("SET", "maxclients", "1"))
-        const url = `redis://127.0.0.1:${port}`
-        const db = yield* Redis.make({ url })
-        expect((yield* Effect.flip(db.put("k", 1))).message).toContain("(ERR max number of clients reached)")
-        yield* Effect.promise(() => client.config("SET", "maxclients", "100"))
-        yield* Effect.repeat(Effect.either(db.put("k", 1)), { until: Either.isRight })
-      })
-    )
-
-    it.scopedLive("shows no key in its words", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* Effect.flatMap(freePort, (port) =>
-          start(port, "--rename-command", "UNLINK", "")
-        )
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
-        const { message } = yield* Effect.flip(db.delete("s3cret"))
-        expect(message).toContain("unknown command 'unlink'")
-        expect(message).not.toContain("s3cret")
-        expect(yield* Effect.promise(() => client.dbsize())).toBe(0)
-      })
-    )
-  })
-}
+  it.scopedLive("shows no key in its words", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, (port) => start(port, "--rename-command", "UNLINK", ""))
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
+      const { message } = yield* Effect.flip(db.delete("s3cret"))
+      expect(message).toContain("unknown command 'unlink'")
+      expect(message).not.toContain("s3cret")
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(0)
+    })
+  )
+})

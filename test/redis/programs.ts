@@ -8,8 +8,17 @@ export const serverProgram = chosen || "redis-server"
 /** The command line client that comes with the server. */
 export const cliProgram = serverProgram.replace(/server$/, "cli")
 
-/** Whether the machine has the server. */
-export const isInstalled = spawnSync(serverProgram, ["--version"]).status === 0
+/** The major version of a program, or 0 if it does not run. */
+const versionOf = (program: string) => {
+  const { status, stdout } = spawnSync(program, ["--version"], { encoding: "utf8" })
+  return status === 0 ? Number(/(\d+)\.\d+\.\d+/.exec(stdout)?.[1] ?? 0) : 0
+}
+
+/** Many tests start servers with options of Redis 7, so an older server is only taken if it was chosen. */
+const oldest = chosen ? 1 : 7
+
+/** Whether the machine has the server and its client. Tests that need them are skipped otherwise. */
+export const isInstalled = versionOf(serverProgram) >= oldest && versionOf(cliProgram) > 0
 
 // Otherwise a misspelt name would pass, with no test run.
-if (chosen && !isInstalled) throw new Error(`REDIS_SERVER names a program that does not run: ${chosen}`)
+if (chosen && !isInstalled) throw new Error(`REDIS_SERVER needs two programs that run: ${chosen} and ${cliProgram}`)

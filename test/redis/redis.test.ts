@@ -22,7 +22,8 @@ import { Redis as Client } from "ioredis"
 import { recorder } from "../support/recorder.js"
 import * as Tracers from "../support/Tracers.js"
 import { pem } from "../support/tls.js"
-import { folder, freePort, ifInstalled, replicaOf, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { folder, freePort, replicaOf, start } from "./servers.js"
 
 describe("the options", () => {
   const refusals: ReadonlyArray<readonly [name: string, options: Redis.RedisOptions, message: RegExp]> = [
@@ -104,251 +105,249 @@ describe("without a server", () => {
   )
 })
 
-for (const server of ifInstalled(() => [freePort])) {
-  describe("a Redis server", () => {
-    it.scopedLive("holds plain JSON under the prefix, with the server's own TTL; a flush leaves other keys", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* Effect.flatMap(server, start)
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}/0`, prefix: "a[b]*:" })
-        yield* Effect.promise(() => client.set("ab:other", "1"))
-        expect(yield* db.put("k", { price: 1 }, "1 minute")).toBe("STORED")
-        expect(yield* Effect.promise(() => client.get("a[b]*:k"))).toBe('{"price":1}')
-        expect(yield* Effect.promise(() => client.ttl("a[b]*:k"))).toBeGreaterThan(30)
-        expect(yield* db.flush).toBe("FLUSHED")
-        expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["ab:other"])
-      })
-    )
+describe.skipIf(!isInstalled)("a Redis server", () => {
+  it.scopedLive("holds plain JSON under the prefix, with the server's own TTL; a flush leaves other keys", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, start)
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}/0`, prefix: "a[b]*:" })
+      yield* Effect.promise(() => client.set("ab:other", "1"))
+      expect(yield* db.put("k", { price: 1 }, "1 minute")).toBe("STORED")
+      expect(yield* Effect.promise(() => client.get("a[b]*:k"))).toBe('{"price":1}')
+      expect(yield* Effect.promise(() => client.ttl("a[b]*:k"))).toBeGreaterThan(30)
+      expect(yield* db.flush).toBe("FLUSHED")
+      expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["ab:other"])
+    })
+  )
 
-    it.scopedLive("a wrong password is named in the failure, and shown nowhere", () =>
-      Effect.gen(function* () {
-        const port = yield* server
-        const { client } = yield* start(port)
-        yield* Effect.promise(() => client.config("SET", "requirepass", "right"))
-        const { layer, lines } = recorder()
-        const db = yield* Effect.provide(
-          Redis.make({
-            url: `redis://127.0.0.1:${port}`,
-            password: Redacted.make("s3cret"),
-            attemptTimeout: "1 second"
-          }),
-          layer
-        )
-        const error = yield* Effect.flip(db.get("a"))
-        expect(error.message).toMatch(/password/)
-        expect(`${error.message} ${JSON.stringify(lines)}`).not.toContain("s3cret")
-      })
-    )
-
-    it.scopedLive("what a server refuses is named, and a miss is what another program left that is no text", () =>
-      Effect.gen(function* () {
-        const master = yield* Effect.flatMap(server, start)
-        const { client, port } = master
-        const url = `redis://127.0.0.1:${port}`
-        const replica = yield* replicaOf(master)
-        const member = yield* Effect.flatMap(Effect.all([server, server]), ([own, bus]) =>
-          start(own, "--cluster-enabled", "yes", "--cluster-port", `${bus}`)
-        )
-        yield* Effect.promise(() => client.rpush("ghostdb:list", "x"))
-        yield* Effect.promise(() => client.set("ghostdb:text", "not JSON"))
-        yield* Effect.promise(() => client.acl("SETUSER", "app", "on", "nopass", "~app:*", "+@all"))
-        const db = yield* Redis.make({ url })
-        const reasonOf = (command: Effect.Effect<unknown, unknown>) => Effect.map(Effect.flip(command), String)
-        const withOptions = (options: Redis.RedisOptions) =>
-          Effect.flatMap(Redis.make({ attemptTimeout: "2 seconds", ...options }), (db) => reasonOf(db.put("a", 1)))
-        expect(yield* db.get("list")).toEqual(Option.none())
-        expect(yield* reasonOf(db.get("text"))).toContain("not JSON")
-        expect(yield* withOptions({ url, username: "app", password: Redacted.make("any") })).toContain("NOPERM")
-        expect(yield* withOptions({ url: `${url}/99` })).toContain("no database of that number")
-        expect(yield* withOptions({ url, cluster: true })).toContain("belongs to no Cluster")
-        expect(yield* withOptions({ url, sentinel: "main" })).toContain("no Sentinel answers")
-        expect(yield* withOptions({ url: `redis://127.0.0.1:${replica.port}` })).toContain("is a replica")
-        expect(yield* withOptions({ url: `redis://127.0.0.1:${member.port}` })).toContain("CLUSTERDOWN")
-        yield* Effect.promise(() => client.config("SET", "maxmemory", "1mb"))
-        expect(yield* reasonOf(db.put("a", 1))).toContain("evicts nothing")
-        expect(yield* Effect.promise(() => client.keys("*a"))).toEqual([])
-      })
-    )
-
-    it.scopedLive("a URL names the database in its path or in db, and holds any password in escapes", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* Effect.flatMap(server, start)
-        const password = "50%off?#/@: ü"
-        yield* Effect.promise(() => client.acl("SETUSER", "app", "on", `>${password}`, "~*", "&*", "+@all"))
-        const at = `redis://app:${encodeURIComponent(password)}@127.0.0.1:${port}`
-        for (const [url, db] of [
-          [`${at}/3`, 3],
-          [`${at}?db=4`, 4],
-          [`${at}/?db=5`, 5],
-          [`${at}/6?db=7`, 6]
-        ] as const) {
-          const service = yield* Redis.make({ url })
-          yield* service.put("k", db)
-          yield* Effect.promise(() => client.select(db))
-          expect(yield* Effect.promise(() => client.get("ghostdb:k"))).toBe(`${db}`)
-        }
-      })
-    )
-
-    it.scopedLive("over TLS, a server with a certificate of one's own authority", () =>
-      Effect.gen(function* () {
-        const [port, plain] = yield* Effect.all([server, server])
-        const file = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url))
-        const certificates = ["--tls-cert-file", file("server.crt"), "--tls-key-file", file("server.key")]
-        const ca = ["--tls-ca-cert-file", file("ca.crt"), "--tls-auth-clients", "no"]
-        yield* start(plain, "--tls-port", `${port}`, ...certificates, ...ca)
-        const url = `rediss://127.0.0.1:${port}`
-        const db = yield* Redis.make({ url, tls: { ca: pem("ca.crt") } })
-        expect(yield* db.put("k", 1)).toBe("STORED")
-        const distrusting = yield* Redis.make({ url })
-        expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
-      })
-    )
-
-    it.scopedLive("takes the settings of a client that the program has, and leaves that client alone", () =>
-      Effect.gen(function* () {
-        const { port } = yield* Effect.flatMap(server, start)
-        const own = new Client({ port, host: "127.0.0.1", db: 3 })
-        yield* Effect.addFinalizer(() => Effect.sync(() => own.disconnect()))
-        const scope = yield* Scope.make()
-        const db = yield* Scope.extend(Redis.make({ client: own, prefix: "" }), scope)
-        yield* db.put("k", 1)
-        yield* Scope.close(scope, Exit.void)
-        expect(yield* Effect.promise(() => own.get("k"))).toBe("1")
-      })
-    )
-
-    it.scopedLive("a server that comes back without the last writes never answers with what they replaced", () =>
-      Effect.gen(function* () {
-        const port = yield* server
-        const dir = yield* folder
-        const before = yield* start(port, "--dir", dir)
-        const db = yield* Redis.make({
+  it.scopedLive("a wrong password is named in the failure, and shown nowhere", () =>
+    Effect.gen(function* () {
+      const port = yield* freePort
+      const { client } = yield* start(port)
+      yield* Effect.promise(() => client.config("SET", "requirepass", "right"))
+      const { layer, lines } = recorder()
+      const db = yield* Effect.provide(
+        Redis.make({
           url: `redis://127.0.0.1:${port}`,
-          attemptTimeout: "1 minute",
-          deadline: "1 minute"
-        })
-        yield* db.put("kept", "kept")
-        yield* db.put("price", "old")
-        yield* Effect.promise(() => before.client.save())
-        yield* Effect.sleep("30 millis")
-        yield* db.put("price", "new")
-        yield* db.delete("kept")
-        before.client.disconnect()
-        before.child.kill("SIGKILL")
-        const after = yield* start(port, "--dir", dir)
-        expect(yield* db.get("price")).toEqual(Option.none())
-        expect(yield* db.get("kept")).toEqual(Option.none())
-        expect(yield* db.add("price", "newer")).toBe("STORED")
-        expect(yield* Effect.promise(() => after.client.get("ghostdb:price"))).toBe('"newer"')
-      })
-    )
+          password: Redacted.make("s3cret"),
+          attemptTimeout: "1 second"
+        }),
+        layer
+      )
+      const error = yield* Effect.flip(db.get("a"))
+      expect(error.message).toMatch(/password/)
+      expect(`${error.message} ${JSON.stringify(lines)}`).not.toContain("s3cret")
+    })
+  )
 
-    it.scopedLive("the end of its scope is no outage: nothing is logged, and later commands fail at once", () =>
-      Effect.gen(function* () {
-        const { port } = yield* Effect.flatMap(server, start)
-        const { layer, lines } = recorder()
-        const make = Redis.make({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 hour", deadline: "1 hour" })
-        const db = yield* Effect.scoped(Effect.tap(make, (db) => db.put("k", 1))).pipe(Effect.provide(layer))
-        expect(yield* Effect.flip(db.get("k"))).toMatchObject({ _tag: "NoMoreServers" })
-        expect(yield* Effect.flip(db.flush)).toMatchObject({ _tag: "NoMoreServers" })
-        expect(lines).toEqual([])
-      })
-    )
+  it.scopedLive("what a server refuses is named, and a miss is what another program left that is no text", () =>
+    Effect.gen(function* () {
+      const master = yield* Effect.flatMap(freePort, start)
+      const { client, port } = master
+      const url = `redis://127.0.0.1:${port}`
+      const replica = yield* replicaOf(master)
+      const member = yield* Effect.flatMap(Effect.all([freePort, freePort]), ([own, bus]) =>
+        start(own, "--cluster-enabled", "yes", "--cluster-port", `${bus}`)
+      )
+      yield* Effect.promise(() => client.rpush("ghostdb:list", "x"))
+      yield* Effect.promise(() => client.set("ghostdb:text", "not JSON"))
+      yield* Effect.promise(() => client.acl("SETUSER", "app", "on", "nopass", "~app:*", "+@all"))
+      const db = yield* Redis.make({ url })
+      const reasonOf = (command: Effect.Effect<unknown, unknown>) => Effect.map(Effect.flip(command), String)
+      const withOptions = (options: Redis.RedisOptions) =>
+        Effect.flatMap(Redis.make({ attemptTimeout: "2 seconds", ...options }), (db) => reasonOf(db.put("a", 1)))
+      expect(yield* db.get("list")).toEqual(Option.none())
+      expect(yield* reasonOf(db.get("text"))).toContain("not JSON")
+      expect(yield* withOptions({ url, username: "app", password: Redacted.make("any") })).toContain("NOPERM")
+      expect(yield* withOptions({ url: `${url}/99` })).toContain("no database of that number")
+      expect(yield* withOptions({ url, cluster: true })).toContain("belongs to no Cluster")
+      expect(yield* withOptions({ url, sentinel: "main" })).toContain("no Sentinel answers")
+      expect(yield* withOptions({ url: `redis://127.0.0.1:${replica.port}` })).toContain("is a replica")
+      expect(yield* withOptions({ url: `redis://127.0.0.1:${member.port}` })).toContain("CLUSTERDOWN")
+      yield* Effect.promise(() => client.config("SET", "maxmemory", "1mb"))
+      expect(yield* reasonOf(db.put("a", 1))).toContain("evicts nothing")
+      expect(yield* Effect.promise(() => client.keys("*a"))).toEqual([])
+    })
+  )
 
-    it.scopedLive("a command that was interrupted in an outage is not sent afterwards", () =>
-      Effect.gen(function* () {
-        const port = yield* server
-        const limits = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...limits })
-        const writing = yield* Effect.fork(db.put("interrupted", 1))
-        const waiting = yield* Effect.fork(db.get("waiting"))
-        yield* Effect.sleep("1 millis")
-        yield* Fiber.interrupt(writing)
-        const { client } = yield* start(port)
-        yield* Fiber.join(waiting)
-        expect(yield* Effect.promise(() => client.keys("*"))).toEqual([])
-      })
-    )
+  it.scopedLive("a URL names the database in its path or in db, and holds any password in escapes", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, start)
+      const password = "50%off?#/@: ü"
+      yield* Effect.promise(() => client.acl("SETUSER", "app", "on", `>${password}`, "~*", "&*", "+@all"))
+      const at = `redis://app:${encodeURIComponent(password)}@127.0.0.1:${port}`
+      for (const [url, db] of [
+        [`${at}/3`, 3],
+        [`${at}?db=4`, 4],
+        [`${at}/?db=5`, 5],
+        [`${at}/6?db=7`, 6]
+      ] as const) {
+        const service = yield* Redis.make({ url })
+        yield* service.put("k", db)
+        yield* Effect.promise(() => client.select(db))
+        expect(yield* Effect.promise(() => client.get("ghostdb:k"))).toBe(`${db}`)
+      }
+    })
+  )
 
-    it.scopedLive("spans are those of other clients: with the name of an error, and never a key or a value", () =>
-      Effect.gen(function* () {
-        const { port } = yield* Effect.flatMap(server, start)
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
-        const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
-        const commands = Effect.gen(function* () {
-          yield* db.put("s3cret", "s3cret")
-          expect(yield* db.get("s3cret")).toEqual(Option.some("s3cret"))
-          yield* Effect.exit(db.get("s3cret\ud800"))
-          yield* Effect.provideService(GhostDB.getMany(["s3cret", "s3cret\ud800"]), GhostDB, db)
-        })
-        yield* Effect.withTracer(commands, tracer)
-        expect(inspect(spans, { depth: 20 })).not.toContain("s3cret")
-        const seen = spans.map(({ attributes, name }) => [name, attributes.get("error.type")])
-        expect(seen).toEqual([
-          ["ghostdb put", undefined],
-          ["ghostdb get", undefined],
-          ["ghostdb get", "KeyError"],
-          ["ghostdb BATCH get", "KeyError"]
+  it.scopedLive("over TLS, a server with a certificate of one's own authority", () =>
+    Effect.gen(function* () {
+      const [port, plain] = yield* Effect.all([freePort, freePort])
+      const file = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url))
+      const certificates = ["--tls-cert-file", file("server.crt"), "--tls-key-file", file("server.key")]
+      const ca = ["--tls-ca-cert-file", file("ca.crt"), "--tls-auth-clients", "no"]
+      yield* start(plain, "--tls-port", `${port}`, ...certificates, ...ca)
+      const url = `rediss://127.0.0.1:${port}`
+      const db = yield* Redis.make({ url, tls: { ca: pem("ca.crt") } })
+      expect(yield* db.put("k", 1)).toBe("STORED")
+      const distrusting = yield* Redis.make({ url })
+      expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
+    })
+  )
+
+  it.scopedLive("takes the settings of a client that the program has, and leaves that client alone", () =>
+    Effect.gen(function* () {
+      const { port } = yield* Effect.flatMap(freePort, start)
+      const own = new Client({ port, host: "127.0.0.1", db: 3 })
+      yield* Effect.addFinalizer(() => Effect.sync(() => own.disconnect()))
+      const scope = yield* Scope.make()
+      const db = yield* Scope.extend(Redis.make({ client: own, prefix: "" }), scope)
+      yield* db.put("k", 1)
+      yield* Scope.close(scope, Exit.void)
+      expect(yield* Effect.promise(() => own.get("k"))).toBe("1")
+    })
+  )
+
+  it.scopedLive("a server that comes back without the last writes never answers with what they replaced", () =>
+    Effect.gen(function* () {
+      const port = yield* freePort
+      const dir = yield* folder
+      const before = yield* start(port, "--dir", dir)
+      const db = yield* Redis.make({
+        url: `redis://127.0.0.1:${port}`,
+        attemptTimeout: "1 minute",
+        deadline: "1 minute"
+      })
+      yield* db.put("kept", "kept")
+      yield* db.put("price", "old")
+      yield* Effect.promise(() => before.client.save())
+      yield* Effect.sleep("30 millis")
+      yield* db.put("price", "new")
+      yield* db.delete("kept")
+      before.client.disconnect()
+      before.child.kill("SIGKILL")
+      const after = yield* start(port, "--dir", dir)
+      expect(yield* db.get("price")).toEqual(Option.none())
+      expect(yield* db.get("kept")).toEqual(Option.none())
+      expect(yield* db.add("price", "newer")).toBe("STORED")
+      expect(yield* Effect.promise(() => after.client.get("ghostdb:price"))).toBe('"newer"')
+    })
+  )
+
+  it.scopedLive("the end of its scope is no outage: nothing is logged, and later commands fail at once", () =>
+    Effect.gen(function* () {
+      const { port } = yield* Effect.flatMap(freePort, start)
+      const { layer, lines } = recorder()
+      const make = Redis.make({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 hour", deadline: "1 hour" })
+      const db = yield* Effect.scoped(Effect.tap(make, (db) => db.put("k", 1))).pipe(Effect.provide(layer))
+      expect(yield* Effect.flip(db.get("k"))).toMatchObject({ _tag: "NoMoreServers" })
+      expect(yield* Effect.flip(db.flush)).toMatchObject({ _tag: "NoMoreServers" })
+      expect(lines).toEqual([])
+    })
+  )
+
+  it.scopedLive("a command that was interrupted in an outage is not sent afterwards", () =>
+    Effect.gen(function* () {
+      const port = yield* freePort
+      const limits = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...limits })
+      const writing = yield* Effect.fork(db.put("interrupted", 1))
+      const waiting = yield* Effect.fork(db.get("waiting"))
+      yield* Effect.sleep("1 millis")
+      yield* Fiber.interrupt(writing)
+      const { client } = yield* start(port)
+      yield* Fiber.join(waiting)
+      expect(yield* Effect.promise(() => client.keys("*"))).toEqual([])
+    })
+  )
+
+  it.scopedLive("spans are those of other clients: with the name of an error, and never a key or a value", () =>
+    Effect.gen(function* () {
+      const { port } = yield* Effect.flatMap(freePort, start)
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
+      const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
+      const commands = Effect.gen(function* () {
+        yield* db.put("s3cret", "s3cret")
+        expect(yield* db.get("s3cret")).toEqual(Option.some("s3cret"))
+        yield* Effect.exit(db.get("s3cret\ud800"))
+        yield* Effect.provideService(GhostDB.getMany(["s3cret", "s3cret\ud800"]), GhostDB, db)
+      })
+      yield* Effect.withTracer(commands, tracer)
+      expect(inspect(spans, { depth: 20 })).not.toContain("s3cret")
+      const seen = spans.map(({ attributes, name }) => [name, attributes.get("error.type")])
+      expect(seen).toEqual([
+        ["ghostdb put", undefined],
+        ["ghostdb get", undefined],
+        ["ghostdb get", "KeyError"],
+        ["ghostdb BATCH get", "KeyError"]
+      ])
+    })
+  )
+
+  it.scopedLive("after a write, nobody joins a lookup that began before its reply", () =>
+    Effect.gen(function* () {
+      const { port } = yield* Effect.flatMap(freePort, start)
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })
+      const gate = yield* Effect.makeLatch(false)
+      // A lookup reads the entry, and then whether its store was cleared.
+      const slow: typeof db = { ...db, get: (key) => (key === "c:key" ? db.get(key) : gate.whenOpen(db.get(key))) }
+      const getThrough = (db: GhostDB["Type"]) =>
+        Effect.provideService(store.getOrElse("key", Effect.succeed(0)), GhostDB, db)
+      const entry = { value: 2, expiresAt: 1e15 }
+      const writes: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
+        store.put("key", 2),
+        GhostDB.putMany([
+          ["c:key", entry],
+          ["c:other", entry]
         ])
-      })
-    )
+      ]
+      for (const write of writes) {
+        yield* Effect.provideService(store.put("key", 1), GhostDB, db)
+        yield* gate.close
+        const writing = yield* Effect.fork(Effect.provideService(write, GhostDB, db))
+        const during = yield* Effect.fork(getThrough(slow))
+        yield* Fiber.join(writing)
+        expect(yield* getThrough(db)).toBe(2)
+        yield* gate.open
+        yield* Fiber.join(during)
+      }
+    })
+  )
 
-    it.scopedLive("after a write, nobody joins a lookup that began before its reply", () =>
-      Effect.gen(function* () {
-        const { port } = yield* Effect.flatMap(server, start)
-        const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
-        const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })
-        const gate = yield* Effect.makeLatch(false)
-        // A lookup reads the entry, and then whether its store was cleared.
-        const slow: typeof db = { ...db, get: (key) => (key === "c:key" ? db.get(key) : gate.whenOpen(db.get(key))) }
-        const getThrough = (db: GhostDB["Type"]) =>
-          Effect.provideService(store.getOrElse("key", Effect.succeed(0)), GhostDB, db)
-        const entry = { value: 2, expiresAt: 1e15 }
-        const writes: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
-          store.put("key", 2),
-          GhostDB.putMany([
-            ["c:key", entry],
-            ["c:other", entry]
-          ])
-        ]
-        for (const write of writes) {
-          yield* Effect.provideService(store.put("key", 1), GhostDB, db)
-          yield* gate.close
-          const writing = yield* Effect.fork(Effect.provideService(write, GhostDB, db))
-          const during = yield* Effect.fork(getThrough(slow))
-          yield* Fiber.join(writing)
-          expect(yield* getThrough(db)).toBe(2)
-          yield* gate.open
-          yield* Fiber.join(during)
-        }
-      })
-    )
-
-    it.scopedLive("a near cache drops what others write, whoever they are", () =>
-      Effect.gen(function* () {
-        const { client, port } = yield* Effect.flatMap(server, start)
-        const servers = { url: `redis://127.0.0.1:${port}`, prefix: "p:" }
-        const near = Redis.invalidations(servers).pipe(
-          Effect.map((invalidations) => NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations })),
-          Layer.unwrapScoped,
-          Layer.provide(Redis.layer(servers))
-        )
-        const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: ["prices"] })
-        yield* Effect.gen(function* () {
-          const schedule = Schedule.spaced("5 millis")
-          const until = (value: Option.Option<unknown>) =>
-            Effect.repeat(GhostDB.get("k"), { until: (found) => Equal.equals(found, value), schedule })
-          yield* Effect.promise(() => client.set("p:k", "1"))
-          yield* until(Option.some(1))
-          yield* Effect.promise(() => client.set("p:k", "2"))
-          yield* until(Option.some(2))
-          yield* Effect.promise(() => client.flushall())
-          yield* until(Option.none())
-          yield* prices.getOrElse("tea", Effect.succeed(4))
-          yield* Effect.provide(GhostDB.expireTags(["prices"]), Redis.layer(servers))
-          yield* Effect.repeat(prices.get("tea"), { until: Option.isNone, schedule })
-        }).pipe(Effect.provide(near))
-      })
-    )
-  })
-}
+  it.scopedLive("a near cache drops what others write, whoever they are", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, start)
+      const servers = { url: `redis://127.0.0.1:${port}`, prefix: "p:" }
+      const near = Redis.invalidations(servers).pipe(
+        Effect.map((invalidations) => NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations })),
+        Layer.unwrapScoped,
+        Layer.provide(Redis.layer(servers))
+      )
+      const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: ["prices"] })
+      yield* Effect.gen(function* () {
+        const schedule = Schedule.spaced("5 millis")
+        const until = (value: Option.Option<unknown>) =>
+          Effect.repeat(GhostDB.get("k"), { until: (found) => Equal.equals(found, value), schedule })
+        yield* Effect.promise(() => client.set("p:k", "1"))
+        yield* until(Option.some(1))
+        yield* Effect.promise(() => client.set("p:k", "2"))
+        yield* until(Option.some(2))
+        yield* Effect.promise(() => client.flushall())
+        yield* until(Option.none())
+        yield* prices.getOrElse("tea", Effect.succeed(4))
+        yield* Effect.provide(GhostDB.expireTags(["prices"]), Redis.layer(servers))
+        yield* Effect.repeat(prices.get("tea"), { until: Option.isNone, schedule })
+      }).pipe(Effect.provide(near))
+    })
+  )
+})

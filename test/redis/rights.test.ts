@@ -1,9 +1,10 @@
 /** Servers and users that lack commands. */
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Redacted, Stream } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
-import { freePort, ifInstalled, masters, start } from "./servers.js"
+import { isInstalled } from "./programs.js"
+import { freePort, masters, start } from "./servers.js"
 
 const user = (...rights: ReadonlyArray<string>) => ["--user", "app", "on", ">secret", "~*", ...rights]
 const login = { username: "app", password: Redacted.make("secret") }
@@ -24,10 +25,10 @@ const works = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   return db
 })
 
-for (const server of ifInstalled(() => [
-  (...options: ReadonlyArray<string>) =>
-    Effect.flatMap(freePort, (port) => Effect.as(start(port, ...options), `redis://127.0.0.1:${port}`))
-])) {
+const server = (...options: ReadonlyArray<string>) =>
+  Effect.flatMap(freePort, (port) => Effect.as(start(port, ...options), `redis://127.0.0.1:${port}`))
+
+describe.skipIf(!isInstalled)("without some commands", () => {
   it.scopedLive("a server without INFO serves", () =>
     Effect.flatMap(server("--rename-command", "INFO", "HIDDEN"), (url) => works({ url }))
   )
@@ -42,4 +43,4 @@ for (const server of ifInstalled(() => [
   it.scopedLive("a Cluster serves a user without the commands that it calls dangerous", () =>
     Effect.flatMap(masters([16383], ...user("+@all", "-@dangerous")), ({ options }) => works({ ...options, ...login }))
   )
-}
+})

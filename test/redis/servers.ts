@@ -1,7 +1,4 @@
-/**
- * Real Redis servers on loopback, for the tests that need them. A machine without `redis-server` passes these tests
- * over.
- */
+/** Real Redis servers on loopback. A test that needs them is skipped unless `isInstalled` of `programs.ts` holds. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process"
 import { mkdtempSync, writeFileSync } from "node:fs"
 import * as Net from "node:net"
@@ -10,10 +7,7 @@ import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
-import { cliProgram, isInstalled, serverProgram } from "./programs.js"
-
-/** What a machine with `redis-server` has. */
-export const ifInstalled = <A>(items: () => ReadonlyArray<A>): ReadonlyArray<A> => (isInstalled ? items() : [])
+import { cliProgram, serverProgram } from "./programs.js"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
 export const listen = (server: Net.Server, port: number) =>

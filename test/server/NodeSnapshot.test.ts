@@ -1,4 +1,4 @@
-import { execFileSync } from "node:child_process"
+import { execFileSync, spawnSync } from "node:child_process"
 import {
   lstatSync,
   mkdirSync,
@@ -17,6 +17,7 @@ import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import { ownerOf } from "../../src/server/production/SnapshotOwner.js"
 import { recorder } from "../support/recorder.js"
+import { hasMkfifo } from "../support/tools.js"
 
 const newFile = () => join(mkdtempSync(join(tmpdir(), "ghostdb-")), "7991.snapshot")
 
@@ -137,35 +138,32 @@ describe("the snapshot of a node", () => {
     })
   )
 
-  it.effect("has no owner after a crash, whatever lies in the mark's place", () =>
-    Effect.gen(function* () {
-      const plants: ReadonlyArray<(mark: string) => void> = [
-        (mark) => writeFileSync(mark, "text"),
-        (mark) => execFileSync("mkfifo", [mark]),
-        (mark) => mkdirSync(join(mark, "full"), { recursive: true }),
-        (mark) => symlinkSync("/dev/zero", mark),
-        // A socket on which nobody listens any more.
-        (mark) =>
-          execFileSync(process.execPath, [
-            "--eval",
-            `require("net").createServer().listen(${JSON.stringify(mark)}, () => process.kill(process.pid, "SIGKILL"))`
-          ])
-      ]
-      for (const plant of plants) {
+  const plants: ReadonlyArray<readonly [name: string, plant: (mark: string) => void, isSkipped?: boolean]> = [
+    ["a file", (mark) => writeFileSync(mark, "text")],
+    ["a named pipe", (mark) => execFileSync("mkfifo", [mark]), !hasMkfifo],
+    ["a folder", (mark) => mkdirSync(join(mark, "full"), { recursive: true })],
+    ["a link to a device", (mark) => symlinkSync("/dev/zero", mark)],
+    [
+      "a socket on which nobody listens",
+      (mark) => {
+        const program = `require("net").createServer().listen(process.argv[1], () => process.kill(process.pid, "SIGKILL"))`
+        expect(spawnSync(process.execPath, ["--eval", program, mark]).signal).toBe("SIGKILL")
+      }
+    ]
+  ]
+  for (const [name, plant, isSkipped] of plants) {
+    it.effect.skipIf(isSkipped)(`has no owner after a crash, with ${name} in the mark's place`, () =>
+      Effect.gen(function* () {
         const file = newFile()
         yield* Effect.flatMap(start(file, "a"), ({ stop }) => stop)
-        try {
-          plant(`${file}.owner`)
-        } catch {
-          // The process has killed itself.
-        }
+        plant(`${file}.owner`)
         const node = yield* start(file, "a")
         expect(node.value).toBe("a")
         yield* node.stop
         expect((yield* start(file, "a")).value).toBe("a")
-      }
-    })
-  )
+      })
+    )
+  }
 
   it.effect("has a folder with a long name", () =>
     Effect.gen(function* () {

@@ -9,6 +9,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber } from "effect"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import * as Snapshot from "../../src/server/production/Snapshot.js"
+import { hasMkfifo } from "../support/tools.js"
 
 const never = Number.POSITIVE_INFINITY
 
@@ -113,14 +114,20 @@ describe("a snapshot", () => {
     })
   )
 
-  it.effect("is not there, or is no file: a named pipe is not waited for", () =>
+  it.effect("is not there, or is no file", () =>
     Effect.gen(function* () {
       expect((yield* read(newFile())).restored).toBeUndefined()
-      const pipe = newFile()
-      execFileSync("mkfifo", [pipe])
-      for (const other of [tmpdir(), pipe, "/dev/zero"]) {
+      for (const other of [tmpdir(), "/dev/zero"]) {
         expect((yield* read(other)).restored).toMatchObject({ entries: 0, problem: "it is not a file" })
       }
+    })
+  )
+
+  it.effect.skipIf(!hasMkfifo)("that is a named pipe is not waited for", () =>
+    Effect.gen(function* () {
+      const pipe = newFile()
+      execFileSync("mkfifo", [pipe])
+      expect((yield* read(pipe)).restored).toMatchObject({ entries: 0, problem: "it is not a file" })
     })
   )
 

@@ -13,6 +13,7 @@ import { exchange } from "../support/oddRequests.js"
 import { recorder } from "../support/recorder.js"
 import { standalone } from "../support/standalone.js"
 import { pem, serverTls } from "../support/tls.js"
+import { isLinux } from "../support/tools.js"
 
 interface Answer {
   readonly status: number | undefined
@@ -369,7 +370,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("notices clients that vanish without a word: it probes idle connections", () =>
+  it.scopedLive.skipIf(!isLinux)("notices clients that vanish without a word: it probes idle connections", () =>
     Effect.gen(function* () {
       for (const tls of [undefined, serverTls]) {
         const { port } = yield* standalone({ tls })

@@ -406,8 +406,8 @@ describe("a server that limits the requests of a connection", () => {
 describe("the process and its system", () => {
   it("out of file descriptors is Overloaded, which says nothing about the node", async () => {
     const { stdout } = await promisify(execFile)(
-      "bash",
-      ["-c", `ulimit -n 256; exec node ${program("out-of-descriptors")}`],
+      "sh",
+      ["-c", 'ulimit -n 256; exec "$0" "$1"', process.execPath, program("out-of-descriptors")],
       {
         timeout: 110_000
       }

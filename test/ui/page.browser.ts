@@ -1,4 +1,4 @@
-import { createServer } from "node:http"
+import { createServer, get } from "node:http"
 import { fileURLToPath } from "node:url"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, Schema, type Scope } from "effect"
@@ -348,17 +348,11 @@ describe("who may read and write", () => {
         yield* status(`${url}put`, { ...asJson, headers: { ...asJson.headers, origin: "http://evil.example" } }),
         403
       )
-      const rebound = yield* start("curl", [
-        "-s",
-        "-o",
-        "/dev/null",
-        "-w",
-        "%{http_code}",
-        "-H",
-        "Host: evil.example",
-        url
-      ])
-      assert.strictEqual((yield* rebound.ended).stdout, "421")
+      // `fetch` does not let its caller set the header `Host`.
+      const rebound = yield* Effect.async<number | undefined>((resume) => {
+        get(url, { headers: { host: "evil.example" } }, (reply) => resume(Effect.succeed(reply.resume().statusCode)))
+      })
+      assert.strictEqual(rebound, 421)
       assert.strictEqual(yield* servers[0]!.node.size, 0)
 
       running.child.kill("SIGINT")

@@ -43,9 +43,10 @@ const timeout = (milliseconds: number | undefined) => (milliseconds === undefine
 const makeTester = <R>(provide: (effect: Effect.Effect<unknown, unknown, R>) => Effect.Effect<unknown, unknown>) => {
   const start = (effect: () => Effect.Effect<unknown, unknown, R>, { signal }: V.TestContext) =>
     run(provide(Effect.suspend(effect)), signal)
-  const test = (name: string, body: Body<[V.TestContext], R>, options?: number) =>
-    V.it(name, timeout(options), (context) => start(() => body(context), context).then(() => {}))
-  return Object.assign(test, {
+  const skipIf = (isSkipped: unknown) => (name: string, body: Body<[V.TestContext], R>, options?: number) =>
+    V.it.skipIf(isSkipped)(name, timeout(options), (context) => start(() => body(context), context).then(() => {}))
+  return Object.assign(skipIf(false), {
+    skipIf,
     each:
       <A>(cases: ReadonlyArray<A>) =>
       (name: string, body: Body<[A], R>, options?: number) =>
