@@ -12,6 +12,7 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
       "## Speed\n\n",
       "## Speed\n\nThese figures are of the edition for Effect 3; `test/lab/effect4/README.md` in the repository compares the two.\n\n"
     ],
+    [/^npm, pnpm and Yarn 1 can also install .*?^```\n\n/ms, ""],
     ["Effect 3.17.1 or a later 3.x; [another is for Effect 4]", "Effect 4.1 or a later 4.x; [another is for Effect 3]"]
   ],
   "CHANGELOG.md": [[`## ${mainVersion} `, `## ${manifest.version} `]],

@@ -1,7 +1,7 @@
 /**
  * Tests the package as users get it: packed and installed in an empty folder with README's command. Runs README's first
  * program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect;
- * `npm run smoke`. Before that, it installs the last commit from a git URL.
+ * `npm run smoke`. Before that, it follows README's first steps word for word, also from a git URL.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
@@ -9,6 +9,7 @@ import { join } from "node:path"
 import process from "node:process"
 import { gzipSync } from "node:zlib"
 import { build } from "esbuild"
+import * as newcomer from "./newcomer.js"
 import * as support from "./support.js"
 
 const folder = support.temporary("package")
@@ -205,25 +206,14 @@ const commands = async (dialect: string) => {
   await prints(["frobnicate"], 2, /^$/)
 }
 
-/** The last commit, installed from its git URL: npm builds it. */
-const fromGit = async () => {
-  const clone = join(folder, "clone")
-  const project = join(folder, "from-git")
-  await succeed("git", ["clone", "--quiet", support.root, clone])
-  mkdirSync(project)
-  writeFileSync(join(project, "package.json"), JSON.stringify({ private: true, type: "module" }))
-  const peers = support.peersOfReadme()
-  await support.succeed("npm", ["install", ...support.quiet, `git+file://${clone}`, ...peers], project)
-  ok(existsSync(join(project, "node_modules", "effect-ghostdb", "dist", "index.d.ts")))
-  const program = `console.log(Object.keys(await import("effect-ghostdb")).includes("GhostDBLive"))`
-  match(await support.succeed(process.execPath, ["--input-type=module", "--eval", program], project), /^true$/m)
-  match(await support.succeed("npx", ["ghostdb", "--version"], project), /^\d+\.\d+\.\d+$/m)
-}
-
 try {
-  await fromGit()
-  console.log("installed from a git URL")
   const tarball = await pack()
+  await newcomer.fromPackage(tarball)
+  console.log("README's first steps, from the packed package: ok")
+  await newcomer.fromGit()
+  console.log("README's first steps, from a git URL: ok")
+  await newcomer.fromGitWithNpm12()
+  console.log("README's first steps, from a git URL with npm 12: ok")
   await install(tarball)
   console.log("packed and installed")
   await bundles()

@@ -14,7 +14,10 @@ export { root }
 /** A new folder outside the project, so that nothing is resolved from the project. */
 export const temporary = (name: string): string => mkdtempSync(join(realpathSync(tmpdir()), `ghostdb-${name}-`))
 
-const { GHOSTDB_NODES: _nodes, NODE_OPTIONS: _options, ...environment } = process.env
+const { GHOSTDB_NODES: _nodes, NODE_OPTIONS: _options, ...others } = process.env
+
+/** The variables of this process, without those that would change what a user's program does. */
+export const environment = others
 
 export interface Ended {
   readonly code: unknown
