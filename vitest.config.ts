@@ -26,10 +26,16 @@ const alias = [...entryPoints, { find: /^ioredis$/, replacement: ioredis }]
 /** More than there are cores, because some files spend most of their time waiting. */
 const workers = 2 * availableParallelism()
 
+/** `TEST_REPORT` names a file for the results in JSON, so that `.ci/run` can count them after a plain `npm test`. */
+const report = process.env.TEST_REPORT
+
+export const reporting = report ? { reporters: ["default", "json"], outputFile: report } : {}
+
 export default defineConfig({
   plugins: [prebuilt()],
   resolve: { alias },
   test: {
+    ...reporting,
     include: ["test/**/*.test.ts", "examples/**/*.test.ts"],
     // These belong to the edition for Effect 4, and run there.
     exclude: ["test/lab/effect4/replace/**"],
