@@ -25,6 +25,113 @@ const near = (options: Partial<NearCacheOptions> = {}) =>
     })
   )
 
+// This suite comes first, because `withLayer` leaves its layer on the shared `it`, and the last layer below needs Redis.
+describe("NearCache: races", () => {
+  /** A client whose gets read the value when they begin, and return it once they are released. */
+  const slow = Effect.gen(function* () {
+    const db = yield* GhostDB
+    const gates: Array<Deferred.Deferred<void>> = []
+    const slowDb = anotherProcess(db, (command, _, effect) =>
+      command === "get"
+        ? Effect.flatMap(Deferred.make<void>(), (gate) => {
+            gates.push(gate)
+            return Effect.zipLeft(effect, Deferred.await(gate))
+          })
+        : effect
+    )
+    const context = yield* Effect.provideService(
+      Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
+      GhostDB,
+      slowDb
+    )
+    const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
+    const openAll = Effect.suspend(() => Effect.forEach(gates, (gate) => Deferred.succeed(gate, undefined)))
+    const get = Effect.flatMap(Effect.fork(through(GhostDB.get("race"))), (fiber) => Effect.as(settle, fiber))
+    return { db, through, openAll, get }
+  })
+
+  const writes: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, GhostDB>, Option.Option<Json>]> = [
+    ["put", GhostDB.put("race", "new"), Option.some("new")],
+    ["delete", GhostDB.delete("race"), Option.none()],
+    ["add", GhostDB.add("race", "newer"), Option.some("old")],
+    ["flush", GhostDB.flush, Option.none()]
+  ]
+  for (const [name, write, expected] of writes) {
+    it.scoped(`the result of a get in flight during a ${name} is not held`, () =>
+      Effect.gen(function* () {
+        const { db, get, openAll, through } = yield* slow
+        yield* db.put("race", "old")
+        const before = yield* get
+        yield* through(write)
+        const after = yield* get
+        yield* openAll
+        expect(yield* Fiber.join(before)).toEqual(Option.some("old"))
+        expect(yield* Fiber.join(after)).toEqual(expected)
+        const last = yield* get
+        yield* openAll
+        expect(yield* Fiber.join(last)).toEqual(expected)
+      }).pipe(Effect.provide(inMemory()))
+    )
+  }
+
+  it.scoped("the result of a get that is answered during a put is held only until the put ends", () =>
+    Effect.gen(function* () {
+      const db = yield* GhostDB
+      const latch = yield* Effect.makeLatch(false)
+      const slowPut = anotherProcess(db, (command, _, effect) => (command === "put" ? latch.whenOpen(effect) : effect))
+      const context = yield* Effect.provideService(
+        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
+        GhostDB,
+        slowPut
+      )
+      yield* db.put("race", "old")
+      const put = yield* Effect.fork(Effect.provide(GhostDB.put("race", "new"), context))
+      yield* settle
+      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("old"))
+      yield* latch.open
+      yield* Fiber.join(put)
+      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("new"))
+    }).pipe(Effect.provide(inMemory()))
+  )
+
+  it.scoped("the results of concurrent gets are held, even if one of them is interrupted", () =>
+    Effect.gen(function* () {
+      const { db, get, openAll, through } = yield* slow
+      yield* db.put("race", 1)
+      const fibers = yield* Effect.all([get, get, get])
+      yield* Fiber.interrupt(fibers[0])
+      yield* openAll
+      expect(yield* Fiber.join(fibers[1])).toEqual(Option.some(1))
+      yield* db.put("race", 2)
+      expect(yield* through(GhostDB.get("race"))).toEqual(Option.some(1))
+      yield* through(GhostDB.put("race", 3))
+      const fiber = yield* get
+      yield* openAll
+      expect(yield* Fiber.join(fiber)).toEqual(Option.some(3))
+    }).pipe(Effect.provide(inMemory()))
+  )
+
+  it.scoped("an interrupted write drops the value", () =>
+    Effect.gen(function* () {
+      const db = yield* GhostDB
+      const stuck = anotherProcess(db, (command, _, effect) =>
+        command === "put" ? Effect.zipRight(effect, Effect.never) : effect
+      )
+      const context = yield* Effect.provideService(
+        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
+        GhostDB,
+        stuck
+      )
+      yield* db.put("race", 1)
+      yield* Effect.provide(GhostDB.get("race"), context)
+      const write = yield* Effect.fork(Effect.provide(GhostDB.put("race", 2), context))
+      yield* settle
+      yield* Fiber.interrupt(write)
+      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some(2))
+    }).pipe(Effect.provide(inMemory()))
+  )
+})
+
 for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["nodes over HTTP", observedOverHttp()],
@@ -161,112 +268,6 @@ for (const [name, layer, isSkipped] of [
     })
   })
 }
-
-describe("NearCache: races", () => {
-  /** A client whose gets read the value when they begin, and return it once they are released. */
-  const slow = Effect.gen(function* () {
-    const db = yield* GhostDB
-    const gates: Array<Deferred.Deferred<void>> = []
-    const slowDb = anotherProcess(db, (command, _, effect) =>
-      command === "get"
-        ? Effect.flatMap(Deferred.make<void>(), (gate) => {
-            gates.push(gate)
-            return Effect.zipLeft(effect, Deferred.await(gate))
-          })
-        : effect
-    )
-    const context = yield* Effect.provideService(
-      Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-      GhostDB,
-      slowDb
-    )
-    const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
-    const openAll = Effect.suspend(() => Effect.forEach(gates, (gate) => Deferred.succeed(gate, undefined)))
-    const get = Effect.flatMap(Effect.fork(through(GhostDB.get("race"))), (fiber) => Effect.as(settle, fiber))
-    return { db, through, openAll, get }
-  })
-
-  const writes: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, GhostDB>, Option.Option<Json>]> = [
-    ["put", GhostDB.put("race", "new"), Option.some("new")],
-    ["delete", GhostDB.delete("race"), Option.none()],
-    ["add", GhostDB.add("race", "newer"), Option.some("old")],
-    ["flush", GhostDB.flush, Option.none()]
-  ]
-  for (const [name, write, expected] of writes) {
-    it.scoped(`the result of a get in flight during a ${name} is not held`, () =>
-      Effect.gen(function* () {
-        const { db, get, openAll, through } = yield* slow
-        yield* db.put("race", "old")
-        const before = yield* get
-        yield* through(write)
-        const after = yield* get
-        yield* openAll
-        expect(yield* Fiber.join(before)).toEqual(Option.some("old"))
-        expect(yield* Fiber.join(after)).toEqual(expected)
-        const last = yield* get
-        yield* openAll
-        expect(yield* Fiber.join(last)).toEqual(expected)
-      }).pipe(Effect.provide(inMemory()))
-    )
-  }
-
-  it.scoped("the result of a get that is answered during a put is held only until the put ends", () =>
-    Effect.gen(function* () {
-      const db = yield* GhostDB
-      const latch = yield* Effect.makeLatch(false)
-      const slowPut = anotherProcess(db, (command, _, effect) => (command === "put" ? latch.whenOpen(effect) : effect))
-      const context = yield* Effect.provideService(
-        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-        GhostDB,
-        slowPut
-      )
-      yield* db.put("race", "old")
-      const put = yield* Effect.fork(Effect.provide(GhostDB.put("race", "new"), context))
-      yield* settle
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("old"))
-      yield* latch.open
-      yield* Fiber.join(put)
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("new"))
-    }).pipe(Effect.provide(inMemory()))
-  )
-
-  it.scoped("the results of concurrent gets are held, even if one of them is interrupted", () =>
-    Effect.gen(function* () {
-      const { db, get, openAll, through } = yield* slow
-      yield* db.put("race", 1)
-      const fibers = yield* Effect.all([get, get, get])
-      yield* Fiber.interrupt(fibers[0])
-      yield* openAll
-      expect(yield* Fiber.join(fibers[1])).toEqual(Option.some(1))
-      yield* db.put("race", 2)
-      expect(yield* through(GhostDB.get("race"))).toEqual(Option.some(1))
-      yield* through(GhostDB.put("race", 3))
-      const fiber = yield* get
-      yield* openAll
-      expect(yield* Fiber.join(fiber)).toEqual(Option.some(3))
-    }).pipe(Effect.provide(inMemory()))
-  )
-
-  it.scoped("an interrupted write drops the value", () =>
-    Effect.gen(function* () {
-      const db = yield* GhostDB
-      const stuck = anotherProcess(db, (command, _, effect) =>
-        command === "put" ? Effect.zipRight(effect, Effect.never) : effect
-      )
-      const context = yield* Effect.provideService(
-        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-        GhostDB,
-        stuck
-      )
-      yield* db.put("race", 1)
-      yield* Effect.provide(GhostDB.get("race"), context)
-      const write = yield* Effect.fork(Effect.provide(GhostDB.put("race", 2), context))
-      yield* settle
-      yield* Fiber.interrupt(write)
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some(2))
-    }).pipe(Effect.provide(inMemory()))
-  )
-})
 
 it.effect("invalid options are a defect", () =>
   Effect.forEach([{ capacity: 0 }, { capacity: 1.5 }, { ttl: 0 }], (options) =>

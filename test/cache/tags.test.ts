@@ -18,6 +18,62 @@ const users = GhostDB.forSchema(User, {
 })
 const user = (id: number, team: string) => Effect.succeed({ id, team })
 
+// This suite comes first, because `withLayer` leaves its layer on the shared `it`, and the last layer below needs Redis.
+describe("stamps while a node is away", () => {
+  const cluster = TestCluster.layer({ nodes: 5 })
+  const values = Array.from({ length: 30 }, (_, i) => `${i}`)
+
+  const scenario = (clear: Effect.Effect<unknown, unknown, GhostDB>, found: Effect.Effect<number, unknown, GhostDB>) =>
+    Effect.gen(function* () {
+      const { node, nodes, start, stop } = yield* TestCluster
+      const before = yield* found
+      expect(before).toBe(30)
+      for (const away of nodes) {
+        yield* stop(away)
+        yield* Effect.ignore(clear)
+        yield* start(away, { keep: true })
+        yield* TestClock.adjust("2 minutes")
+        yield* settle
+        expect(yield* found).toBe(0)
+        // Another process, which missed the clear, notices it: this one has written the stamp again.
+        expect(yield* inProcess(anotherProcess(yield* GhostDB))(found)).toBe(0)
+      }
+      yield* node(nodes[0]!)
+    })
+
+  const count = (has: (key: string) => Effect.Effect<boolean, unknown, GhostDB>) =>
+    Effect.map(Effect.forEach(values, has), (found) => found.filter((isThere) => isThere).length)
+
+  const countUsers = count((key) => Effect.map(users.get(key), Option.isSome))
+
+  it.effect("a cleared KeyValueStore stays empty when the node returns", () =>
+    Effect.gen(function* () {
+      const open = GhostDBKeyValueStore.make({ prefix: "away" })
+      const store = yield* open
+      yield* Effect.forEach(values, (key) => store.set(key, "old"))
+      yield* scenario(
+        Effect.flatMap(open, (store) => store.clear),
+        count((key) => Effect.flatMap(open, (store) => store.has(key)))
+      )
+    }).pipe(Effect.provide(cluster))
+  )
+
+  it.effect("a cleared store stays empty, and expired tags stay expired", () =>
+    Effect.gen(function* () {
+      yield* Effect.forEach(values, (key) => users.put(key, { id: 1, team: "away" }))
+      yield* scenario(users.clear, countUsers)
+    }).pipe(
+      Effect.provide(cluster),
+      Effect.zipRight(
+        Effect.gen(function* () {
+          yield* Effect.forEach(values, (key) => users.put(key, { id: 1, team: "away" }))
+          yield* scenario(GhostDB.expireTags(["team:away"]), countUsers)
+        }).pipe(Effect.provide(cluster))
+      )
+    )
+  )
+})
+
 for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["nodes over HTTP", observedOverHttp()],
@@ -127,61 +183,6 @@ for (const [name, layer, isSkipped] of [
     })
   })
 }
-
-describe("stamps while a node is away", () => {
-  const cluster = TestCluster.layer({ nodes: 5 })
-  const values = Array.from({ length: 30 }, (_, i) => `${i}`)
-
-  const scenario = (clear: Effect.Effect<unknown, unknown, GhostDB>, found: Effect.Effect<number, unknown, GhostDB>) =>
-    Effect.gen(function* () {
-      const { node, nodes, start, stop } = yield* TestCluster
-      const before = yield* found
-      expect(before).toBe(30)
-      for (const away of nodes) {
-        yield* stop(away)
-        yield* Effect.ignore(clear)
-        yield* start(away, { keep: true })
-        yield* TestClock.adjust("2 minutes")
-        yield* settle
-        expect(yield* found).toBe(0)
-        // Another process, which missed the clear, notices it: this one has written the stamp again.
-        expect(yield* inProcess(anotherProcess(yield* GhostDB))(found)).toBe(0)
-      }
-      yield* node(nodes[0]!)
-    })
-
-  const count = (has: (key: string) => Effect.Effect<boolean, unknown, GhostDB>) =>
-    Effect.map(Effect.forEach(values, has), (found) => found.filter((isThere) => isThere).length)
-
-  const countUsers = count((key) => Effect.map(users.get(key), Option.isSome))
-
-  it.effect("a cleared KeyValueStore stays empty when the node returns", () =>
-    Effect.gen(function* () {
-      const open = GhostDBKeyValueStore.make({ prefix: "away" })
-      const store = yield* open
-      yield* Effect.forEach(values, (key) => store.set(key, "old"))
-      yield* scenario(
-        Effect.flatMap(open, (store) => store.clear),
-        count((key) => Effect.flatMap(open, (store) => store.has(key)))
-      )
-    }).pipe(Effect.provide(cluster))
-  )
-
-  it.effect("a cleared store stays empty, and expired tags stay expired", () =>
-    Effect.gen(function* () {
-      yield* Effect.forEach(values, (key) => users.put(key, { id: 1, team: "away" }))
-      yield* scenario(users.clear, countUsers)
-    }).pipe(
-      Effect.provide(cluster),
-      Effect.zipRight(
-        Effect.gen(function* () {
-          yield* Effect.forEach(values, (key) => users.put(key, { id: 1, team: "away" }))
-          yield* scenario(GhostDB.expireTags(["team:away"]), countUsers)
-        }).pipe(Effect.provide(cluster))
-      )
-    )
-  )
-})
 
 it.effect("a lookup after tags expired, or a store was cleared, neither joins an earlier run nor gets its value", () =>
   Effect.gen(function* () {

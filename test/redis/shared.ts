@@ -5,6 +5,7 @@ import * as Http from "node:http"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { Effect, Exit, Scope } from "effect"
+import { isInstalled } from "./programs.js"
 
 type Kind = "server" | "cluster"
 
@@ -44,6 +45,8 @@ export const shared = (kind: Kind): Effect.Effect<ReadonlyArray<number>> =>
   Effect.promise(
     () =>
       new Promise((resolve, reject) => {
+        // The runner's own process starts the servers, and a missing program would end it without a word.
+        if (!isInstalled) throw new Error("this test needs Redis, and must be skipped unless `isInstalled` holds")
         Http.get({ socketPath: socket(), path: `/${kind}` }, (reply) => {
           let text = ""
           reply.on("data", (chunk) => {
