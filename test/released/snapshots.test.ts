@@ -1,5 +1,5 @@
 /** Nodes for production of a release and of the current sources: each starts with the whole snapshot of the other. */
-import { mkdtempSync, readdirSync } from "node:fs"
+import { cpSync, mkdtempSync, readdirSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import process from "node:process"
@@ -8,20 +8,15 @@ import { Duration, Effect, Either, Layer, Logger, LogLevel, type Scope } from "e
 import { Client, type Dialect, GhostDB, type Json, SocketTransport } from "effect-ghostdb"
 import { build, start, until } from "../cli/support.js"
 import { freePort } from "../redis/servers.js"
-import { fileOf } from "./releases.js"
+import * as Machine from "../support/Machine.js"
+import { standalone } from "../support/standalone.js"
+import { fileOf, releases } from "./releases.js"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {
   command = await build()
 })
 afterAll(() => command.remove())
-
-/** Its node for production has options of its own, since no program gives them. */
-const {
-  StandaloneNode
-}: { readonly StandaloneNode: { readonly make: (options: object) => ReturnType<Node["serve"]> } } = await import(
-  fileOf("0.1.0-450521b")
-)
 
 /** Several blocks of a snapshot, with keys and values of all kinds. */
 const entries = Array.from({ length: 2000 }, (_, at): readonly [key: string, value: Json] => [
@@ -54,23 +49,30 @@ interface Node {
   readonly serve: (dialect: Dialect, port: number, data: string) => Effect.Effect<unknown, unknown, Scope.Scope>
 }
 
-const released: Node = {
-  serve: (dialect, port, data) =>
-    StandaloneNode.make({
-      dialect,
-      host: "127.0.0.1",
-      port,
-      tls: undefined,
-      token: undefined,
-      snapshot: join(data, `${port}.snapshot`),
-      snapshotInterval: Duration.hours(1),
-      metricsInterval: Duration.minutes(5),
-      entries: 100_000,
-      entryBytes: 32 * 1024 * 1024,
-      unfinishedBytes: 16 * 1024 * 1024,
-      connections: 1000,
-      product: "effect-ghostdb/0.1.0"
-    }).pipe(Logger.withMinimumLogLevel(LogLevel.Warning))
+/** A release's node for production has options of its own, since no program gives them. */
+const nodeOf = async (release: string): Promise<Node> => {
+  const { StandaloneNode } = await import(fileOf(release))
+  return {
+    serve: (dialect, port, data) =>
+      Logger.withMinimumLogLevel(
+        StandaloneNode.make({
+          dialect,
+          host: "127.0.0.1",
+          port,
+          tokens: [],
+          snapshot: join(data, `${port}.snapshot`),
+          snapshotInterval: Duration.hours(1),
+          metricsInterval: Duration.minutes(5),
+          entries: 100_000,
+          entryBytes: 32 * 1024 * 1024,
+          unfinishedBytes: 16 * 1024 * 1024,
+          connections: 1000,
+          product: release,
+          version: release
+        }),
+        LogLevel.Error
+      )
+  }
 }
 
 const current: Node = {
@@ -88,10 +90,18 @@ const current: Node = {
     })
 }
 
-for (const [who, writer, reader] of [
-  ["the sources read what 0.1.0-450521b wrote", released, current],
-  ["0.1.0-450521b reads what the sources wrote", current, released]
-] as const) {
+const bothWays = async (release: string, sources: Node) => {
+  const released = await nodeOf(release)
+  return [
+    [`the sources read what ${release} wrote`, released, sources],
+    [`${release} reads what the sources wrote`, sources, released]
+  ] as const
+}
+
+// The oldest release has no snapshots.
+const pairs = await Promise.all(releases.slice(1).map((release) => bothWays(release, current)))
+
+for (const [who, writer, reader] of pairs.flat()) {
   for (const dialect of ["v1", "v2"] as const) {
     it.scopedLive(`a snapshot of ${dialect}: ${who}`, () =>
       Effect.gen(function* () {
@@ -106,4 +116,28 @@ for (const [who, writer, reader] of [
       })
     )
   }
+}
+
+/** This node runs in the test's process, where the machine has a boot id on every system. */
+const inProcess: Node = {
+  serve: (dialect, port, data) =>
+    Logger.withMinimumLogLevel(standalone({ dialect, port, snapshot: join(data, `${port}.snapshot`) }), LogLevel.Error)
+}
+
+for (const [who, writer, reader] of await bothWays("0.1.0-7e3bb5f", inProcess)) {
+  it.scopedLive(`the record of writes of a node that was killed: ${who}`, () =>
+    Effect.gen(function* () {
+      yield* Effect.acquireRelease(Effect.sync(Machine.simulate), (machine) => Effect.sync(machine.restore))
+      const [data, killed] = [mkdtempSync(join(tmpdir(), "ghostdb-")), mkdtempSync(join(tmpdir(), "ghostdb-"))]
+      const port = yield* freePort
+      const on = <A, E>(node: Node, folder: string, commands: Effect.Effect<A, E, GhostDB>) =>
+        Effect.scoped(
+          Effect.zipRight(node.serve("v2", port, folder), Effect.provide(commands, clientOf(`127.0.0.1:${port}`, "v2")))
+        )
+      const kill = Effect.sync(() => cpSync(data, killed, { recursive: true, filter: (file) => !/owner$/.test(file) }))
+      yield* on(writer, data, Effect.zip(GhostDB.put("kept", 1), GhostDB.put("replaced", 1)))
+      yield* on(writer, data, Effect.zip(GhostDB.put("replaced", 2), kill))
+      assert.deepStrictEqual([...(yield* on(reader, killed, GhostDB.getSomes(["kept", "replaced"])))], [["kept", 1]])
+    })
+  )
 }
