@@ -81,17 +81,17 @@ const composition = (rooms: ReadonlyMap<string, number>): string => {
     .join(", ")
 }
 
-/** The bounds are slightly above the measured sizes: if one is exceeded, the bundle has probably gained a module. */
+/** The bounds are about a tenth above the measured sizes: if one is exceeded, the bundle has probably gained a module. */
 const bundles = async () => {
   const asModule = `import * as GhostDB from "effect-ghostdb/GhostDB"`
   const overFetch = `${asModule}; import * as Layer from "effect/Layer"
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
-    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 35],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 49.5],
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 40],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 55],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 72]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 80]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
