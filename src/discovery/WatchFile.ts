@@ -4,6 +4,7 @@ import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Ref from "effect/Ref"
 import * as Schedule from "effect/Schedule"
@@ -11,6 +12,7 @@ import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
 import { type Directory, directoriesOf } from "./directories.js"
 import type { Parsed } from "./Parse.js"
 import { nodesFileError } from "./Parse.js"
@@ -82,10 +84,11 @@ const readAny = (fs: FileSystem.FileSystem, file: string) =>
 const readContent = (fs: FileSystem.FileSystem, file: string, timeout: number): Effect.Effect<string, NodesFileError> =>
   readAny(fs, file).pipe(
     Effect.mapError((error) => nodesFileError(redact(file), { reason: `cannot be read: ${reasonOf(file, error)}` })),
-    Effect.timeoutFail({
-      duration: timeout,
-      onTimeout: () =>
-        nodesFileError(redact(file), { reason: `cannot be read within ${Duration.format(Duration.decode(timeout))}` })
+    (read) => Fibers.timeoutOption(read, timeout),
+    Effect.flatMap((content) => {
+      if (Option.isSome(content)) return Effect.succeed(content.value)
+      const reason = `cannot be read within ${Duration.format(Duration.decode(timeout))}`
+      return Effect.fail(nodesFileError(redact(file), { reason }))
     })
   )
 

@@ -17,6 +17,7 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
 import { shorten } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
 import { nodesFileError } from "./Parse.js"
 import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./Source.js"
 import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.js"
@@ -165,10 +166,13 @@ const fetchUrl = (
         ? error
         : fail(`cannot be fetched: ${HttpError.codeOf(error) ?? HttpError.reasonOf(error)}`)
     ),
-    Effect.timeoutFail({
-      duration: timeout,
-      onTimeout: () => fail(`no reply within ${Duration.format(Duration.decode(timeout))}`)
-    })
+    (fetched) => Fibers.timeoutOption(fetched, timeout),
+    Effect.flatMap(
+      Option.match({
+        onNone: () => Effect.fail(fail(`no reply within ${Duration.format(Duration.decode(timeout))}`)),
+        onSome: Effect.succeed
+      })
+    )
   )
 }
 

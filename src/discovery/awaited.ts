@@ -4,6 +4,7 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import * as Fibers from "../runtime/Fibers.js"
 import { monotonicMillis, type Watched } from "./Watched.js"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
@@ -52,7 +53,7 @@ export const awaited = Effect.fnUntraced(function* (
   }
 
   const without = "until the nodes are there, commands answer as in an outage"
-  const first = yield* Effect.timeoutOption(Effect.either(source), withoutNodes.startAfter)
+  const first = yield* Fibers.timeoutOption(Effect.either(source), withoutNodes.startAfter)
   if (Option.isSome(first)) {
     if (Either.isRight(first.value)) return first.value.right
     if (!isAbsent(first.value.left)) return yield* Effect.fail(first.value.left)

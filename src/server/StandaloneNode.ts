@@ -4,13 +4,14 @@
  */
 
 import * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
+import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../model/Dialect.js"
 import { format } from "../model/NodeAddress.js"
 import type { JsonText } from "../model/Wire.js"
+import * as Fibers from "../runtime/Fibers.js"
 import * as CacheNode from "./CacheNode.js"
 import { ServeError } from "./NodeServer.js"
 import * as Drops from "./node/Drops.js"
@@ -62,8 +63,8 @@ export interface StandaloneNode {
 /** How long a request may take to arrive. */
 const requestSeconds = 30
 
-/** How long clients have to read their last replies. */
-const drainTime = Duration.seconds(5)
+/** How long clients have to read their last replies, in milliseconds. */
+const drainTime = 5000
 
 /** What the process takes besides entries and unfinished requests before it looks after its garbage. */
 const usualBytes = 112 * 1024 * 1024
@@ -192,12 +193,11 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
         pages: pages(figures),
         limits: { connections, unfinishedBytes, requestSeconds }
       }),
-      (listener) =>
-        Effect.zipRight(Effect.timeoutOption(Effect.interruptible(listener.drain), drainTime), listener.close)
+      (listener) => Effect.zipRight(Fibers.timeoutOption(listener.drain, drainTime), listener.close)
     ).pipe(Effect.mapError((cause) => new ServeError({ host, port, cause })))
     address = format(host, listener.port)
-    yield* Effect.forkScoped(lookAfter(listener, entries))
-    yield* Effect.forkScoped(reportCertificates(() => credentials))
+    yield* Fibers.forkScoped(lookAfter(listener, entries))
+    yield* Fibers.forkScoped(reportCertificates(() => credentials))
     if (snapshot !== undefined) yield* snapshot.begin(node.unsafePast)
     return {
       address,

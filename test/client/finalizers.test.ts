@@ -1,4 +1,7 @@
 /** Clients that are made, used and closed by finalizers, and the writes that are under way when one closes. */
+import { once } from "node:events"
+import * as Net from "node:net"
+import { FileSystem, HttpClient } from "@effect/platform"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Logger, Option, Schema, Stream, TestClock } from "effect"
 import {
@@ -7,6 +10,7 @@ import {
   Monitor,
   NearCache,
   NodeServer,
+  NodesFile,
   SocketTransport,
   Stats,
   TestCluster
@@ -19,6 +23,7 @@ import { clientOf } from "../support/clients.js"
 import { inProcess } from "../support/clusters.js"
 import { FiberCount } from "../support/FiberCount.js"
 import { despiteInterruptions, regions } from "../support/regions.js"
+import { standalone } from "../support/standalone.js"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 600 })
 const quiet = Logger.remove(Logger.defaultLogger)
@@ -58,6 +63,37 @@ for (const [where, region] of Object.entries(regions)) {
         const monitor = Effect.provide(Effect.scoped(Monitor.make({ nodes: [address] })), SocketTransport.layer)
         expect(Exit.isSuccess(yield* despiteInterruptions(region, monitor))).toBe(true)
       })
+    )
+
+    const sources: Readonly<Record<string, Effect.Effect<unknown, unknown>>> = {
+      file: Effect.provide(NodesFile.readFile("nodes"), FileSystem.layerNoop({ stat: () => Effect.never })),
+      URL: Effect.provideService(
+        NodesFile.watchUrl("http://127.0.0.1/nodes"),
+        HttpClient.HttpClient,
+        HttpClient.make(() => Effect.never)
+      )
+    }
+    for (const [name, read] of Object.entries(sources)) {
+      it.effect(`reading the nodes from a ${name} that does not answer ends at its timeout`, () =>
+        Effect.gen(function* () {
+          const exit = yield* despiteInterruptions(region, Effect.flip(read), TestClock.adjust("5 seconds"))
+          expect(exit).toMatchObject({ value: { _tag: "NodesFileError" } })
+        })
+      )
+    }
+
+    it.scoped("a node for production is made, waits for a client that stays connected, and is closed", () =>
+      Effect.gen(function* () {
+        const socket = new Net.Socket({ allowHalfOpen: true }).on("error", () => {})
+        yield* Effect.addFinalizer(() => Effect.sync(() => socket.destroy()))
+        const served = Effect.gen(function* () {
+          const { port } = yield* standalone()
+          socket.connect(port, "127.0.0.1")
+          socket.write("POST /ping HTTP/1.1\r\nHost: node\r\nContent-Length: 2\r\n\r\n{}")
+          yield* Effect.promise(() => once(socket, "data"))
+        })
+        expect(yield* despiteInterruptions(region, Effect.scoped(served))).toEqual(Exit.void)
+      }).pipe(Effect.provide(quiet))
     )
   })
 }

@@ -3,6 +3,7 @@ import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
+import * as Fibers from "../../runtime/Fibers.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 import type { StandaloneNode } from "../StandaloneNode.js"
 import * as Access from "./Access.js"
@@ -55,7 +56,7 @@ export const serve = ({
       }),
       ({ close }) => close
     )
-    yield* Effect.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
+    yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
     const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
       Effect.try({
         try: () => {

@@ -12,6 +12,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../../model/Dialect.js"
+import * as Fibers from "../../runtime/Fibers.js"
 import type { OnDrop } from "../node/Drops.js"
 import type { WriteLog } from "../node/Fences.js"
 import type { Past } from "../node/Handover.js"
@@ -276,7 +277,7 @@ export const make = ({
         if (owner === undefined && id !== undefined) yield* logged(record(id))
         yield* Effect.addFinalizer(() => Effect.sync(() => mark?.end()))
         const next = Effect.suspend(() => (owner === undefined ? save() : Effect.zipRight(takeOver, save())))
-        yield* Effect.forkScoped(Effect.forever(Effect.delay(next, interval)))
+        yield* Fibers.forkScoped(Effect.forever(Effect.delay(next, interval)))
       })
     }
   })
