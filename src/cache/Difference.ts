@@ -1,7 +1,10 @@
 /** Compares a key with what its encoded form decodes to, in order to find what the encoding has lost. */
 
 import * as Equal from "effect/Equal"
+import * as HashMap from "effect/HashMap"
+import * as HashSet from "effect/HashSet"
 import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
 
 /** The names of the members that lead to a part of a value. */
 export type Path = ReadonlyArray<string>
@@ -17,35 +20,60 @@ export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect
  */
 export const find = (given: unknown, copy: unknown): Path | undefined => {
   if (given === copy || Object.is(given, copy)) return undefined
+  // A class makes a method that is an arrow function anew for each instance.
+  if (typeof given === "function" && typeof copy === "function") return undefined
   if (typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return []
-  if (isCollection(given) || isCollection(copy)) {
-    return isCollection(given) && isCollection(copy) ? inItems([...given], [...copy]) : []
+  if (isList(given)) return isList(copy) ? inList(given, copy) : []
+  if (isUnordered(given)) return isUnordered(copy) ? inAnyOrder([...given], [...copy]) : []
+  // The path ends here, since a secret may be the name of a member.
+  if (Redacted.isRedacted(given) && Redacted.isRedacted(copy)) {
+    return find(Redacted.value(given), Redacted.value(copy)) && []
   }
-  // A schema of a struct takes an instance with its members, and a schema of a class takes a plain object.
-  if (isPlainObject(given) || isPlainObject(copy)) return inMembers(given, copy)
-  if (Object.getPrototypeOf(given) !== Object.getPrototypeOf(copy)) return []
-  if (Equal.isEqual(given) && Equal.equals(given, copy)) return undefined
-  // The members of a Date, a URL or one of Effect's collections do not show its content.
+  if (Object.getPrototypeOf(given) !== Object.getPrototypeOf(copy)) {
+    // Schemas accept an instance for a struct and a struct for an instance. Two classes may behave differently.
+    return hasClass(given) && hasClass(copy) ? [] : inMembers(given, copy)
+  }
+  // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
+  if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
+  // The members of a Date, a URL or a Chunk do not show its content.
   const isOpaque = Equal.isEqual(given) || namesOf(given).length === 0
   return isOpaque && hasJson(given) && hasJson(copy) ? find(given.toJSON(), copy.toJSON()) : inMembers(given, copy)
 }
 
-const isCollection = (part: object): part is Iterable<unknown> =>
-  Array.isArray(part) || part instanceof Map || part instanceof Set || part instanceof Uint8Array
+const isList = (part: object): part is ArrayLike<unknown> => Array.isArray(part) || part instanceof Uint8Array
+
+const isUnordered = (part: object): part is Iterable<unknown> =>
+  part instanceof Map || part instanceof Set || HashMap.isHashMap(part) || HashSet.isHashSet(part)
+
+const hasClass = (part: object): boolean => (Object.getPrototypeOf(part)?.constructor ?? Object) !== Object
 
 const hasJson = (part: object): part is { readonly toJSON: () => unknown } =>
   Predicate.hasProperty(part, "toJSON") && typeof part.toJSON === "function"
 
-const inItems = (given: ReadonlyArray<unknown>, copy: ReadonlyArray<unknown>): Path | undefined => {
-  for (let at = 0; at < Math.max(given.length, copy.length); at++) {
+const inList = (given: ArrayLike<unknown>, copy: ArrayLike<unknown>): Path | undefined => {
+  if (given.length !== copy.length) return []
+  for (let at = 0; at < given.length; at++) {
     const path = find(given[at], copy[at])
     if (path !== undefined) return [String(at), ...path]
   }
-  return given.length === copy.length ? undefined : []
+  return undefined
+}
+
+const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>): Path | undefined => {
+  // Both are searched from the end, so that items in the same order take one step each.
+  for (const item of given.reverse()) {
+    let at = unmatched.length - 1
+    while (at >= 0 && find(item, unmatched[at]) !== undefined) at--
+    if (at < 0) return []
+    unmatched.splice(at, 1)
+  }
+  return unmatched.length === 0 ? undefined : []
 }
 
 const inMembers = (given: object, copy: object): Path | undefined => {
-  for (const name of new Set([...namesOf(given), ...namesOf(copy)])) {
+  // The tag of an Option or an Either is a member of its prototype.
+  const tag = "_tag" in copy ? ["_tag"] : []
+  for (const name of new Set([...tag, ...namesOf(given), ...namesOf(copy)])) {
     const path = find(Reflect.get(given, name), Reflect.get(copy, name))
     if (path !== undefined) return [String(name), ...path]
   }

@@ -7,6 +7,7 @@ import type { GhostDBService } from "../model/GhostDBService.js"
 import { illegal, shown } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
 import * as Difference from "./Difference.js"
+import * as KeyCopy from "./KeyCopy.js"
 import * as ReservedKeys from "./ReservedKeys.js"
 import * as SafeDecode from "./SafeDecode.js"
 
@@ -19,7 +20,7 @@ export interface Fixed<K> {
 }
 
 /**
- * Makes the keys of a store with a schema for them, which no server refuses. A string or a number stands for itself,
+ * Makes the keys of a store that has a `key` schema. No server refuses them. A string or a number stands for itself,
  * and need not pass the schema's filters. Any other key is encoded. It throws if that fails, or loses something of the
  * key: another key would then get this one's value.
  */
@@ -27,11 +28,11 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
   const encode = lossless(schema)
   const fits = Schema.is(schema)
   const hasKinds = isUnion(schema.ast)
-  /** In a union, a string may be the text of another kind of key. */
+  /** A string may be the text of a number or, in a union, of another kind of key. */
   const textOfPlain = (id: K & (string | number)): string => {
-    if (!hasKinds || !fits(id)) return textOf(id)
-    encode(id)
-    return typeof id === "string" && String(Number(id)) === id && fits(Number(id)) ? canonical(id) : textOf(id)
+    if (hasKinds && fits(id)) encode(id)
+    const isAmbiguous = typeof id === "string" && String(Number(id)) === id && fits(Number(id)) && fits(id)
+    return isAmbiguous ? canonical(id) : textOf(id)
   }
   const start = prefix.toWellFormed()
   return (id) => {
@@ -43,19 +44,43 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
 const isUnion = (ast: { readonly _tag: string }): boolean =>
   ast._tag === "Refinement" ? isUnion(Reflect.get(ast, "from")) : ast._tag === "Union"
 
+/** A key's text has no mark for a bigint, so the schema must not take the number in its place. */
+const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(part) : part)
+
 /** Encodes a key, and proves that nothing is lost by decoding it again. */
 const lossless = <K, I>(schema: Schema.Schema<K, I>) => {
   const [encode, decode] = [Schema.encode(schema), Schema.decode(schema)]
-  const roundTrip = (id: K, onExcessProperty: "ignore" | "error") =>
-    Effect.runSyncExit(
-      Effect.flatMap(SafeDecode.withoutValue(encode(id, { onExcessProperty })), (encoded) => {
-        const text = textOf(encoded)
-        return Effect.match(decode(copyOf(encoded), { onExcessProperty }), {
-          onFailure: () => ({ text, copy: id, lost: [] }),
-          onSuccess: (copy) => ({ text, copy, lost: Difference.find(id, copy) })
-        })
-      })
+
+  const encodesTo = (id: K, text: string) =>
+    Exit.isSuccess(
+      Effect.runSyncExit(
+        Effect.filterOrFail(
+          encode(id),
+          (encoded) => textOf(encoded) === text,
+          () => text
+        )
+      )
     )
+
+  const roundTrip = (id: K, onExcessProperty: "ignore" | "error") =>
+    Exit.map(Effect.runSyncExit(SafeDecode.withoutValue(encode(id, { onExcessProperty }))), (encoded) => {
+      const text = textOf(encoded)
+      // A schema passes some parts through as they are, which the copy must not share with the original.
+      const decoded = Effect.runSyncExit(
+        Effect.suspend(() => decode(KeyCopy.plain(encoded, asInText), { onExcessProperty }))
+      )
+      // A schema that only encodes is the user's own function for keys, and cannot be checked.
+      if (Exit.isFailure(decoded)) {
+        return { text, copy: KeyCopy.plain(id), lost: onExcessProperty === "ignore" ? undefined : [] }
+      }
+      const lost = Difference.find(id, decoded.value)
+      if (lost === undefined) KeyCopy.restoreClasses(id, decoded.value)
+      // A union may decode the string "order-1" as a date. That does no harm unless the date has the same text.
+      const isMisread =
+        lost !== undefined && Difference.find(id, encoded) === undefined && !encodesTo(decoded.value, text)
+      return isMisread ? { text, copy: KeyCopy.plain(id), lost: undefined } : { text, copy: decoded.value, lost }
+    })
+
   return (id: K): { readonly text: string; readonly copy: K } => {
     const lenient = roundTrip(id, "ignore")
     if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Withheld.pretty(lenient.cause)}`)
@@ -63,26 +88,20 @@ const lossless = <K, I>(schema: Schema.Schema<K, I>) => {
     if (lost === undefined) return lenient.value
     // A union takes the first struct that fits, even if a later one has all members of the key.
     const strict = roundTrip(id, "error")
-    if (Exit.isSuccess(strict) && strict.value.lost === undefined) return strict.value
+    if (Exit.isSuccess(strict) && strict.value.lost === undefined) {
+      return strict.value
+    }
     const part = lost.length === 0 ? "a key" : `the part ${shown(lost.join("."))} of a key`
     throw illegal(
-      `${part} does not come back from its schema as it was, so different keys would share one entry: ` +
-        "pass only what the schema describes, and give each member of a union an encoding of its own"
+      `${part} is not the same after its schema has encoded and decoded it, so different keys would share one entry: ` +
+        "the schema must describe every member, and tell every class and every member of a union apart"
     )
   }
 }
 
-/** A schema passes some parts through as they are, so the decoded key would share them with the original. */
-const copyOf = <I>(json: I): I => {
-  if (typeof json !== "object" || json === null) return json
-  const members = () => Object.entries(json).map(([name, member]) => [name, copyOf(member)])
-  // The copy has the shape of the original.
-  return (Array.isArray(json) ? json.map(copyOf) : Object.fromEntries(members())) as I
-}
-
 const isPlain = (key: unknown): key is string | number => typeof key === "string" || typeof key === "number"
 
-/** What a string must not look like to stand for itself: another kind of key, or none. */
+/** A string is quoted if it is empty, or looks like the JSON of another kind of key. */
 const taken = /^(?:["[{]|(?:true|false|null|undefined)?$)/
 
 const textOf = (key: unknown): string =>

@@ -1,7 +1,8 @@
 /** Keys that a function can tell apart never share an entry, and a load sees the key that it is stored under. */
 import { describe, expect, it } from "@effect/vitest"
-import { Cause, Effect, Exit, Option, Schema } from "effect"
+import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as Difference from "../../src/cache/Difference.js"
 import { settle } from "../support/cache.js"
 
 const Company = Schema.Struct({ company: Schema.String })
@@ -10,6 +11,12 @@ class Cat extends Schema.Class<Cat>("Cat")({ name: Schema.String }) {}
 class Dog extends Schema.Class<Dog>("Dog")({ name: Schema.String }) {}
 const ById = Schema.transform(Schema.String, Project, {
   decode: (company) => ({ company, project: "" }),
+  encode: ({ company }) => company
+})
+const OneWay = Schema.transform(Schema.String, Company, {
+  decode: () => {
+    throw new Error("a key is never decoded")
+  },
   encode: ({ company }) => company
 })
 
@@ -49,6 +56,8 @@ describe("keys that differ", () => {
     ],
     ["deep inside such a union", Schema.Array(Schema.Union(Company, Project)), [[payroll], [website]], [0, 1]],
     ["in being a number or its text", Schema.Union(Schema.String, Schema.Number), [7, "7", 7, "7"], [0, 1, 0, 1]],
+    ["in being a number or its text, under any schema", Schema.Unknown, [7, "7"], [0, 1]],
+    ["in being a number or a bigint", Schema.Unknown, [{ id: 7 }, { id: 7n }], [0, refused]],
     ["in a member that the schema lacks", Company, [{ company: "acme" }, payroll], [0, refused]],
     ["in a symbol's member", Company, [{ company: "acme" }, { company: "acme", [secret]: 1 }], [0, refused]],
     ["in what a transformation drops", ById, [payroll, website], [refused, refused]],
@@ -56,7 +65,7 @@ describe("keys that differ", () => {
     [
       "in being a date or its text",
       Schema.Union(Schema.Date, Schema.String),
-      [new Date(0), new Date(0).toISOString(), "today"],
+      [new Date(0), new Date(0).toISOString(), "order-1"],
       [0, refused, 2]
     ]
   ]
@@ -65,6 +74,21 @@ describe("keys that differ", () => {
       Effect.map(answers(schema, keys), (found) => expect(found).toEqual([expected, expected]))
     )
   }
+
+  it("inside a Redacted are told from their decoded copies", () => {
+    expect(Difference.find(Redacted.make(payroll), Redacted.make({ company: "acme" }))).toEqual([])
+    expect(Difference.find(Redacted.make(payroll), Redacted.make({ ...payroll }))).toBeUndefined()
+  })
+
+  it("only in their order or their unit are not told from their decoded copies", () => {
+    const [one, other] = [Object.entries({ a: payroll, b: website }), Object.entries({ b: website, a: payroll })]
+    expect(Difference.find(new Map(one), new Map(other))).toBeUndefined()
+    expect(
+      Difference.find(HashSet.make(payroll, website), HashSet.make({ ...website }, { ...payroll }))
+    ).toBeUndefined()
+    expect(Difference.find(Duration.seconds(1), Duration.nanos(1_000_000_000n))).toBeUndefined()
+    expect(Difference.find(new Set([payroll, website]), new Set([payroll, { ...payroll }]))).toEqual([])
+  })
 
   it.effect("are refused with the name of what is lost, and without its value", () =>
     Effect.map(answers(Company, [payroll]), ([[ofFunction], [ofStore]]) => {
@@ -83,6 +107,7 @@ describe("keys that are equal share an entry", () => {
     ["with a member that is undefined", Company, { company: "acme" }, { company: "acme", project: undefined }],
     ["as an instance with the members of a struct", Company, { company: "acme" }, new Row("acme")],
     ["as instances of a class", Cat, new Cat({ name: "a" }), new Cat({ name: "a" })],
+    ["with a schema that only encodes", OneWay, { company: "acme" }, { company: "acme" }],
     ["as dates", Schema.DateFromString, new Date(5), new Date(5)],
     ["as bytes", Schema.Uint8ArrayFromBase64, Uint8Array.of(1, 2), Buffer.of(1, 2)],
     ["as options", Schema.Option(Project), Option.some(payroll), Option.some({ ...payroll })]
@@ -126,6 +151,20 @@ describe("a key that is changed after the call", () => {
       Effect.tap(Effect.forEach(queries, fetchPage), (pages) => Effect.sync(() => asked.push(...pages)))
     const many = (query: typeof Query.Type) => store.getOrElseMany([query], { rows, key: (page) => ({ page }) })
     return Effect.map(reloaded(many), () => expect(asked.sort()).toEqual([1, 1, 2, 2, 3, 3]))
+  })
+
+  it.effect("does not reach a load as an instance of a class, whose copy has its methods", () => {
+    class Cursor {
+      page = 1
+      toString() {
+        return `page ${this.page}`
+      }
+    }
+    const options = { args: Schema.Tuple(Query), schema: Schema.String, prefix: "shown:", ttl: 60 }
+    const cursor = new Cursor()
+    const call = GhostDB.cachedFunction((query) => Effect.succeed(String(query)), options)(cursor)
+    cursor.page++
+    return Effect.map(Effect.provide(call, GhostDBTest), (text) => expect(text).toBe("page 1"))
   })
 
   it.effect("does not change a call that has not run yet", () => {

@@ -1,0 +1,23 @@
+/** Copies of keys, which the caller cannot change while a load runs. */
+
+import { isPlainObject } from "./Difference.js"
+
+/** Copies arrays and plain objects. `leaf` gives each other part. */
+export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => part): A => {
+  const isStruct = typeof part === "object" && part !== null && isPlainObject(part)
+  const copy = Array.isArray(part)
+    ? part.map((item) => plain(item, leaf))
+    : isStruct
+      ? Object.fromEntries(Object.entries(part).map(([name, member]) => [name, plain(member, leaf)]))
+      : leaf(part)
+  // The copy has the shape of the original.
+  return copy as A
+}
+
+/** Gives a decoded key the methods of the original: the schema of a struct decodes an instance to a plain object. */
+export const restoreClasses = (given: unknown, copy: unknown): void => {
+  if (given === copy || typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return
+  if (!Array.isArray(copy) && !isPlainObject(copy)) return
+  for (const [name, member] of Object.entries(copy)) restoreClasses(Reflect.get(given, name), member)
+  if (!Array.isArray(copy) && !isPlainObject(given)) Reflect.setPrototypeOf(copy, Object.getPrototypeOf(given))
+}
