@@ -4,12 +4,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import process from "node:process"
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
-import { Duration, Effect, Either, Layer, Logger, LogLevel, type Scope } from "effect"
+import { Effect, Either, Layer, Logger, LogLevel, type Scope } from "effect"
 import { Client, type Dialect, GhostDB, type Json, SocketTransport } from "effect-ghostdb"
 import { build, start, until } from "../cli/support.js"
 import { freePort } from "../redis/servers.js"
 import * as Machine from "../support/Machine.js"
-import { standalone } from "../support/standalone.js"
+import { defaults, standalone } from "../support/standalone.js"
 import { fileOf, releases } from "./releases.js"
 
 let command: Awaited<ReturnType<typeof build>>
@@ -55,21 +55,7 @@ const nodeOf = async (release: string): Promise<Node> => {
   return {
     serve: (dialect, port, data) =>
       Logger.withMinimumLogLevel(
-        StandaloneNode.make({
-          dialect,
-          host: "127.0.0.1",
-          port,
-          tokens: [],
-          snapshot: join(data, `${port}.snapshot`),
-          snapshotInterval: Duration.hours(1),
-          metricsInterval: Duration.minutes(5),
-          entries: 100_000,
-          entryBytes: 32 * 1024 * 1024,
-          unfinishedBytes: 16 * 1024 * 1024,
-          connections: 1000,
-          product: release,
-          version: release
-        }),
+        StandaloneNode.make({ ...defaults, dialect, port, snapshot: join(data, `${port}.snapshot`), product: release }),
         LogLevel.Error
       )
   }

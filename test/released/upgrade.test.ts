@@ -3,27 +3,13 @@ import { mkdtempSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
-import {
-  Context,
-  Duration,
-  Effect,
-  Exit,
-  Fiber,
-  Layer,
-  Logger,
-  LogLevel,
-  Option,
-  Schedule,
-  Schema,
-  Scope,
-  Stream
-} from "effect"
+import { Context, Effect, Exit, Fiber, Layer, Logger, LogLevel, Option, Schedule, Schema, Scope, Stream } from "effect"
 import { type GhostDBService, Ring } from "effect-ghostdb"
 import { freePort } from "../redis/servers.js"
 import * as Clocks from "../support/Clocks.js"
 import { inProcess } from "../support/clusters.js"
 import { host } from "../support/host.js"
-import { standalone } from "../support/standalone.js"
+import { defaults, standalone } from "../support/standalone.js"
 import { fileOf, load, type Release, releases, sources } from "./releases.js"
 
 /** Serves until the scope closes, and then writes its snapshot. */
@@ -35,20 +21,10 @@ const current: Serve = (port, snapshot) => standalone({ host, port, snapshot })
 const nodesOf = async (name: string): Promise<{ readonly serve: Serve; readonly saves: boolean }> => {
   const { NodeServer, StandaloneNode } = await import(fileOf(name))
   if (StandaloneNode === undefined) return { serve: (port) => NodeServer.make({ host, port }), saves: false }
-  const options = {
-    dialect: "v2",
-    host,
-    tokens: [],
-    snapshotInterval: Duration.hours(1),
-    metricsInterval: Duration.minutes(5),
-    entries: 100_000,
-    entryBytes: 32 * 1024 * 1024,
-    unfinishedBytes: 16 * 1024 * 1024,
-    connections: 1000,
-    product: name,
-    version: name
+  return {
+    serve: (port, snapshot) => StandaloneNode.make({ ...defaults, host, port, snapshot, product: name }),
+    saves: true
   }
-  return { serve: (port, snapshot) => StandaloneNode.make({ ...options, port, snapshot }), saves: true }
 }
 
 /** The node has been up for an hour. One that is only as old as a request is slow cannot vouch for an absence. */
