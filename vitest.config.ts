@@ -37,8 +37,6 @@ export default defineConfig({
   test: {
     ...reporting,
     include: ["test/**/*.test.ts", "examples/**/*.test.ts"],
-    // These belong to the edition for Effect 4, and run there.
-    exclude: ["test/lab/effect4/replace/**"],
     // Loads Effect and the package once per process, not once per file, which halves the suite's time.
     isolate: false,
     globalSetup: ["./test/globalSetup.ts"],

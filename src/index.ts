@@ -1,17 +1,10 @@
 /** An Effect client for GhostDB, the distributed in-memory key/value cache. */
 
-export type { Invalidation } from "./adapters/Invalidations.js"
-export * as Invalidations from "./adapters/Invalidations.js"
-export type { NearCacheLayerOptions, NearCacheOptions, NearCacheService, NearCacheStats } from "./adapters/NearCache.js"
-export { NearCache } from "./adapters/NearCache.js"
 export * as Resolver from "./adapters/Resolver.js"
 export * as Stats from "./adapters/Stats.js"
-export type { CachedFunction } from "./cache/CachedFunction.js"
-export type { CacheEvent } from "./cache/CacheEvents.js"
-export { LoadTimeout } from "./cache/LoadTimeout.js"
-export type { LockOptions } from "./cache/Lock.js"
-export type { KeyResult } from "./cache/ManyKeys.js"
-export type { Loader, StoreOf, StoreWrite, StoreWriteMany } from "./cache/StoreOf.js"
+export type { KeyResult } from "./backend/ManyKeys.js"
+export type { LockOptions } from "./cache/flight/Lock.js"
+export { LoadTimeout } from "./cache/load/LoadTimeout.js"
 export type {
   CachedOptions,
   CallDecodeError,
@@ -41,8 +34,10 @@ export type {
   TimeoutOptions,
   Written,
   WrittenOf
-} from "./cache/StoreOptions.js"
-export type { StoreStats } from "./cache/StoreStats.js"
+} from "./cache/options/StoreOptions.js"
+export type { StoreStats } from "./cache/stats/StoreStats.js"
+export type { CachedFunction } from "./cache/store/CachedFunction.js"
+export type { Loader, StoreOf, StoreWrite, StoreWriteMany } from "./cache/store/StoreOf.js"
 export type { ClientOptions } from "./client/Client.js"
 export * as Client from "./client/Client.js"
 export * as NodesFile from "./discovery/NodesFile.js"
@@ -63,6 +58,10 @@ export type { Metrics } from "./model/Metrics.js"
 export { SnitchMetrics, WatchdogMetrics } from "./model/Metrics.js"
 export type { DeadNode, LiveNode, Placement, Topology } from "./model/Topology.js"
 export type { DurationLike, DurationText, ShortText, Ttl } from "./model/Ttl.js"
+export type { Invalidation } from "./near/Invalidations.js"
+export * as Invalidations from "./near/Invalidations.js"
+export type { NearCacheLayerOptions, NearCacheOptions, NearCacheService, NearCacheStats } from "./near/NearCache.js"
+export { NearCache } from "./near/NearCache.js"
 export * as Monitor from "./operator/Monitor.js"
 export * as Probe from "./operator/Probe.js"
 export * as RingPlan from "./operator/RingPlan.js"
@@ -70,6 +69,7 @@ export * as Ring from "./ring/Ring.js"
 export * as CacheNode from "./server/CacheNode.js"
 export * as NodeServer from "./server/NodeServer.js"
 export * as RaftGroup from "./server/RaftGroup.js"
+export type { CacheEvent } from "./telemetry/CacheEvents.js"
 export * as ClientMetrics from "./telemetry/ClientMetrics.js"
 export * as FetchTransport from "./transport/FetchTransport.js"
 export * as HttpClientTransport from "./transport/HttpClientTransport.js"

@@ -8,12 +8,12 @@ import * as Encoding from "effect/Encoding"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Namespace from "../cache/Namespace.js"
-import * as ReservedKeys from "../cache/ReservedKeys.js"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import { illegal, shown } from "../model/shown.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as Namespace from "./Namespace.js"
 
 /**
  * The options of a `KeyValueStore` on GhostDB.

@@ -6,13 +6,13 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Namespace from "../cache/Namespace.js"
-import { Refills } from "../cache/Refills.js"
-import * as ReservedKeys from "../cache/ReservedKeys.js"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { StoreResult } from "../model/GhostDBService.js"
 import { illegal } from "../model/shown.js"
+import * as Namespace from "./Namespace.js"
+import { Refills } from "./Refills.js"
 
 /**
  * The options of a `Persistence` on GhostDB.

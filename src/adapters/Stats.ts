@@ -3,7 +3,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
-import * as Reports from "../cache/Reports.js"
+import * as Reports from "../cache/stats/Reports.js"
 import { type GhostDB, tag } from "../GhostDB.js"
 import { illegal, shown } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"

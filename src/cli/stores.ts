@@ -1,6 +1,6 @@
 /** The numbers of each store over all processes, and what to conclude from them. Pure. */
-import type { Report } from "../cache/Reports.js"
-import type { StoreStats } from "../cache/StoreStats.js"
+import type { Report } from "../cache/stats/Reports.js"
+import type { StoreStats } from "../cache/stats/StoreStats.js"
 
 export interface StoreSummary extends StoreStats {
   readonly processes: number

@@ -7,7 +7,7 @@
 
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { KeyResult } from "../cache/ManyKeys.js"
+import type { KeyResult } from "../backend/ManyKeys.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { CompleteCommands } from "../model/GhostDBService.js"

@@ -3,7 +3,7 @@
 import type * as Clock from "effect/Clock"
 import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
-import type { WriteOptions } from "../cache/Door.js"
+import type { WriteOptions } from "../backend/Door.js"
 import { noMoreServers } from "../client/Command.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"

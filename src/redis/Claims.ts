@@ -6,7 +6,7 @@
  */
 import { createHash, randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
-import type { Shared } from "../cache/Door.js"
+import type { Shared } from "../backend/Door.js"
 import { broken, Fence } from "../model/Fence.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import { logWarnings } from "../model/misuse.js"

@@ -1,7 +1,7 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
 import { Deferred, Duration, Effect, Fiber, Layer, Metric, Option, Schema, TestClock } from "effect"
 import { ClientMetrics, GhostDB, type Json, KeyError, NearCache, type NearCacheOptions } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/cache/ReservedKeys.js"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
 import { settle } from "../support/cache.js"
 import { anotherProcess, inMemory, Nodes, observedOverHttp } from "../support/clusters.js"

@@ -5,7 +5,7 @@ import { describe, expect, it, layer as withLayer } from "@effect/vitest"
 import { Duration, Effect, Exit, Layer, Option, PrimaryKey, Request, RequestResolver, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
-import * as ReservedKeys from "../../src/cache/ReservedKeys.js"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
 import { inMemory, Nodes, observedOverHttp } from "../support/clusters.js"
 

@@ -1,8 +1,8 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Exit, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB, GhostDBTest, Stats } from "effect-ghostdb"
-import * as Reports from "../../src/cache/Reports.js"
-import * as ReservedKeys from "../../src/cache/ReservedKeys.js"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import * as Reports from "../../src/cache/stats/Reports.js"
 
 const lookUp = GhostDB.forSchema(Schema.Number, { name: "numbers" }).getOrElse("key", Effect.succeed(1))
 

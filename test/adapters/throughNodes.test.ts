@@ -14,7 +14,7 @@ import {
   SocketTransport,
   TestCluster
 } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/cache/ReservedKeys.js"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Clocks from "../support/Clocks.js"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key ${i * 7919}`)

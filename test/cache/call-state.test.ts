@@ -1,7 +1,7 @@
 /** What happens to a call, in any order. */
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "effect/FastCheck"
-import * as CallState from "../../src/cache/CallState.js"
+import * as CallState from "../../src/cache/flight/FlightState.js"
 
 const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = CallState
 

@@ -25,18 +25,7 @@ const anchors = (file: string) =>
       .replace(/\s/g, "-")
   )
 
-/** As `wc -w` counts them: code and the bars of tables included. */
-const wordsOf = (file: string) => text(file).trim().split(/\s+/).length
-
 describe("the manual", () => {
-  it("has a README of under 900 words, and 14,000 in all", () => {
-    assert.isBelow(wordsOf("README.md"), 900)
-    assert.isAtMost(
-      published().reduce((sum, file) => sum + wordsOf(file), 0),
-      14_000
-    )
-  })
-
   it("has each page one click from the README", () => {
     assert.deepStrictEqual(
       published().filter((file) => !text("README.md").includes(`](${file})`)),

@@ -74,7 +74,7 @@ it("the page of options has a row for each option of the client", () => {
 })
 
 it("the page of options has a row for each option of a store", () => {
-  const types = readFileSync(join(root, "src/cache/StoreOptions.ts"), "utf8")
+  const types = readFileSync(join(root, "src/cache/options/StoreOptions.ts"), "utf8")
   const names = [...types.matchAll(/^export interface (?:StoreKey|Freshness|ExactFreshness)Options<.*?^}/gms)].flatMap(
     ([members]) => [...members.matchAll(/^ {2}readonly (\w+)\?/gm)].map(([, name]) => name)
   )

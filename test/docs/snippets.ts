@@ -2,6 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
+import { lineOf, programsOf } from "../../src/build/programs.js"
 
 /** The project's folder. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))
@@ -12,32 +13,14 @@ export interface Snippet {
   readonly code: string
 }
 
-const lineOf = (text: string, index: number) => text.slice(0, index).split("\n").length
-
 const below = (folder: string) =>
   readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((file) => join(folder, file))
 
 /** The published documents, README first. Their links must lead to published files, and their programs are run. */
 export const published = (): ReadonlyArray<string> => [
   "README.md",
-  ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md"))
+  ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md") && !file.startsWith(join("src", "build")))
 ]
-
-/** A TypeScript block of a document; its group is the code. */
-export const block = /^```ts\n(.*?)^```$/gms
-
-/** The programs of a document, as their blocks. One that imports nothing from the package continues the one before. */
-export const programsOf = (
-  text: string
-): ReadonlyArray<{ readonly line: number; readonly blocks: ReadonlyArray<string> }> => {
-  const programs: Array<{ readonly line: number; readonly blocks: Array<string> }> = []
-  for (const { 1: code = "", index } of text.matchAll(block)) {
-    const last = programs.at(-1)
-    if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
-    else programs.push({ line: lineOf(text, index) + 1, blocks: [code] })
-  }
-  return programs
-}
 
 const readme = (): ReadonlyArray<Snippet> =>
   published().flatMap((document) =>

@@ -26,7 +26,7 @@ const modules = {
   Persistence: "adapters/Persistence.js",
   RateLimiter: "adapters/RateLimiter.js",
   Redis: "redis/Redis.js",
-  Reports: "cache/Reports.js",
+  Reports: existsSync(join(folder, "dist/cache/stats")) ? "cache/stats/Reports.js" : "cache/Reports.js",
   StandaloneNode: "server/StandaloneNode.js"
 }
 const others = Object.entries(modules).filter(([, file]) => existsSync(join(folder, "dist", file)))

@@ -6,7 +6,7 @@ import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as RateLimiter from "effect-ghostdb/RateLimiter"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Reports from "../../src/cache/Reports.js"
+import * as Reports from "../../src/cache/stats/Reports.js"
 import { freePort, start } from "../redis/servers.js"
 import { host } from "../support/host.js"
 

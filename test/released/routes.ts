@@ -10,7 +10,7 @@ import { createInterface } from "node:readline"
 import type { Scope } from "effect"
 import { Effect, Layer, Schedule, Schema } from "effect"
 import { Client, type Dialect, Gateway, GhostDB, GhostDBTest, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
-import * as Reports from "../../src/cache/Reports.js"
+import * as Reports from "../../src/cache/stats/Reports.js"
 import { root } from "../support/compiler.js"
 import type { Missing } from "./check.js"
 
@@ -220,7 +220,7 @@ const build: Effect.Effect<string, never, Scope.Scope> = Effect.gen(function* ()
     Effect.sync(() => mkdtempSync(join(root, "build", "command-"))),
     (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
   )
-  execFileSync(process.execPath, [join(root, "src/cli/build.mjs"), folder])
+  execFileSync(process.execPath, [join(root, "src/build/command.mjs"), folder])
   return join(folder, "main.js")
 })
 

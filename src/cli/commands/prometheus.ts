@@ -1,7 +1,7 @@
 /** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
 
-import type { Report } from "../../cache/Reports.js"
-import type { StoreStats } from "../../cache/StoreStats.js"
+import type { Report } from "../../cache/stats/Reports.js"
+import type { StoreStats } from "../../cache/stats/StoreStats.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import { requests } from "../../operator/Rates.js"
 

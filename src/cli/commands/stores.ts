@@ -1,6 +1,6 @@
 /** `ghostdb stores`: the numbers that programs report of their stores. */
 import * as Effect from "effect/Effect"
-import * as Reports from "../../cache/Reports.js"
+import * as Reports from "../../cache/stats/Reports.js"
 import { GhostDB } from "../../GhostDB.js"
 import { type ConnectionOptions, withClient } from "../connection.js"
 import { NegativeAnswer, UsageError } from "../exit.js"

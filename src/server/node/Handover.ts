@@ -44,7 +44,7 @@ export const requestOf = (body: JsonText): Readonly<Record<string, unknown>> => 
 }
 
 /**
- * The keys of stamps, which end the entries that were loaded until they were made. `cache/ReservedKeys.ts` makes them.
+ * The keys of stamps, which end the entries that were loaded until they were made. `backend/ReservedKeys.ts` makes them.
  */
 const stampKey = /^\u0001(?:tag|prefix|\w+-generation):/
 

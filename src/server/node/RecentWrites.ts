@@ -1,5 +1,5 @@
 /**
- * The command `writes`, by which near caches hear which keys anybody has written. `adapters/NodeWrites.ts` is the
+ * The command `writes`, by which near caches hear which keys anybody has written. `near/NodeWrites.ts` is the
  * client's side. A request names the place up to which its client knows the list, and is held until there is more.
  *
  * All clients share one list of a fixed size, which exists only while somebody asks. Whoever has fallen behind its

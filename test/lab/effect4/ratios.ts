@@ -10,7 +10,7 @@ import process from "node:process"
 import { promisify } from "node:util"
 import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { root, target } from "./paths.js"
+import { root, target } from "../../../src/build/effect4/paths.js"
 
 interface Measured {
   readonly name: string

@@ -1,7 +1,7 @@
 /** Tests the codemod on snippets. `npm run test:effect4` checks that the whole package compiles and passes its tests. */
 import { describe, expect, it } from "@effect/vitest"
-import { document, rewrite } from "./codemod/Rewrite.js"
-import type { Surface } from "./codemod/Surface.js"
+import { document, rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
+import type { Surface } from "../../../src/build/effect4/codemod/Surface.js"
 
 const exports: Readonly<Record<string, string>> = {
   "effect/Config": "Array Int Literals String",

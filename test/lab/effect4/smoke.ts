@@ -9,12 +9,12 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { build } from "esbuild"
-import { programsOf } from "../../docs/snippets.js"
+import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
+import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
+import { root, target } from "../../../src/build/effect4/paths.js"
+import { onBothEditions } from "../../../src/build/effect4/phrases.js"
+import { programsOf } from "../../../src/build/programs.js"
 import * as support from "../package/support.js"
-import { rewrite } from "./codemod/Rewrite.js"
-import * as Surface from "./codemod/Surface.js"
-import { root, target } from "./paths.js"
-import { onBothEditions } from "./phrases.js"
 
 const folder = support.temporary("effect4")
 const succeed = (command: string, args: ReadonlyArray<string>) => support.succeed(command, args, folder)

@@ -7,8 +7,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, relative } from "node:path"
 import process from "node:process"
-import * as excluded from "./excluded.js"
-import { replacing, root, target } from "./paths.js"
+import * as excluded from "../../../src/build/effect4/excluded.js"
+import { replacing, root, target } from "../../../src/build/effect4/paths.js"
 
 const folder = mkdtempSync(join(tmpdir(), "ghostdb-effect4-"))
 

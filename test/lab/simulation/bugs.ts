@@ -72,7 +72,7 @@ export const bugs: ReadonlyArray<Bug> = [
   },
   {
     name: "a lock is never released",
-    changes: [{ file: "src/cache/Lock.ts", find: "      added = true\n", put: "" }]
+    changes: [{ file: "src/cache/flight/Lock.ts", find: "      added = true\n", put: "" }]
   },
   {
     name: "a deadline needs an interruption to end a command",
@@ -103,7 +103,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "a write does not detach the call in flight",
     changes: [
       {
-        file: "src/cache/Calls.ts",
+        file: "src/cache/flight/SingleFlight.ts",
         find: "    const storing: Array<Call> = []\n",
         put: "    const storing: Array<Call> = []\n    if (key !== '') return storing\n"
       }
@@ -170,10 +170,20 @@ export const bugs: ReadonlyArray<Bug> = [
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
-  switchedOff("tags go by the clocks", "src/cache/Marks.ts", "] = seen[place]", "] = seen[-1]"),
-  switchedOff("callers share a load whose tag has expired", "src/cache/Load.ts", " || verdicts[at].right.isEnded", ""),
-  switchedOff("callers share a value that was refused", "src/cache/CacheAside.ts", "state.isOutdated && ", "false && "),
-  switchedOff("every caller counts as earlier than a load", "src/cache/Calls.ts", "call.number > began", "true"),
+  switchedOff("tags go by the clocks", "src/cache/tags/SeenVersions.ts", "] = seen[place]", "] = seen[-1]"),
+  switchedOff(
+    "callers share a load whose tag has expired",
+    "src/cache/load/Load.ts",
+    " || verdicts[at].right.isEnded",
+    ""
+  ),
+  switchedOff("callers share a value that was refused", "src/cache/load/Read.ts", "state.isOutdated && ", "false && "),
+  switchedOff(
+    "every caller counts as earlier than a load",
+    "src/cache/flight/SingleFlight.ts",
+    "call.number > began",
+    "true"
+  ),
   switchedOff(
     "a resolver looks at the stamps after its load",
     "src/adapters/ResolverBatch.ts",
@@ -182,7 +192,7 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "a persisted cache stores without a fence",
-    "src/cache/Namespace.ts",
+    "src/adapters/Namespace.ts",
     "fence: refill?.fence\n",
     "fence: undefined\n"
   )

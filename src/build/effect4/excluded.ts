@@ -1,0 +1,37 @@
+/** What the second package leaves out, and which tests do not run on it. All the rest does. */
+
+/** Files, or folders, each with the reason. */
+export const files: Readonly<Record<string, string>> = {
+  "src/cli/": "the command is bundled with an Effect of its own: both packages have the same bundle",
+  "src/build/effect4/": "this program",
+  "test/lab/effect4/": "tests this program",
+  "test/cli/": "the command is the main line's",
+  "test/ui/": "the command is the main line's",
+  "test/lab/bench/": "compares the main line with other clients",
+  "test/lab/real/": "runs the main line on real servers",
+  "test/lab/package/": "packs the main line",
+  "test/released/": "the main line's releases",
+  "test/redis/adapters.test.ts":
+    "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
+  "test/docs/deploy.test.ts": "the files name the main line's version",
+  "test/docs/check.ts": "type-checks the main line's documents",
+  "test/docs/links.test.ts": "the main line's documents",
+  "test/docs/public.ts": "the main line's reference",
+  "test/docs/reference.test.ts": "the main line's reference",
+  "test/growth.test.ts": "also reads the sources of the command, which are the main line's",
+  "test/setup.ts": "restores what `layer` of @effect/vitest changes; the functions here change nothing",
+  "test/client/open-telemetry.test.ts": "what @effect/opentelemetry exports, which is of Effect 3",
+  "test/architecture.test.ts": "the folders are those of the main line's sources"
+}
+
+/** Tests that are impossible on Effect 4, by name, each with the reason. */
+export const tests: Readonly<Record<string, string>> = {
+  "Persistence, after a": "reads by the Persistence of Effect 3, whose results are others",
+  "still applies to the sources": "the planted bugs are written for the main line's sources",
+  "a test clock that runs ahead of the event loop":
+    "holds up the turns of the event loop, in which fibers go on in Effect 4",
+  "every command ends at its deadline, and few are encoded":
+    "Effect 4 has all requests ready before the first attempt ends: each connection that is then tried takes its share",
+  "a query is interrupted with the last caller that waits for it":
+    "Effect 4 does not interrupt a resolver that runs, with a cache or without one"
+}

@@ -1,0 +1,103 @@
+/**
+ * Writes the package for Effect 4 into `dist-effect4`, and builds it, unless `--sources` is given; `npm run build:effect4`. Exits
+ * with 1 if the sources use something that has no rule, or do not compile.
+ */
+import { spawnSync } from "node:child_process"
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import process from "node:process"
+import { document, type Problem, rewrite } from "./codemod/Rewrite.js"
+import * as Surface from "./codemod/Surface.js"
+import * as excluded from "./excluded.js"
+import { manifest } from "./manifest.js"
+import { replacing, root, target } from "./paths.js"
+import { onBothEditions, rephrase } from "./phrases.js"
+
+const run = (command: string, ...args: ReadonlyArray<string>) => {
+  const { status } = spawnSync(command, args, { cwd: target, stdio: "inherit" })
+  if (status !== 0) throw new Error(`${command} ${args.join(" ")} ended with ${status}`)
+}
+
+const write = (file: string, content: string | Buffer) => {
+  mkdirSync(dirname(join(target, file)), { recursive: true })
+  writeFileSync(join(target, file), content)
+}
+
+/** Installs the packages, unless the same list is already installed. */
+const install = () => {
+  const installed = join(target, "node_modules", ".installed.json")
+  const wanted = JSON.stringify([manifest.devDependencies, manifest.overrides])
+  if (existsSync(installed) && readFileSync(installed, "utf8") === wanted) return
+  // Packages of Effect 4 declare a newer Node.js than they need.
+  run("npm", "install", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error")
+  writeFileSync(installed, wanted)
+}
+
+/** The project's files that go into the second package, by path. */
+const files = ["src", "test", "examples"].flatMap((folder) =>
+  readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name).slice(root.length))
+    .filter((file) => !Object.keys(excluded.files).some((start) => file.startsWith(start)))
+)
+
+/** Writes the rewritten version of a file. */
+const translate = (file: string, surface: Surface.Surface): ReadonlyArray<Problem> => {
+  if (existsSync(join(replacing, file))) return []
+  const content = readFileSync(join(root, file))
+  if (!/\.(ts|md)$/.test(file) || file === onBothEditions) {
+    write(file, content)
+    return []
+  }
+  const translated = (file.endsWith(".md") ? document : rewrite)(file, content.toString("utf8"), surface)
+  const missing: Array<Problem> = []
+  write(
+    file,
+    rephrase(file, translated.text, (message) => missing.push({ file, line: 1, message }))
+  )
+  return [...translated.problems, ...missing]
+}
+
+/** Escapes a text for a regular expression. */
+const escaped = (text: string) => text.replace(/[/\\^$.*+?()[\]{}|]/g, "\\$&")
+
+const build = () => {
+  // The native compiler also checks the examples, in a quarter of the time.
+  run(join(root, "node_modules", ".bin", "tsgo"), "--project", "tsconfig.json")
+  run(join(root, "node_modules", ".bin", "tsc"), "--project", "tsconfig.build.json", "--noCheck")
+  run(process.execPath, join(root, "src/build/entries.mjs"), target, "effect/Result")
+  run(process.execPath, join(root, "src/build/command.mjs"), join(target, "dist/cli"))
+}
+
+for (const folder of ["src", "test", "examples", "dist"]) rmSync(join(target, folder), { recursive: true, force: true })
+write("package.json", `${JSON.stringify(manifest, undefined, 2)}\n`)
+install()
+const surface = Surface.make(target)
+const problems = [...files, "README.md", "CHANGELOG.md"].flatMap((file) => translate(file, surface))
+cpSync(replacing, target, { recursive: true })
+for (const file of ["LICENSE", "tsconfig.build.json", "src/cli/README.md"]) cpSync(join(root, file), join(target, file))
+// The tests use their own versions of the functions of @effect/vitest.
+const vitest = {
+  "@effect/vitest": "test/support/EffectVitest.ts",
+  "@effect/vitest/utils": "test/support/EffectVitestUtils.ts"
+}
+const config = JSON.parse(readFileSync(join(root, "tsconfig.json"), "utf8"))
+for (const [name, file] of Object.entries(vitest)) config.compilerOptions.paths[name] = [`./${file}`]
+delete config.compilerOptions.plugins
+config.include = ["src", "examples"]
+write("tsconfig.json", JSON.stringify(config, undefined, 2))
+const aliases = Object.entries(vitest).map(
+  ([name, file]) => `{ find: /^${name.replaceAll("/", "\\/")}$/, replacement: path("./${file}") }`
+)
+write(
+  "vitest.config.ts",
+  readFileSync(join(root, "vitest.config.ts"), "utf8")
+    .replace("resolve: { alias }", `resolve: { alias: [...alias, ${aliases.join(", ")}] }`)
+    .replace("test: {", `test: { testNamePattern: /^(?!.*(?:${Object.keys(excluded.tests).map(escaped).join("|")}))/s,`)
+    .replace(`"./test/globalSetup.ts"`, `path("./test/globalSetup.ts")`)
+    // `layer` does not change the tests' own `it`, so that there is nothing to restore.
+    .replace('setupFiles: ["./test/setup.ts"],', "")
+)
+for (const { file, line, message } of problems) console.error(`${file}:${line}: ${message}`)
+if (problems.length > 0) process.exitCode = 1
+else if (!process.argv.includes("--sources")) build()

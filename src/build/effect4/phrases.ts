@@ -1,0 +1,48 @@
+/** What the documents say in other words for Effect 4. */
+import { mainVersion, manifest } from "./manifest.js"
+
+/** The page that compares the editions, and is the same in both. */
+export const onBothEditions = "examples/effect4.md"
+
+/** By file. Each text must be there. */
+const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | RegExp, replacement: string]>>> = {
+  "README.md": [
+    [/^npm install effect-ghostdb@0 .*/m, "npm install effect-ghostdb@1 effect@4 @effect/platform-node@4"],
+    [
+      "## Speed\n\n",
+      "## Speed\n\nThese figures are of the edition for Effect 3; `src/build/effect4/README.md` in the repository compares the two.\n\n"
+    ],
+    [/^npm, pnpm and Yarn 1 can also install .*?^```\n\n/ms, ""],
+    ["Effect 3.17.1 or a later 3.x; [another is for Effect 4]", "Effect 4.1 or a later 4.x; [another is for Effect 3]"]
+  ],
+  "CHANGELOG.md": [[`## ${mainVersion} `, `## ${manifest.version} `]],
+  "examples/testing.md": [["@effect/vitest@0 vitest", "@effect/vitest@4 vitest@5"]],
+  "examples/troubleshooting.md": [
+    ["install-effect@3", "install-effect@4"],
+    [/^### `Cannot find package '@effect\/cluster'`.*?(?=^## )/ms, ""]
+  ],
+  "src/README.md": [
+    ["# The map\n\n", "# The map\n\nThese sources are translated from those for Effect 3: make changes there.\n\n"],
+    ["install-effect@3", "install-effect@4"],
+    ["if Effect 3 is", "if Effect 4 is"]
+  ],
+  "src/adapters/README.md": [
+    [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."],
+    ["`layerResult`", "`layerGhostDB`"]
+  ],
+  "src/transport/README.md": [
+    [" This needs Effect 3.20.", ""],
+    [
+      /(?<=^## Tested\n\n).*/ms,
+      "This edition is tested on Node.js with npm and TypeScript 5. Bun, Deno and Cloudflare Workers are tested only with Effect 3.\n"
+    ]
+  ]
+}
+
+/** A document with its own words for Effect 4. Reports texts that are not there. */
+export const rephrase = (file: string, text: string, report: (message: string) => void): string =>
+  (phrases[file] ?? []).reduce((text, [phrase, replacement]) => {
+    const changed = text.replace(phrase, () => replacement)
+    if (changed === text) report(`lacks the text ${JSON.stringify(String(phrase))}: see src/build/effect4/phrases.ts`)
+    return changed
+  }, text)

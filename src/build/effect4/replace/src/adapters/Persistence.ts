@@ -1,0 +1,98 @@
+/**
+ * The `Persistence` of `effect/persistence` on a GhostDB cluster, for `PersistedCache` and persisted resolvers.
+ * Replaced because that of Effect 4 stores only objects, and returns undefined instead of None.
+ */
+import * as Arr from "effect/Array"
+import * as Cause from "effect/Cause"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Persistence from "effect/persistence/Persistence"
+import * as Namespace from "./Namespace.js"
+import { Refills } from "./Refills.js"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
+import { GhostDB } from "../GhostDB.js"
+import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import type { StoreResult } from "../model/GhostDBService.js"
+
+/** The options of a `Persistence` on GhostDB. */
+export interface PersistenceOptions {
+  /** Separates stores with the same `storeId`. Default: nothing. */
+  readonly prefix?: string | undefined
+}
+
+/**
+ * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format
+ * as in the edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all
+ * processes.
+ * - A value that the cluster does not store, and an outage, is a `PersistenceError`. If the client fails open, an
+ *   outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a
+ *   failed `setMany` has already stored remain.
+ */
+export const make = ({
+  prefix = ""
+}: PersistenceOptions = {}): Effect.Effect<Persistence.BackingPersistence["Service"], never, GhostDB> =>
+  Effect.map(GhostDB, (db) =>
+    Persistence.BackingPersistence.of({
+      make: (storeId) =>
+        Effect.sync((): Persistence.BackingPersistenceStore => {
+          const namespace = Namespace.make(db, ReservedKeys.space("Persistence", prefix, storeId), new Refills())
+          return {
+            get: (key) => Effect.mapBoth(namespace.get(key), { onFailure: failed("get"), onSuccess: objectOf }),
+            getMany: (keys) =>
+              Effect.mapBoth(namespace.getMany(keys), {
+                onFailure: failed("getMany"),
+                // The result has one item per key.
+                onSuccess: (found) => found.map(objectOf) as Arr.NonEmptyArray<object | undefined>
+              }),
+            set: (key, value, ttl) => stored("set", namespace.set(key, value, millis(ttl))),
+            setMany: (entries) =>
+              stored(
+                "setMany",
+                namespace.setMany(Arr.map(entries, ([key, value, ttl]) => [key, value, millis(ttl)] as const))
+              ),
+            remove: (key) => Effect.mapError(namespace.remove(key), failed("remove")),
+            clear: Effect.mapError(namespace.clear, failed("clear"))
+          }
+        })
+    })
+  )
+
+/** {@link make} as a layer: only the `BackingPersistence`, like Effect's `layerBackingRedis`. */
+export const layerBackingGhostDB = (
+  options?: PersistenceOptions
+): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
+  Layer.effect(Persistence.BackingPersistence, make(options))
+
+/** The `Persistence` that `PersistedCache` and `RequestResolver.persisted` require, like Effect's `layerRedis`. */
+export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
+  Layer.provide(Persistence.layer, layerBackingGhostDB(options))
+
+/** {@link layerBackingGhostDB}, by its name in the edition for Effect 3. */
+export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
+
+/** {@link layerGhostDB}, by its name in the edition for Effect 3. */
+export const layerResult: typeof layerGhostDB = layerGhostDB
+
+const millis = (ttl: Duration.Duration | undefined) =>
+  ttl === undefined ? Number.POSITIVE_INFINITY : Duration.toMillis(ttl)
+
+const objectOf = (found: Option.Option<unknown>): object | undefined =>
+  Option.isSome(found) && typeof found.value === "object" && found.value !== null ? found.value : undefined
+
+const failed = (method: string) => (cause: unknown) =>
+  new Persistence.PersistenceError({ message: `GhostDB: ${method} failed`, cause })
+
+const stored = (method: string, result: Effect.Effect<StoreResult | "OUTAGE", NoMoreServers | KeyError>) =>
+  result.pipe(
+    // A value that is not JSON is an error here, not a defect, because the type does not exclude it.
+    Effect.catchDefect((defect) => (Cause.isIllegalArgumentError(defect) ? Effect.fail(defect) : Effect.die(defect))),
+    Effect.filterOrFail(
+      (result) => result !== "NOT_STORED",
+      () =>
+        new Cause.IllegalArgumentError("the cluster did not store the value, which may be larger than maxRequestBytes")
+    ),
+    Effect.mapError(failed(method)),
+    Effect.asVoid
+  )

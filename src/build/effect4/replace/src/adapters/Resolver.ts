@@ -1,0 +1,139 @@
+/**
+ * The cache in front of a `RequestResolver`.
+ * Replaced because resolvers of Effect 4 complete entries, each of which has the services of its caller.
+ */
+
+import * as Arr from "effect/Array"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { dual } from "effect/Function"
+import type * as Request from "effect/Request"
+import * as RequestResolver from "effect/RequestResolver"
+import type * as Schema from "effect/Schema"
+import type * as Types from "effect/Types"
+import type { Expiry, Written } from "../cache/options/StoreOptions.js"
+import type { Store } from "../GhostDB.js"
+import { GhostDB } from "../GhostDB.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
+import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as SharedBatch from "../runtime/SharedBatch.js"
+import * as ResolverBatch from "./ResolverBatch.js"
+
+/** Where and how the successes of requests are stored. */
+export interface CachedOptions<
+  Req extends Request.Any,
+  E extends Schema.SchemaError,
+  R,
+  X extends Expiry,
+  G = never,
+  K = string
+> {
+  readonly store: Store<Request.Success<Req>, E, R, X, G, Written, K>
+  /** The key of a request in the store. Requests with the same key count as equal. */
+  readonly key: (request: Req) => Types.NoInfer<K>
+  /** 0: do not store successes. Default: the store's. */
+  readonly ttl?: Ttl | ShortText | undefined
+}
+
+/**
+ * A resolver that looks a batch of requests up in a store, passes the missing ones to the given resolver as one batch,
+ * and stores the successes. Failures are not stored. A request whose lookup fails, for any reason, is passed to the
+ * given resolver.
+ *
+ * Requests that fibers make at the same moment also form one batch, without duplicate keys. If the given resolver
+ * leaves a request open, only that request dies, as without a cache. If `key` throws, that request dies.
+ *
+ * The resolver keeps the client and the services that it was made with, so its callers need none.
+ */
+export const cached: {
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never, K = string>(
+    options: CachedOptions<Req, E, R, X, G, K>
+  ): (
+    self: RequestResolver.RequestResolver<Req>
+  ) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never, K = string>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G, K>
+  ): Effect.Effect<RequestResolver.RequestResolver<Req>, never, GhostDB | R>
+} = /* @__PURE__ */ dual(
+  2,
+  <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
+    self: RequestResolver.RequestResolver<Req>,
+    options: CachedOptions<Req, E, R, X, G, K>
+  ) => {
+    if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
+    const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
+    // One resolver for all requests of a traversal, so that they form a batch.
+    const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
+
+    const make = (context: Context.Context<GhostDB | R>) => {
+      const db = Context.get(context, GhostDB)
+      const join = batches.get(db) ?? batched(db, self, options)
+      batches.set(db, join)
+      const resolver = RequestResolver.make<Req>((entries) =>
+        join((ask) => complete(entries, (entry) => ask(options.key(entry.request), entry))).pipe(
+          Effect.provideContext(context)
+        )
+      )
+      resolvers.set(context, resolver)
+      return resolver
+    }
+    return Effect.map(Effect.context<GhostDB | R>(), (context) => resolvers.get(context) ?? make(context))
+  }
+)
+
+type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>
+
+type JoinEntries<Req extends Request.Any, R, K> = SharedBatch.Join<
+  Request.Entry<Req>,
+  Request.Success<Req>,
+  Request.Error<Req>,
+  R,
+  K
+>
+
+/** Completes entries with their results. If `ask` throws, that request dies. */
+const complete = <Req extends Request.Any>(
+  entries: ReadonlyArray<Request.Entry<Req>>,
+  ask: (entry: Request.Entry<Req>) => Answer<Req>
+): Effect.Effect<void> =>
+  Effect.forEach(
+    entries.map((entry) => {
+      try {
+        return [entry, ask(entry)] as const
+      } catch (defect) {
+        return [entry, Effect.die(defect)] as const
+      }
+    }),
+    // The types are equal, but the compiler cannot see that for a generic request.
+    ([entry, result]) => Effect.map(Effect.exit(result), (exit) => entry.completeUnsafe(exit as never)),
+    // A hit does not wait for the misses before it.
+    { concurrency: "unbounded", discard: true }
+  )
+
+/** Answers the requests of one moment together, from the store or the resolver behind it. */
+const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
+  db: GhostDBService,
+  self: RequestResolver.RequestResolver<Req>,
+  { store, ttl }: CachedOptions<Req, E, R, X, G, K>
+): JoinEntries<Req, GhostDB | R, K> =>
+  SharedBatch.make<Request.Entry<Req>, Request.Success<Req>, Request.Error<Req>, GhostDB | R, K>(
+    (entries, answer) =>
+      ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G, K>({
+        db,
+        store,
+        ttl: Ttl.known(ttl),
+        keys: [...entries.keys()],
+        ask: (missing) =>
+          Effect.forEach(
+            missing.flatMap((key) => entries.get(key)?.item ?? []),
+            // An entry has the services of its request, but the compiler cannot see that for a generic one.
+            ({ context, request }) =>
+              Effect.exit(Effect.provideContext(Effect.request(request, self), context) as Answer<Req>),
+            { concurrency: "unbounded" }
+          ).pipe(Effect.map((results) => Arr.zip(missing, results))),
+        finish: answer
+      }),
+    Exit.interrupt()
+  )

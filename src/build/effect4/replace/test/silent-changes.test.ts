@@ -1,0 +1,150 @@
+/** Code that type-checks in Effect 4 as in Effect 3, but would behave differently. Each test fails without the fix. */
+import { describe, expect, it } from "@effect/vitest"
+import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option, Stream } from "effect"
+import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
+import * as Intent from "../src/backend/Intent.js"
+import * as Fibers from "../src/runtime/Fibers.js"
+import * as Lacking from "../src/runtime/Lacking.js"
+import * as Clocks from "./support/Clocks.js"
+
+describe("metrics", () => {
+  it.effect("a client counts only in the registry of the context in which it is built", () =>
+    Effect.gen(function* () {
+      const hits = Effect.map(Metric.value(ClientMetrics.operations("get", "hit")), ({ count }) => count)
+      const sent = Effect.map(Metric.value(ClientMetrics.cacheAsideMisses), ({ count }) => count)
+      const before = [yield* hits, yield* sent]
+      const own = new Map()
+      const inOwn = Effect.provideService(Metric.MetricRegistry, own)
+      const layer = Layer.provide(TestCluster.layer(), Layer.succeed(Metric.MetricRegistry, own))
+      yield* Effect.gen(function* () {
+        yield* GhostDB.put("a", 1)
+        yield* GhostDB.get("a")
+      }).pipe(Effect.provide(layer))
+      expect([yield* hits, yield* sent]).toEqual(before)
+      expect(yield* inOwn(hits)).toBe(1)
+    })
+  )
+
+  it.effect("two clients do not share their counts", () =>
+    Effect.gen(function* () {
+      const hitsIn = (registry: Map<string, never>) =>
+        Effect.provideService(Metric.value(ClientMetrics.operations("get", "hit")), Metric.MetricRegistry, registry)
+      const use = (registry: Map<string, never>, times: number) =>
+        Effect.gen(function* () {
+          yield* GhostDB.put("a", 1)
+          for (let i = 0; i < times; i++) yield* GhostDB.get("a")
+        }).pipe(Effect.provide(Layer.provide(TestCluster.layer(), Layer.succeed(Metric.MetricRegistry, registry))))
+      const [first, second] = [new Map<string, never>(), new Map<string, never>()]
+      yield* use(first, 2)
+      yield* use(second, 3)
+      expect([(yield* hitsIn(first)).count, (yield* hitsIn(second)).count]).toEqual([2, 3])
+    })
+  )
+})
+
+describe("intents", () => {
+  it.effect("a fiber inherits the intent of the one that forked it", () =>
+    Intent.run(
+      { strict: true },
+      Effect.gen(function* () {
+        const own = yield* Intent.current
+        const forked = yield* Fiber.join(yield* Effect.forkChild(Intent.current))
+        const [concurrent] = yield* Effect.all([Intent.current, Intent.current], { concurrency: 2 })
+        expect([own, forked, concurrent]).toEqual([{ strict: true }, { strict: true }, { strict: true }])
+      })
+    )
+  )
+
+  it.effect("a nested intent adds to the outer one, and ends with its commands", () =>
+    Effect.gen(function* () {
+      const inner = Intent.run({ fresh: true }, Intent.current)
+      expect(yield* Intent.run({ strict: true }, inner)).toEqual({ strict: true, fresh: true })
+      expect(yield* Intent.current).toEqual({})
+    })
+  )
+})
+
+describe("interruption", () => {
+  it.effect("an interrupted stream is not mistaken for a failed one", () =>
+    Effect.gen(function* () {
+      let seen = 0
+      const stream = Stream.fromEffect(Effect.interrupt).pipe(
+        Lacking.catchFailure(() => {
+          seen++
+          return Stream.empty
+        })
+      )
+      const exit = yield* Effect.exit(Stream.runDrain(stream))
+      expect([seen, Exit.hasInterrupts(exit)]).toEqual([0, true])
+      const failed = Stream.fail("no").pipe(Lacking.catchFailure(() => Stream.succeed("mended")))
+      expect(yield* Stream.runCollect(failed)).toEqual(["mended"])
+    })
+  )
+
+  it.live("an interrupted caller does not wait for uninterruptible work", () =>
+    Effect.gen(function* () {
+      const latch = yield* Latch.make()
+      const started = yield* Deferred.make<void>()
+      const stubborn = Effect.uninterruptible(Effect.andThen(Deferred.succeed(started, undefined), latch.await))
+      const fiber = yield* Effect.forkChild(Lacking.disconnect(stubborn))
+      yield* Deferred.await(started)
+      // Without `disconnect`, this would wait forever, because the latch is opened only afterwards.
+      yield* Fiber.interrupt(fiber)
+      yield* latch.open
+      expect(Exit.hasInterrupts(yield* Fiber.await(fiber))).toBe(true)
+    })
+  )
+})
+
+describe("time", () => {
+  it.effect("follows the monotonic clock: setting the wall clock ends no command", () =>
+    Effect.gen(function* () {
+      const clock = yield* Clock.Clock
+      let wall = 0
+      const jumping = Clocks.make({
+        wall: () => (wall += 3_600_000),
+        monotonic: () => clock.monotonicTimeNanosUnsafe(),
+        sleep: (duration) => clock.sleep(duration)
+      })
+      const both = Effect.gen(function* () {
+        yield* GhostDB.put("a", 1)
+        return [yield* GhostDB.get("a"), (yield* GhostDB.getMany(["a"])).get("a")]
+      })
+      const provided = Effect.provideService(Effect.provide(both, TestCluster.layer()), Clock.Clock, jumping)
+      expect(yield* provided).toMatchObject([Option.some(1), { _tag: "Success" }])
+    })
+  )
+})
+
+describe("waiting fibers", () => {
+  it.effect("continue only after the code that releases them has finished", () =>
+    Effect.gen(function* () {
+      const lines: Array<string> = []
+      const latch = yield* Latch.make()
+      const deferred = yield* Deferred.make<string>()
+      const wait = <A>(name: string, until: Effect.Effect<A>) =>
+        Effect.forkChild(
+          Effect.map(until, () => lines.push(name)),
+          { startImmediately: true }
+        )
+      const fibers = [yield* wait("latch", latch.await), yield* wait("deferred", Deferred.await(deferred))]
+      Lacking.openLater(latch)
+      Lacking.doneLater(deferred, Exit.succeed("first"))
+      Lacking.doneLater(deferred, Exit.succeed("second"))
+      expect([latch.isOpen(), Deferred.isDoneUnsafe(deferred)]).toEqual([true, true])
+      lines.push("work")
+      yield* Fiber.awaitAll(fibers)
+      expect(lines).toEqual(["work", "latch", "deferred"])
+      expect(yield* Deferred.await(deferred)).toBe("first")
+    })
+  )
+})
+
+describe("results that are effects", () => {
+  it("an exit with a defect is not a result: the effect has to run for it", () => {
+    expect(Fibers.resultOf(Exit.die("defect"))).toBe(undefined)
+    expect(Fibers.resultOf(Exit.succeed(1))).toMatchObject({ _tag: "Success", success: 1 })
+    expect(Fibers.resultOf(Exit.fail("no"))).toMatchObject({ _tag: "Failure", failure: "no" })
+    expect(Fibers.resultOf(Effect.sync(() => 1))).toBe(undefined)
+  })
+})

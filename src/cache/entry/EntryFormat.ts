@@ -1,0 +1,154 @@
+/**
+ * The format of stored entries.
+ *
+ * With `expiry: "server"` an entry is only the value's encoded JSON. With `expiry: "exact"` it is `{ "value": <JSON>,
+ * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
+ * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `Marks`),
+ * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
+ * `{ "failure": null, "expiresAt": 0, "absentUntil": … }`, which every release can take for a miss. For the member
+ * `"versions"`, see `Versions`.
+ */
+
+import type * as Clock from "effect/Clock"
+import * as Either from "effect/Either"
+import * as ParseResult from "effect/ParseResult"
+import * as Schema from "effect/Schema"
+import type { Json } from "../../model/Json.js"
+import { type Ttl, ttlForServer } from "../../model/Ttl.js"
+import * as Withheld from "../../telemetry/Withheld.js"
+import type { Mark, Verdict } from "../tags/SeenVersions.js"
+
+/** An entry as stored; its value or failure is still encoded. */
+export interface StoredEntry extends Mark {
+  readonly _tag: "Value" | "Failure" | "Absence"
+  readonly json: unknown
+  /** `Infinity` for never. */
+  readonly expiresAt: number
+  readonly tags: ReadonlyArray<string>
+  /** The duration of the effect, in milliseconds; 0 if the entry does not have it. */
+  readonly took: number
+}
+
+/** What a node stored under a key. */
+export interface Found extends Verdict {
+  readonly json: Json
+  /** The entry, or why it is not valid. */
+  readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
+}
+
+/** Writes and reads entries of one format. */
+export interface Format {
+  /** Whether entries say themselves when they end. */
+  readonly isExact: boolean
+  readonly version?: string
+  /** The encoded value of an entry that has not expired and has no tags; undefined for all others. */
+  readonly fresh: (json: Json, clock: Clock.Clock) => unknown
+  readonly read: (json: Json) => Either.Either<StoredEntry, ParseResult.ParseError>
+  readonly write: (entry: StoredEntry & { readonly json: Json }) => Json
+  /**
+   * The TTL for the server, of an entry that lives this long and is served stale for some time. Times in milliseconds.
+   */
+  readonly ttl: (livesFor: number, staleFor: number) => Ttl
+}
+
+const noTags: ReadonlyArray<string> = []
+
+/** The JSON of an entry. Decoding it with a schema of structs would cost more than decoding most values. */
+interface Envelope {
+  readonly value?: unknown
+  readonly failure?: unknown
+  readonly expiresAt: number | null
+  readonly absentUntil?: number | null
+  readonly loadedAt?: number
+  readonly seen?: unknown
+  readonly tags?: ReadonlyArray<string>
+  readonly took?: number
+}
+
+const isFiniteIfGiven = (value: unknown) => value === undefined || Number.isFinite(value)
+
+const isTags = (value: unknown) =>
+  value === undefined || (Array.isArray(value) && value.every((tag) => typeof tag === "string"))
+
+const isEnvelope = (json: unknown): json is Envelope => {
+  if (typeof json !== "object" || json === null || Array.isArray(json)) return false
+  const { expiresAt, loadedAt, tags, took }: { readonly [name in keyof Envelope]?: unknown } = json
+  return (
+    isEnd(expiresAt) &&
+    isFiniteIfGiven(loadedAt) &&
+    isTags(tags) &&
+    isFiniteIfGiven(took) &&
+    (Object.hasOwn(json, "value") || Object.hasOwn(json, "failure"))
+  )
+}
+
+const EntrySchema = Schema.declare(isEnvelope, {
+  identifier: 'an entry with its expiry; onDecodeError: "miss" replaces those of a store without expiry: "exact"'
+})
+
+/** An entry that is a miss for every release: a failure that has long expired. */
+export const nothing = { failure: null, expiresAt: 0 } as const
+
+const isEnd = (value: unknown) => value === null || Number.isFinite(value)
+
+const endOf = (time: number) => (Number.isFinite(time) ? time : null)
+
+/** Values and failures with their expiry. */
+export const exact: Format = {
+  isExact: true,
+  fresh: (json, clock) =>
+    isEnvelope(json) &&
+    json.tags === undefined &&
+    (json.expiresAt === null || clock.unsafeCurrentTimeMillis() < json.expiresAt)
+      ? json.value
+      : undefined,
+  read: (json) => {
+    if (!isEnvelope(json)) {
+      return Either.left(Withheld.withoutValue(ParseResult.parseError(new ParseResult.Type(EntrySchema.ast, json))))
+    }
+    const isValue = Object.hasOwn(json, "value")
+    const isAbsence = !isValue && isEnd(json.absentUntil)
+    return Either.right({
+      _tag: isValue ? "Value" : isAbsence ? "Absence" : "Failure",
+      json: isValue ? json.value : json.failure,
+      expiresAt: (isAbsence ? json.absentUntil : json.expiresAt) ?? Infinity,
+      loadedAt: json.loadedAt ?? -Infinity,
+      seen: Array.isArray(json.seen) && isTags(json.seen) ? json.seen : noTags,
+      tags: json.tags ?? noTags,
+      took: json.took ?? 0
+    })
+  },
+  write: ({ _tag, expiresAt, json, loadedAt, seen, tags, took }) => ({
+    ...(_tag === "Value" ? { value: json } : { failure: json }),
+    ...(_tag === "Absence" ? { ...nothing, absentUntil: endOf(expiresAt) } : { expiresAt: endOf(expiresAt) }),
+    ...(Number.isFinite(loadedAt) ? { loadedAt } : {}),
+    ...(seen.length > 0 ? { seen } : {}),
+    ...(tags.length > 0 ? { tags } : {}),
+    ...(took > 0 ? { took } : {})
+  }),
+  ttl: (livesFor, staleFor) => ttlForServer(livesFor + staleFor)
+}
+
+type Members = { readonly [name: string]: Json }
+
+const noMembers: Members = {}
+
+/** The members of an object; other JSON has none. */
+export const membersOf = (json: Json | undefined): Members =>
+  // Not an array, so its members can be read by name.
+  typeof json !== "object" || json === null || Array.isArray(json) ? noMembers : (json as Members)
+
+/** The entries of the versions in an entry, by name. */
+export const versionsIn = (json: Json): Members => membersOf(membersOf(json).versions)
+
+/**
+ * When the last part of JSON ends that looks like an exact entry; otherwise `Infinity`. A cheap check for callers that
+ * do not know the store.
+ */
+export const expiryOf = (json: Json): number => {
+  const own = (json: Json) => {
+    const { expiresAt, absentUntil: end = expiresAt } = membersOf(json)
+    return typeof end === "number" ? end : Infinity
+  }
+  return Object.values(versionsIn(json)).reduce<number>((end, version) => Math.max(end, own(version)), own(json))
+}

@@ -1,0 +1,71 @@
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as ParseResult from "effect/ParseResult"
+import * as Schema from "effect/Schema"
+import { maxDepth } from "../../model/JsonCodec.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import * as Withheld from "../../telemetry/Withheld.js"
+
+const isPlain = (json: unknown, depth: number): boolean => {
+  if (typeof json !== "object" || json === null) return true
+  if (depth === 0 || Object.hasOwn(json, "__proto__")) return false
+  if (Array.isArray(json)) return json.every((item) => isPlain(item, depth - 1))
+  for (const name in json) {
+    // JSON has no enumerable inherited members.
+    if (!isPlain(json[name as keyof typeof json], depth - 1)) return false
+  }
+  return true
+}
+
+/** A copy without `__proto__` members, down to `depth`. */
+const toPlain = (json: unknown, depth: number): unknown => {
+  if (typeof json !== "object" || json === null || depth === 0) return json
+  if (Array.isArray(json)) return json.map((item) => toPlain(item, depth - 1))
+  return Object.fromEntries(
+    Object.entries(json).flatMap(([name, member]) => (name === "__proto__" ? [] : [[name, toPlain(member, depth - 1)]]))
+  )
+}
+
+/** The result of a schema; the message of its error does not show the value. */
+export const withoutValue = <A, R>(
+  result: Effect.Effect<A, ParseResult.ParseError, R>
+): Effect.Effect<A, ParseResult.ParseError, R> => {
+  const immediate = Fibers.resultOf(result)
+  if (immediate === undefined) return Effect.mapError(result, Withheld.withoutValue)
+  return Either.isLeft(immediate) ? Fibers.fail(Withheld.withoutValue(immediate.left)) : result
+}
+
+/**
+ * Decodes untrusted JSON. It decodes when it is called, and returns the result directly if the schema is synchronous.
+ * If a decoder of the user's throws, the effect dies.
+ */
+export const decoder = <A, I, R>(
+  schema: Schema.Schema<A, I, R>
+): ((json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>) => {
+  const decode = Schema.decodeUnknown(schema)
+  const tooDeep = (json: unknown) =>
+    ParseResult.parseError(
+      new ParseResult.Type(schema.ast, json, `JSON nested more than ${maxDepth} levels deep is not decoded`)
+    )
+  return (json) => {
+    try {
+      if (isPlain(json, maxDepth)) return withoutValue(decode(json))
+      // A record schema would use `__proto__` as the prototype of its result; deep nesting overflows its recursion.
+      const plain = toPlain(json, maxDepth)
+      return isPlain(plain, maxDepth) ? withoutValue(decode(plain)) : Fibers.fail(tooDeep(json))
+    } catch (defect) {
+      return Effect.die(defect)
+    }
+  }
+}
+
+/** {@link decoder} for a synchronous schema; none if the value does not decode. */
+export const decoderOption = <A, I>(schema: Schema.Schema<A, I>): ((json: unknown) => Option.Option<A>) => {
+  const decode = Schema.decodeUnknownOption(schema)
+  return (json) => {
+    if (isPlain(json, maxDepth)) return decode(json)
+    const plain = toPlain(json, maxDepth)
+    return isPlain(plain, maxDepth) ? decode(plain) : Option.none()
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * Versions of a value, for processes whose schemas differ. They lie side by side under one key, so that a `put` or a
+ * `delete` by any process ends them all: with a key for each, the others would go on reading what it has replaced.
+ *
+ * An exact entry has them in its member `"versions"`: exact entries by name. The entry itself is that of stores without
+ * a version; if those have none, it is a failure that has expired, which every release takes for a miss.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Intent from "../../backend/Intent.js"
+import * as ManyKeys from "../../backend/ManyKeys.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { Json } from "../../model/Json.js"
+import { ttlForServer } from "../../model/Ttl.js"
+import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
+
+/** The most versions that are kept beside a new one: values that never expire would gather one with each deploy. */
+const mostOthers = 2
+
+/** The entries of one version. Whatever else lies under a key is a miss. */
+export const format = (version: string): Format => {
+  const own = (json: Json): Json => {
+    const versions = versionsIn(json)
+    return (Object.hasOwn(versions, version) ? versions[version] : undefined) ?? nothing
+  }
+  return {
+    ...exact,
+    version,
+    read: (json) => exact.read(own(json)),
+    fresh: (json, clock) => exact.fresh(own(json), clock),
+    write: (entry) => ({ ...nothing, versions: { [version]: exact.write(entry) } })
+  }
+}
+
+/** The other versions under a key that end after a time, the latest first. That without a name is named "". */
+const othersIn = (json: Json, version: string, after: number) => {
+  const { versions: _, ...unnamed } = membersOf(json)
+  return Object.entries<Json>({ ...versionsIn(json), "": unnamed })
+    .filter(([name, entry]) => name !== version && Either.isRight(exact.read(entry)))
+    .map(([name, entry]) => ({ name, entry, end: expiryOf(entry), rank: Number(membersOf(entry).rank ?? 0) }))
+    .filter(({ end }) => end > Math.max(after, nothing.expiresAt))
+    .sort((one, other) => one.rank - other.rank)
+    .slice(0, mostOthers)
+}
+
+/**
+ * The entries of loaded values, with the other versions of their keys in them. Unless a lookup has seen that there are
+ * none, they are read: only what is read after the fence was handed out is guarded by it.
+ */
+export const besideOthers = <
+  W extends {
+    readonly key: string
+    readonly found?: Found | undefined
+    readonly entry: ManyKeys.Entry & { readonly value: Json }
+  }
+>(
+  db: GhostDBService,
+  version: string,
+  writes: ReadonlyArray<W>,
+  staleFor: number,
+  hasLooked: boolean
+): Effect.Effect<ReadonlyArray<W>> =>
+  Effect.gen(function* () {
+    const oldest = (yield* Clock.currentTimeMillis) - staleFor
+    const keys = writes.flatMap(({ found, key }) =>
+      !hasLooked || othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
+    )
+    if (keys.length === 0) return writes
+    const read = ManyKeys.zip(keys, yield* Intent.run({ fresh: true }, ManyKeys.of(db).get(keys)))
+    return writes.map((write) => {
+      const json = read.get(write.key)
+      const others = othersIn(json?._tag === "Right" ? Option.getOrNull(json.right) : null, version, oldest)
+      if (others.length === 0) return write
+      // Servers keep no order of members, so each says how many were written after it.
+      const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
+      const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
+      const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
+      return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
+    })
+  })

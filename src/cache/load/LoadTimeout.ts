@@ -1,0 +1,20 @@
+import * as Schema from "effect/Schema"
+import { shown } from "../../model/shown.js"
+
+/**
+ * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is
+ * stored.
+ *
+ * @category errors
+ * @since 0.1.0
+ */
+export class LoadTimeout extends Schema.TaggedError<LoadTimeout>("effect-ghostdb/LoadTimeout")("LoadTimeout", {
+  /** With the store's prefix. */
+  key: Schema.String,
+  /** Milliseconds that the caller has waited. */
+  waited: Schema.Number
+}) {
+  override get message(): string {
+    return `no value for the key ${shown(this.key)} within ${this.waited} ms; the effect continues in the background`
+  }
+}

@@ -1,0 +1,457 @@
+import type { ParseError } from "effect/ParseResult"
+import type * as Schema from "effect/Schema"
+import type * as Types from "effect/Types"
+import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
+import type { NotJsonReason, ToJson } from "../../model/Json.js"
+import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
+import type { LockOptions } from "../flight/Lock.js"
+import type { LoadTimeout } from "../load/LoadTimeout.js"
+
+/**
+ * Who expires entries: the server (GhostDB's own is late, and restarts the TTL with every read), or the `Clock`, to the
+ * millisecond.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type Expiry = "server" | "exact"
+
+/**
+ * What happens when a stored value does not decode.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type OnDecodeError = "fail" | "miss"
+
+/**
+ * What happens when no node serves a lookup.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type OnOutage = "run" | "fail"
+
+/**
+ * How long callers wait for the effect.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface TimeoutOptions<H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined> {
+  /**
+   * A caller with a stale value (`staleFor`) waits this long for a new one. Then it gets the stale one, and the effect
+   * continues. Default: it gets the stale one at once.
+   */
+  readonly soft?: DurationLike | ShortText | undefined
+  /**
+   * A caller waits this long for the effect, and then fails with `LoadTimeout`. The effect continues in the background
+   * for at most a minute, and its value is stored. Default: no limit.
+   */
+  readonly hard?: H
+}
+
+/**
+ * How failures of the effect are cached.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface FailureOptions<F, FI, FR> {
+  /** Only failures that this schema accepts are cached. */
+  readonly schema: Schema.Schema<F, FI, FR> & JsonEncoded<FI>
+  /** 0: do not cache them. */
+  readonly ttl: Ttl | ShortText
+}
+
+/**
+ * How values stay fresh, with either expiry: options of a store, and of each call.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface FreshnessOptions<
+  A,
+  D extends OnDecodeError | undefined = OnDecodeError | undefined,
+  O extends OnOutage | undefined = OnOutage | undefined,
+  H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
+  K = string
+> {
+  /**
+   * The TTL of all values, or a function of a value and its key: shorter for an absence, for instance. With 0,
+   * `getOrElse` returns the value and does not store it. Default -1: values never expire.
+   */
+  readonly ttl?: Ttl | ShortText | ((value: A, key: K) => Ttl | ShortText) | undefined
+  /**
+   * The maximum share, from 0 to 1, by which a TTL is shortened at random, so that entries stored together do not
+   * expire together. Default 0.
+   */
+  readonly jitter?: number | undefined
+  /** How long callers wait for the effect. Default: no limit. */
+  readonly timeout?: TimeoutOptions<H> | undefined
+  /**
+   * Whether processes take turns: one runs the effect, the others wait for the value that it stores. A guard against
+   * stampedes, not mutual exclusion: see {@link LockOptions}. Default `false`, because it costs five commands
+   * for each miss, two of them in the background.
+   */
+  readonly lock?: boolean | LockOptions | undefined
+  /**
+   * `"fail"`: a stored value that does not decode is a `ParseError`. `"miss"`: it counts as a miss, so that old entries
+   * do not break a deploy that changes the schema. Default `"fail"`, because that does not hide a wrong schema.
+   */
+  readonly onDecodeError?: D
+  /**
+   * `"run"`: when no node serves the lookup, the effect runs anyway and its value is not stored; each outage is
+   * counted, and logged at most once a minute. `"fail"`: a lookup or a store that no node serves is a `NoMoreServers`.
+   * Default `"run"`, because an application should work without its cache.
+   */
+  readonly onOutage?: O
+}
+
+/**
+ * Options that need exact expiry: a server expires entries late, and every read restarts their TTL, so that a stale
+ * entry might never expire.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
+  /**
+   * How long an expired value is still served, while one refresh runs in the background. After that, callers run the
+   * effect. A refresh runs in its own scope, with the other services of the caller that started it. It ends after a
+   * minute at most, or with the client's layer. Default: not at all.
+   */
+  readonly staleFor?: DurationLike | ShortText | undefined
+  /**
+   * Refreshes a value in the background before it expires, so that no caller waits and processes need no coordination.
+   * The probability grows as the expiry approaches, and with the duration of the effect (XFetch: Vattani et al. 2015).
+   * A number is its `beta`: more than 1 refreshes earlier. Default `false`.
+   */
+  readonly refreshAhead?: boolean | number | undefined
+  /** Caches failures of the effect. A failure never replaces a value that may still be served. Default: none. */
+  readonly failure?: FailureOptions<F, FI, FR> | undefined
+  /**
+   * How long `getOrElseMany` remembers that its loader has left a key out. A write of the key ends that, and so do the
+   * tags that are no function. Default: not at all.
+   */
+  readonly absenceTtl?: Ttl | ShortText | undefined
+  /**
+   * Tags of all entries, or a function of a value and its key, which leaves failures and absences without tags:
+   * `GhostDB.expireTags` invalidates all entries with a tag. Each lookup of an entry costs one more lookup for each
+   * tag. Those of a call **replace** the store's: see `extraTags`. Default: none.
+   */
+  readonly tags?: ReadonlyArray<string> | ((value: A, key: K) => ReadonlyArray<string>) | undefined
+  /** Tags besides `tags`. Those of a call are added to the store's. Default: none. */
+  readonly extraTags?: ReadonlyArray<string> | ((value: A, key: K) => ReadonlyArray<string>) | undefined
+}
+
+/**
+ * The options of a store's `put`, `add`, `putMany` and `addMany`; the store's are the defaults.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface PutOptions<A, X extends Expiry = Expiry, K = string> {
+  /** The TTL of the values. */
+  readonly ttl?: Ttl | ShortText | undefined
+  /** Tags in place of the store's. */
+  readonly tags?: IfExact<X, ExactFreshnessOptions<A, never, never, never, K>["tags"]> | undefined
+  /** Tags besides the store's. */
+  readonly extraTags?: IfExact<X, ExactFreshnessOptions<A, never, never, never, K>["tags"]> | undefined
+}
+
+/**
+ * How entries are ended before their time.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface ExpireOptions<X extends Expiry = "exact"> {
+  /**
+   * Ends only their TTL: for `staleFor` more, callers of `getOrElse` get the old value at once while one of them loads
+   * the new one. To everybody else the entries are gone. Default `false`: nobody gets the old value.
+   */
+  readonly keepStale?: IfExact<X, boolean> | undefined
+}
+
+/**
+ * The type of an option for a store with this expiry, if the option needs exact expiry.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type IfExact<X extends Expiry, T> = X extends "exact" ? T : NeedsExactExpiry
+
+/**
+ * The error of a wrong key, unless the store has a schema for its keys; `KI` is the encoded side of that.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type KeyErrorOf<KI> = [KI] extends [never] ? KeyError : never
+
+/**
+ * The type of an option that needs exact expiry.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export interface NeedsExactExpiry {
+  readonly 'needs a store with expiry: "exact"': never
+}
+
+/**
+ * The options of a store with this expiry, besides {@link FreshnessOptions}.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type OptionsByExpiry<A, X extends Expiry, F, FI, FR, K = string> = [X] extends ["exact"]
+  ? ExactFreshnessOptions<A, F, FI, FR, K>
+  : { readonly [Name in keyof ExactFreshnessOptions<A, F, FI, FR>]?: NeedsExactExpiry | undefined }
+
+/**
+ * How a `Store` keeps its values.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type StoreOptions<
+  A = unknown,
+  D extends OnDecodeError | undefined = OnDecodeError | undefined,
+  X extends Expiry = Expiry,
+  O extends OnOutage | undefined = OnOutage | undefined,
+  H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
+  F = never,
+  FI = never,
+  FR = never,
+  K = string,
+  KI = never
+> = StoreKeyOptions<X, K, KI> &
+  FreshnessOptions<A, D, O, H, Types.NoInfer<K>> &
+  OptionsByExpiry<A, X, F, FI, FR, Types.NoInfer<K>>
+
+/**
+ * Where a store keeps its values, and how they are written.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
+  /** Put in front of each key. Default: nothing. */
+  readonly prefix?: string | undefined
+  /**
+   * The store's name in metrics and events. Default: the prefix without its last colon; beyond 100 of those, `other`.
+   * Give one if the prefix holds what must not be in metrics, such as a user's id.
+   */
+  readonly name?: string | undefined
+  /**
+   * The schema of the keys, such as `Schema.Number`: methods take keys of its type, and have no `KeyError`. A number or
+   * a string is written as it is, behind the prefix. Any other key is encoded as JSON, and is a defect if it does not
+   * fit the schema, or does not decode to the same key again: a member that the schema does not describe would be lost,
+   * and two keys would share an entry. If the schema takes both 7 and "7", the string is written in quotes. Default:
+   * keys are strings.
+   */
+  readonly key?: (Schema.Schema<K, KI> & JsonEncoded<KI>) | undefined
+  /**
+   * Keeps the values of different schemas apart, so that old and new processes of a deploy each find their own. A write
+   * or a delete by either ends both. `"auto"` follows the schema's members, types and filters, but not the code of its
+   * functions: if only that or a meaning changes, count with a number or a text of your own. A key holds up to three
+   * versions, until their TTLs end. Needs exact expiry. Default: none.
+   */
+  readonly version?: IfExact<Types.NoInfer<X>, "auto" | (string & {}) | number> | undefined
+  /**
+   * `"server"` stores only the value's JSON, which other SDKs can read; real servers expire it late, and every read
+   * restarts its TTL.
+   *
+   * `"exact"` stores `{ "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null>
+   * }`, which expires exactly by the `Clock`; the server keeps it for a minute longer. Processes that share entries
+   * should have synchronized clocks.
+   *
+   * Default `"server"`.
+   */
+  readonly expiry?: X | undefined
+  /**
+   * Whether the store can be cleared: `clear` invalidates all its entries, for all processes. Each lookup then also
+   * reads the store's stamp. Needs exact expiry and a prefix. Default `false`.
+   */
+  readonly clearable?: boolean | undefined
+}
+
+/**
+ * The decoding errors that a method can fail with.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type DecodeError<D extends OnDecodeError | undefined> = D extends "miss" ? never : ParseError
+
+/**
+ * The same for a call whose own options may override its store's; `E` is the store's error.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type CallDecodeError<E, D extends OnDecodeError | undefined> = D extends OnDecodeError ? DecodeError<D> : E
+
+/**
+ * The outage errors that a method can fail with.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type OutageError<O extends OnOutage | undefined> = O extends "fail" ? NoMoreServers : never
+
+/**
+ * The error of a hard timeout, if there is one.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type TimeoutError<H extends DurationLike | ShortText | undefined> = [H] extends [undefined] ? never : LoadTimeout
+
+/**
+ * Rejects, with a type that explains why, a schema whose encoded side is not JSON. A function that is generic in the
+ * schema needs it in its own signature:
+ *
+ * @example
+ * import type { Schema } from "effect"
+ * import { GhostDB, type JsonEncoded } from "effect-ghostdb"
+ *
+ * const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
+ *   GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type JsonEncoded<I> = [I] extends [ToJson<I>] ? unknown : NotJsonEncoded<NotJsonReason<I, "encoded">>
+
+/**
+ * The type of a schema whose encoded side is not JSON; `Why` names the part.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export interface NotJsonEncoded<Why extends string = string> {
+  readonly "the encoded side of the schema must be JSON": Why
+}
+
+/**
+ * What a store's writes accept. `"instances"`: only instances of a `Schema.Class`, because similar plain objects cannot
+ * be encoded. `"values"`: all values of the type.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type Written = "instances" | "values"
+
+/**
+ * What the writes of a schema's store accept. `S` is the schema's own type.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type WrittenOf<A, S> = S extends {
+  readonly fields: Schema.Struct.Fields
+  readonly identifier: string
+} & (abstract new (
+  ...args: never
+) => A)
+  ? "instances"
+  : Written
+
+/**
+ * Rejects, with a type that explains why, a plain object instead of an instance of `A`. The compiler compares the
+ * members of types: those of a `Schema.Class` instance are read-only, those of an object literal or a spread copy are
+ * not. It cannot detect plain objects whose members are declared read-only, or that are nested in a value.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export type Instance<A, V, W extends Written> = [W] extends ["instances"]
+  ? [V] extends [never]
+    ? unknown
+    : 0 extends V & 1
+      ? unknown
+      : [Exclude<MutableKeys<V>, MutableKeys<A>> & keyof A] extends [never]
+        ? unknown
+        : PlainObject<A>
+  : unknown
+
+/**
+ * The type of a plain object that is used instead of an instance of `A`.
+ *
+ * @category types
+ * @since 0.1.0
+ */
+export interface PlainObject<A> {
+  readonly "a plain object is not an instance of the class: make one with `new`": A
+}
+
+type MutableKeys<V> = {
+  [K in keyof V]-?: Identical<{ readonly [P in K]: V[P] }, Pick<V, K>> extends true ? never : K
+}[keyof V]
+
+type Identical<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
+
+/**
+ * The options of one `Store.getOrElse`; the store's options are the defaults.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type GetOrElseOptions<
+  A,
+  X extends Expiry,
+  D extends OnDecodeError | undefined = OnDecodeError | undefined,
+  O extends OnOutage | undefined = OnOutage | undefined,
+  H extends DurationLike | ShortText | undefined = DurationLike | ShortText | undefined,
+  F = never,
+  FI = never,
+  FR = never,
+  K = string
+> = FreshnessOptions<A, D, O, H, K> & OptionsByExpiry<A, X, F, FI, FR, K>
+
+/**
+ * The options of `GhostDB.cached`: how it stores the value and looks it up.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export type CachedOptions<
+  A,
+  I,
+  R,
+  D extends OnDecodeError | undefined,
+  X extends Expiry,
+  O extends OnOutage | undefined,
+  H extends DurationLike | ShortText | undefined,
+  F,
+  FI,
+  FR,
+  S = unknown,
+  K = string
+> = FreshnessOptions<A, D, O, H, K> &
+  OptionsByExpiry<A, X, F, FI, FR, K> & {
+    /** The schema of the value. */
+    readonly schema: Schema.Schema<A, I, R> & JsonEncoded<I> & S
+    /** `"server"`, the default, or `"exact"`: see {@link StoreKeyOptions.expiry}. */
+    readonly expiry?: X | undefined
+    /** See {@link StoreKeyOptions.name}. */
+    readonly name?: string | undefined
+    /** See {@link StoreKeyOptions.version}. */
+    readonly version?: StoreKeyOptions<X>["version"] | undefined
+  }
+
+/**
+ * What `GhostDB.cachedFunction` needs besides the options of a store.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface FunctionOptions<P, PI> {
+  /** The schema of the arguments, a `Schema.Tuple`. Their JSON is the key. */
+  readonly args: Schema.Schema<P, PI> & JsonEncoded<PI>
+  /** Put in front of each key. No two functions may have the same. */
+  readonly prefix: string
+}

@@ -1,0 +1,102 @@
+/** Checks options at run time, for untyped code. Otherwise a wrong one would be ignored, or fail much later. */
+
+import * as Duration from "effect/Duration"
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
+import { escaped, illegal, shown } from "../../model/shown.js"
+import type { ExpireOptions, Expiry, PutOptions, StoreOptions } from "./StoreOptions.js"
+
+/** Each option: whether a call takes it too, and whether it needs exact expiry. The compiler asks for a new one. */
+const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCall: boolean; isExact: boolean }>> = {
+  prefix: { ofCall: false, isExact: false },
+  name: { ofCall: false, isExact: false },
+  key: { ofCall: false, isExact: false },
+  expiry: { ofCall: false, isExact: false },
+  clearable: { ofCall: false, isExact: false },
+  version: { ofCall: false, isExact: true },
+  ttl: { ofCall: true, isExact: false },
+  jitter: { ofCall: true, isExact: false },
+  timeout: { ofCall: true, isExact: false },
+  lock: { ofCall: true, isExact: false },
+  onDecodeError: { ofCall: true, isExact: false },
+  onOutage: { ofCall: true, isExact: false },
+  staleFor: { ofCall: true, isExact: true },
+  refreshAhead: { ofCall: true, isExact: true },
+  failure: { ofCall: true, isExact: true },
+  absenceTtl: { ofCall: true, isExact: true },
+  tags: { ofCall: true, isExact: true },
+  extraTags: { ofCall: true, isExact: true }
+}
+
+const known = /* @__PURE__ */ new Map(/* @__PURE__ */ Object.entries(table))
+
+const needExact = (names: ReadonlyArray<string>) => `${names.join(", ")}: only a store with expiry: "exact" has this`
+
+const isText = (value: unknown) => typeof value === "string" && value !== "" && value.isWellFormed()
+
+const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>): string | undefined => {
+  const { clearable, expiry = "server", key, name, prefix = "", tags = [], version = 1 } = options
+  const given = Object.keys(options).filter((name) => options[name] !== undefined)
+  if (!Schema.isSchema(schema)) return `a store is made of a Schema, not of ${shown(schema)}`
+  if (expiry !== "server" && expiry !== "exact") return `expiry must be one of server, exact, not ${shown(expiry)}`
+  if (typeof prefix !== "string") return `prefix must be a string, not ${shown(prefix)}`
+  if (name !== undefined && !isText(name)) return `name must be a text, as "users", not ${shown(name)}`
+  if (key !== undefined && !Schema.isSchema(key)) return `key must be a Schema, as Schema.Number, not ${shown(key)}`
+  if (!isText(version) && !Number.isFinite(version))
+    return `version is "auto", a number or a text: not ${shown(version)}`
+  if (!Array.isArray(tags) && typeof tags !== "function")
+    return `tags must be an array or a function, not ${shown(tags)}`
+  const inexact = given.filter((name) => expiry !== "exact" && known.get(name)?.isExact === true)
+  if (inexact.length > 0) return needExact(inexact)
+  const unknown = given.filter((name) => !known.has(name))
+  if (unknown.length > 0) {
+    return `a store has no such option: ${unknown.map(escaped).join(", ")}; its options are, for instance, { prefix: "user:", ttl: "5m" }`
+  }
+  return clearable === true && (expiry !== "exact" || prefix === "")
+    ? 'a store that is clearable needs expiry: "exact" and a prefix'
+    : undefined
+}
+
+/** Throws if the schema or the options are invalid. */
+export const checkOptions = (schema: unknown, options: object): void => {
+  const problem = problemOf(schema, { ...options })
+  if (problem !== undefined) throw illegal(problem)
+}
+
+interface OfStore {
+  readonly expiry?: Expiry | undefined
+}
+
+const none: ReadonlyArray<string> = []
+
+/** The options of a call that have no effect: names that no call has. Throws on one that would store a wrong entry. */
+export const ignoredIn = ({ expiry }: OfStore, options: { readonly absenceTtl?: unknown }): ReadonlyArray<string> => {
+  if (options.absenceTtl !== undefined && expiry !== "exact") throw illegal(needExact(["absenceTtl"]))
+  let ignored = none
+  for (const name in options) {
+    if (known.get(name)?.ofCall !== true && Reflect.get(options, name) !== undefined) ignored = [...ignored, name]
+  }
+  return ignored
+}
+
+const ofPut = ["ttl", "tags", "extraTags"]
+
+/** The options of a write, of which `put` and `add` also take the TTL alone. Throws if they cannot hold. */
+export const ofWrite = <A>({ expiry }: OfStore, given: unknown, command: string): PutOptions<A, "exact", unknown> => {
+  const options: { readonly [name: string]: unknown } =
+    Predicate.isRecord(given) && !Duration.isDuration(given) ? given : { ttl: given }
+  const names = Object.keys(options).filter((name) => options[name] !== undefined)
+  const unknown = command.endsWith("Many") ? none : names.filter((name) => !ofPut.includes(name))
+  if (unknown.length > 0) throw illegal(`its options are ${ofPut.join(", ")}: not ${unknown.map(escaped).join(", ")}`)
+  const inexact = names.filter((name) => expiry !== "exact" && name !== "ttl" && ofPut.includes(name))
+  if (inexact.length > 0) throw illegal(needExact(inexact))
+  return options
+}
+
+/** Whether old values are kept. What is no object counts as no options: `Effect.forEach` passes an index. */
+export const keepsStale = (options: ExpireOptions | undefined): boolean => {
+  if (!Predicate.isRecord(options)) return false
+  const { keepStale = false, ...others } = options
+  if (typeof keepStale === "boolean" && Object.keys(others).length === 0) return keepStale
+  throw illegal("the only option of ending entries is { keepStale: true }")
+}

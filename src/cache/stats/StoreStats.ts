@@ -1,0 +1,131 @@
+/** What the lookups of each store come to: as numbers of the client, as metrics, and as events. */
+import type * as Clock from "effect/Clock"
+import type { Door, Shared } from "../../backend/Door.js"
+import * as PerClient from "../../backend/PerClient.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { CacheEvent } from "../../telemetry/CacheEvents.js"
+import * as ClientMetrics from "../../telemetry/ClientMetrics.js"
+
+/**
+ * The numbers of one store's `getOrElse`, `getOrElseMany` and cached function, since the client was made.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface StoreStats {
+  /** The store's `name`. */
+  readonly store: string
+  /** Keys that were answered from the cache: by a fresh or a stale value, a cached failure, or a known absence. */
+  readonly hits: number
+  /** Keys whose caller had to wait for a load, its own or another's. */
+  readonly misses: number
+  /** Keys that were loaded, in the background too. */
+  readonly loads: number
+  /** The time that the loads took. */
+  readonly loadMillis: number
+  /** An estimate of the time that the hits have saved: for each, the mean time of this client's loads until then. */
+  readonly savedMillis: number
+  /** Loads that replaced a value because of its age. Only a store with `expiry: "exact"` still sees that value. */
+  readonly reloads: number
+  /** Reloads that found the same value. If nearly all do, a longer TTL would do. */
+  readonly unchanged: number
+}
+
+/** Counts for one store of one client. */
+export class Recorder {
+  readonly numbers = { hits: 0, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+  readonly #metrics: ClientMetrics.StoreMetrics
+  /** The mean time of a load, in milliseconds. */
+  #saving = 0
+
+  constructor(
+    private readonly store: string,
+    private readonly shared: Shared
+  ) {
+    this.#metrics = ClientMetrics.store(store)
+  }
+
+  report(
+    type: CacheEvent["type"],
+    key: string,
+    clock: Clock.Clock,
+    of?: Pick<CacheEvent, "took" | "isUnchanged">
+  ): void {
+    const { listeners, registry } = this.shared
+    sumOf(type)?.unsafeUpdate(1, registry)
+    const isHit = type === "Hit" || type === "Stale" || type === "NegativeHit"
+    if (isHit || type === "Miss") this.looked(isHit)
+    if (listeners.size === 0) return
+    const details = isHit ? { saved: this.#saving } : of
+    const event = { type, key, store: this.store, at: clock.unsafeCurrentTimeMillis(), ...details }
+    for (const listener of listeners) listener(event)
+  }
+
+  looked(isHit: boolean): void {
+    const { registry } = this.shared
+    if (isHit) {
+      this.numbers.hits++
+      this.numbers.savedMillis += this.#saving
+      this.#metrics.hits.unsafeUpdate(1, registry)
+      this.#metrics.timeSaved.unsafeUpdate(this.#saving / 1000, registry)
+    } else {
+      this.numbers.misses++
+      this.#metrics.misses.unsafeUpdate(1, registry)
+    }
+  }
+
+  loaded(keys: number, millis: number): void {
+    this.numbers.loads += keys
+    this.numbers.loadMillis += millis
+    this.#saving = this.numbers.loadMillis / this.numbers.loads
+    this.#metrics.loads.unsafeUpdate(keys, this.shared.registry)
+    this.#metrics.loadTime.unsafeUpdate(millis / 1000, this.shared.registry)
+  }
+
+  reloaded(isUnchanged: boolean): void {
+    this.numbers.reloads++
+    this.numbers.unchanged += Number(isUnchanged)
+    this.#metrics.reloads.unsafeUpdate(1, this.shared.registry)
+    this.#metrics.unchanged.unsafeUpdate(Number(isUnchanged), this.shared.registry)
+  }
+}
+
+/** The metric of an event over all stores. */
+const sumOf = (type: CacheEvent["type"]) => {
+  if (type === "Hit") return ClientMetrics.cacheAsideHits
+  if (type === "Miss") return ClientMetrics.cacheAsideMisses
+  if (type === "Shared") return ClientMetrics.cacheAsideShared
+  if (type === "Stale") return ClientMetrics.cacheAsideStaleHits
+  return type === "NegativeHit" ? ClientMetrics.cacheAsideNegativeHits : undefined
+}
+
+/** How a store is called. */
+export interface Name {
+  readonly text: string
+  /** Whether the user chose it. Otherwise it comes from the prefix, of which a program may have one for each user. */
+  readonly isChosen: boolean
+}
+
+export const nameOf = (name: string | undefined, prefix: string): Name => ({
+  text: name ?? (prefix.replace(/:$/, "") || "unnamed"),
+  isChosen: name !== undefined
+})
+
+/** From this many names on, those that come from a prefix count together: each name is a series of each metric. */
+const mostNames = 100
+
+const recorders = /* @__PURE__ */ PerClient.slot(() => new Map<string, Recorder>())
+
+export const of = (door: Door, { isChosen, text }: Name): Recorder => {
+  const all = recorders(door)
+  const known = all.get(text)
+  if (known !== undefined) return known
+  if (!isChosen && all.size >= mostNames) return of(door, { text: "other", isChosen: true })
+  const recorder = new Recorder(text, door.shared)
+  all.set(text, recorder)
+  return recorder
+}
+
+/** The numbers of each store that the client has been asked for, in the order of their first lookups. */
+export const all = (db: GhostDBService): ReadonlyArray<StoreStats> =>
+  Array.from(recorders(PerClient.of(db)), ([store, { numbers }]) => ({ store, ...numbers }))

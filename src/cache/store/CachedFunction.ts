@@ -1,0 +1,70 @@
+/** A function whose results are cached by its arguments: a store whose keys are those arguments. */
+
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type { NoMoreServers } from "../../model/GhostDBError.js"
+import type { DeleteResult } from "../../model/GhostDBService.js"
+import * as misuse from "../../model/misuse.js"
+import { illegal, shown } from "../../model/shown.js"
+import type { Fixed } from "../keys/StoreKeys.js"
+import type { Written } from "../options/StoreOptions.js"
+import type { StoreOf } from "./StoreOf.js"
+
+/**
+ * A function with a cache in front: see `GhostDB.cachedFunction`. `E` and `R` are those of the function, `G` the errors
+ * that the options add, and `Self` is `GhostDB` unless it is {@link CachedFunction.bound}.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = never, R = never, G = never> {
+  /** The cached result for these arguments; if there is none, the function runs, once for all callers. */
+  (...args: P): Effect.Effect<A, E | G, Self | R>
+  /** Removes the result for these arguments. */
+  readonly delete: (...args: P) => Effect.Effect<DeleteResult, NoMoreServers, Self>
+  /** Runs the function for these arguments and replaces the result: see {@link StoreOf.refresh}. */
+  readonly refresh: (...args: P) => Effect.Effect<A, E | NoMoreServers, Self | R>
+  /** The function with its client: see {@link StoreOf.bound}. */
+  readonly bound: Effect.Effect<CachedFunction<never, P, A, E, R, G>, never, Self>
+}
+
+/** How many arguments a schema of them has. Throws unless untyped code gives all that a cached function needs. */
+export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
+  const refuse = (problem: string) => illegal(problem)
+  if (typeof f !== "function") throw refuse(`it takes a function and its options, not ${shown(f)}`)
+  if (typeof prefix !== "string" || prefix === "") throw refuse('each function needs a prefix of its own, as "rate:"')
+  const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
+  if (!Array.isArray(elements) || !Array.isArray(rest)) throw refuse("args is a Schema.Tuple of the arguments")
+  return rest.length > 0 ? Infinity : elements.length
+}
+
+export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
+  store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
+  f: (...args: P) => Effect.Effect<A, E, R>,
+  arity: number,
+  fix: (args: P) => Fixed<P>
+): CachedFunction<Self, P, A, E, R, G> => {
+  const copyOf = (args: P): P => (args.some((arg) => typeof arg === "object") ? fix(args).id : args)
+  const taking =
+    <B, E2, R2>(use: (key: P, result: Effect.Effect<A, E, R>) => Effect.Effect<B, E2, R2>) =>
+    (...given: P): Effect.Effect<B, E2, R2> => {
+      // What `Effect.forEach` passes besides them, the index, is no argument.
+      const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
+      try {
+        // The caller may change its objects as soon as this returns, and the function may change those that it gets.
+        const key = copyOf(args)
+        const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
+        return use(key, result)
+      } catch (refusal) {
+        return Effect.die(refusal)
+      }
+    }
+  return Object.assign(
+    taking((key, result) => store.getOrElse(key, result)),
+    {
+      delete: taking((key) => store.delete(key)),
+      refresh: taking((key, result) => store.refresh(key, result)),
+      bound: Effect.map(store.bound, (store) => make(store, f, arity, fix))
+    }
+  )
+}

@@ -1,0 +1,88 @@
+/** The loader that the user has passed to `getOrElseMany`, in any of its forms, as the source of a lookup. */
+
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Predicate from "effect/Predicate"
+import * as ManyKeys from "../../backend/ManyKeys.js"
+import * as misuse from "../../model/misuse.js"
+import { illegal, shown } from "../../model/shown.js"
+import * as SharedBatch from "../../runtime/SharedBatch.js"
+import * as Calls from "../flight/SingleFlight.js"
+import type { Source } from "../load/Lookup.js"
+import type { Loader } from "./StoreOf.js"
+
+/** `ids` has the keys in the user's form, by their texts in the cluster. */
+export const sourceOf = <K, A, E, R>(
+  ids: ReadonlyMap<string, K>,
+  keyOf: (id: K) => string,
+  loader: Loader<K, A, E, R>
+): Source<A, E, R> => {
+  // No other keys are looked up.
+  const idOf = (key: string) => ids.get(key) as K
+  /** The most keys that the loader was asked for at once: it does not say which one failed. */
+  let most = 0
+  const load = (wanted: ReadonlyArray<string>) => {
+    most = Math.max(most, wanted.length)
+    return Effect.map(pairsOf(loader, wanted.map(idOf)), (all) => new Map(all.map(([id, value]) => [keyOf(id), value])))
+  }
+  // Keys that are loaded alone at the same moment still share one run, which is part of all their calls.
+  const join = SharedBatch.make<Calls.Call, ReadonlyMap<string, A>, E, R>((asked, answer) => {
+    const [keys, calls] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
+    return Effect.map(Calls.within(calls, load(keys)), (values) => {
+      for (const key of keys) answer(key, Exit.succeed(values))
+    })
+  }, Exit.succeed(new Map()))
+  return {
+    isMany: true,
+    get isOwnFailure() {
+      return most === 1
+    },
+    idOf,
+    load: (missing, isAlone) => {
+      const [one] = missing
+      return isAlone && one !== undefined ? join((ask) => ask(one.key, one.call)) : load(missing.map(({ key }) => key))
+    }
+  }
+}
+
+const expected = "getOrElseMany takes a function that returns an effect"
+
+/** What a loader of any form has for keys. What untyped code gives in its place is a defect that says so. */
+const pairsOf = <K, A, E, R>(
+  loader: Loader<K, A, E, R>,
+  ids: ReadonlyArray<K>
+): Effect.Effect<ReadonlyArray<readonly [K, A]>, E, R> => {
+  if (Effect.isEffect(loader)) throw illegal(`${expected}, not an effect`)
+  if (typeof loader !== "function" && Predicate.hasProperty(loader, "rows")) {
+    const { key, rows } = loader
+    if (typeof key !== "function" || typeof rows !== "function") {
+      throw illegal("a loader of rows is { rows: (keys) => effect, key: (row) => key }")
+    }
+    return Effect.map(misuse.effect(expected, rows(ids)), (all) =>
+      Array.from(ManyKeys.iterable("rows", all), (row) => [key(row), row] as const)
+    )
+  }
+  return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
+    // A record names a key that is a number by its text.
+    if (isRecord<A>(values)) {
+      const numbers = ids.flatMap((id) =>
+        typeof id === "number" && Object.hasOwn(values, id) ? [[id, values[id]]] : []
+      )
+      return [...Object.entries(values), ...numbers] as Array<[K, A]>
+    }
+    const pairs = Arr.fromIterable(ManyKeys.iterable("values [key, value]", values))
+    for (const pair of pairs) {
+      if (Array.isArray(pair)) continue
+      throw illegal(
+        `a loader returns pairs [key, value], not ${shown(pair)}; for rows, pass { rows: loader, key: (row) => row.id }`
+      )
+    }
+    return pairs
+  })
+}
+
+const isRecord = <A>(values: unknown): values is { readonly [key: string]: A } =>
+  Predicate.isRecord(values) &&
+  !Predicate.isIterable(values) &&
+  [Object.prototype, null].includes(Object.getPrototypeOf(values))

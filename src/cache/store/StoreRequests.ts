@@ -1,0 +1,47 @@
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Either from "effect/Either"
+import * as Exit from "effect/Exit"
+import type * as Option from "effect/Option"
+import * as Request from "effect/Request"
+import * as RequestResolver from "effect/RequestResolver"
+import type { GhostDBService } from "../../model/GhostDBService.js"
+
+interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
+  readonly _tag: "effect-ghostdb/Get"
+  // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
+  readonly owner: object
+  readonly db: GhostDBService
+  readonly key: K
+}
+
+/** Lookups as requests: those of one traversal are sent to the cluster together, without duplicate keys. */
+export const make = <Self, K, A, E, R>(
+  tag: Context.Tag<Self, GhostDBService>,
+  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, E>>, never, Self | R>
+): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
+  const lookup = Request.tagged<Get<K, A, E>>("effect-ghostdb/Get")
+  const resolver = RequestResolver.makeBatched((lookups: ReadonlyArray<Get<K, A, E>>) =>
+    Effect.flatMap(getMany(lookups.map(({ key }) => key)), (results) =>
+      Effect.forEach(
+        lookups,
+        (lookup) => {
+          const result = results.get(lookup.key)
+          return result === undefined ? Effect.void : Request.complete(lookup, Exit.fromEither(result))
+        },
+        { discard: true }
+      )
+    )
+  )
+  return (key) =>
+    Effect.flatMap(tag, (db) =>
+      Effect.request(
+        lookup({ owner: resolver, db, key }),
+        Effect.contextWith((context: Context.Context<Self | R>) =>
+          RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
+            // Equal for all requests of one traversal, so that they form a batch.
+            .identified("effect-ghostdb/Get", resolver, db)
+        )
+      )
+    )
+}

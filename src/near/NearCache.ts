@@ -1,0 +1,359 @@
+/** A near cache: a bounded cache in this process, in front of `get`. */
+
+import * as Cause from "effect/Cause"
+import type * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Door } from "../backend/Door.js"
+import * as Intent from "../backend/Intent.js"
+import * as ManyKeys from "../backend/ManyKeys.js"
+import * as PerClient from "../backend/PerClient.js"
+import * as Policy from "../backend/Policy.js"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as EntryFormat from "../cache/entry/EntryFormat.js"
+import { GhostDB } from "../GhostDB.js"
+import { unknownOptions } from "../model/GhostDBConfig.js"
+import { complete, type GhostDBService } from "../model/GhostDBService.js"
+import * as JsonCodec from "../model/JsonCodec.js"
+import { logWarnings } from "../model/misuse.js"
+import { illegal } from "../model/shown.js"
+import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as ClientMetrics from "../telemetry/ClientMetrics.js"
+import type { Invalidation, Invalidations, Timed } from "./Channel.js"
+import * as NearEntries from "./NearEntries.js"
+import * as NearReads from "./NearReads.js"
+import { NearRequests } from "./NearRequests.js"
+
+/**
+ * The capacity of a {@link NearCache}, and how long it holds values.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface NearCacheOptions {
+  /** The maximum number of entries; one more evicts the least recently used. 1 or more. */
+  readonly capacity: number
+  /**
+   * The maximum size of all entries in bytes, estimated: 2 for each character, 8 for a number, and 64 for each entry. A
+   * value that exceeds it alone is not held. Default: no limit but `capacity`.
+   */
+  readonly maxBytes?: number | undefined
+  /**
+   * How long a value is held, and so how stale it may be: writes of other processes are not seen earlier. A Duration is
+   * not rounded. An entry is not held beyond its own expiry, if that is known: from the entry (`expiry: "exact"`), from
+   * this process's `put`, or from the `ttl` of the store that reads it.
+   */
+  readonly ttl: Ttl | ShortText
+  /** How long the absence of a value is held. Default: not at all. */
+  readonly absenceTtl?: Ttl | ShortText | undefined
+  /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
+  readonly invalidations?: Invalidations | undefined
+}
+
+/**
+ * {@link NearCacheOptions}, whose channel the layer may make itself.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface NearCacheLayerOptions extends Omit<NearCacheOptions, "invalidations"> {
+  /**
+   * Tells of the writes of other processes: `Invalidations.throughNodes`, `Redis.invalidations(…)`, or a channel of
+   * your own. Default: their writes are seen when the `ttl` ends.
+   */
+  readonly invalidations?: Invalidations | Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> | undefined
+}
+
+/**
+ * The statistics of a near cache.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface NearCacheStats {
+  /** Gets answered from this process. */
+  readonly hits: number
+  /** Gets that went to a node, or waited for one that did. */
+  readonly misses: number
+  /** The number of entries, including expired ones. */
+  readonly size: number
+}
+
+/**
+ * The near cache itself.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface NearCacheService {
+  /** Since the layer was built. */
+  readonly stats: Effect.Effect<NearCacheStats>
+  /** The estimated size of all entries, in bytes: see `maxBytes`. */
+  readonly bytes: Effect.Effect<number>
+  /** Drops all values of this process; the nodes keep theirs. */
+  readonly clear: Effect.Effect<void>
+}
+
+/**
+ * A near cache. Its layer takes a `GhostDB` and gives one whose `get` answers from this process where it can:
+ *
+ * - A value is held after a `get` found it. Concurrent gets of a key share one request. Values are frozen because
+ *   callers share them.
+ * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
+ *   restore them. If a write fails or is interrupted, a node may still carry it out, so the key is not held for twice
+ *   the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
+ * - Locks, and the lookups of callers that wait for one, bypass the near cache.
+ * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
+ *
+ * @example
+ * import { Layer } from "effect"
+ * import { GhostDBLive, NearCache } from "effect-ghostdb"
+ *
+ * const layer = NearCache.layer({ capacity: 10_000, ttl: 2 }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ *
+ * @category layers
+ * @since 0.1.0
+ */
+export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache, NearCacheService>() {
+  /** Invalid options are a defect. */
+  static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
+    return Layer.scopedContext(
+      Effect.gen(function* () {
+        const given = options.invalidations
+        const invalidations = isMade(given) ? given : yield* given
+        const { db, nearCache } = yield* make(yield* GhostDB, yield* Effect.clock, { ...options, invalidations })
+        return Context.make(GhostDB, db).pipe(Context.add(NearCache, nearCache))
+      })
+    )
+  }
+}
+
+const isMade = (channel: NearCacheLayerOptions["invalidations"]): channel is Invalidations | undefined =>
+  !Effect.isEffect(channel)
+
+const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
+  capacity: true,
+  maxBytes: true,
+  ttl: true,
+  absenceTtl: true,
+  invalidations: true
+}
+
+/** The options with times in milliseconds. Throws on an invalid option. */
+const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, ttl }: NearCacheOptions) => {
+  if (!Number.isSafeInteger(capacity) || capacity < 1) {
+    throw illegal(`capacity must be a whole number, 1 or more, not ${capacity}`)
+  }
+  if (!(maxBytes > 0)) throw illegal(`maxBytes must be more than 0, not ${maxBytes}`)
+  return {
+    capacity,
+    maxBytes,
+    lifetime: Ttl.toMillis(ttl),
+    absenceLifetime: absenceTtl === undefined ? 0 : Ttl.toMillis(absenceTtl)
+  }
+}
+
+/** The entries of this process, the requests that load them, and the counters. */
+const makeTier = (parent: Door, clock: Clock.Clock, options: NearCacheOptions) => {
+  const settings = resolve(options)
+  const entries = NearEntries.make(settings, () => Fibers.now(clock))
+  const { deadline, isolatesCallers, registry } = parent.shared
+  let hits = 0
+  let misses = 0
+  /** Whether others' writes are told. */
+  let isTold = true
+
+  const requests = new NearRequests({
+    fork: (work, onEnd) => PerClient.fork(parent, work, onEnd),
+    isolatesCallers,
+    hold: (key, value, holdFor) => {
+      if (!isTold) return
+      if (Option.isSome(value)) {
+        JsonCodec.freeze(value.value)
+        const rest = EntryFormat.expiryOf(value.value) - clock.unsafeCurrentTimeMillis()
+        entries.hold(key, value, Math.min(settings.lifetime, holdFor, rest))
+      } else if (ReservedKeys.isStamp(key)) entries.hold(key, value, settings.lifetime)
+      // Without its fence, which does not hold for a load that begins later.
+      else entries.hold(key, Option.none(), settings.absenceLifetime)
+    }
+  })
+  const drop = (key: string) => {
+    requests.write(key)
+    entries.drop(key)
+  }
+  const dropAll = () => {
+    requests.writeAll()
+    entries.clear()
+  }
+  /** While others' writes are not told, nothing is held. */
+  const setTold = (told: boolean) => {
+    isTold = told
+    dropAll()
+  }
+  const nearCache: NearCacheService = {
+    stats: Effect.sync(() => ({ hits, misses, size: entries.size })),
+    bytes: Effect.sync(() => entries.bytes),
+    clear: Effect.sync(dropAll)
+  }
+  return {
+    nearCache,
+    requests,
+    drop,
+    dropAll,
+    setTold,
+    answerUntil: entries.answerUntil,
+    find: (key: string) => {
+      const found = entries.find(key)
+      if (found !== undefined) {
+        hits++
+        ClientMetrics.nearCacheHits.unsafeUpdate(1, registry)
+      }
+      return found
+    },
+    missed: (count: number) => {
+      // The reply to an earlier request may be from before a write.
+      if (!isTold) requests.writeAll()
+      misses += count
+      ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
+      return misses
+    },
+    /** A write has ended. Without a result, a node may still carry it out. */
+    written: (key: string, result: unknown, ttl: Ttl | undefined) => {
+      drop(key)
+      if (result === undefined) entries.distrust(key, 2 * deadline)
+      // A write that was not stored leaves the existing entry and its expiry unchanged.
+      else if (result !== "NOT_STORED") entries.willLive(key, millisOf(ttl))
+    }
+  }
+}
+
+const make = Effect.fnUntraced(function* (db: GhostDBService, clock: Clock.Clock, options: NearCacheOptions) {
+  const parent = PerClient.of(db)
+  const tier = makeTier(parent, clock, options)
+  yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
+  const forkWrite = yield* BackgroundWrites.make((write) => PerClient.fork(parent, write))
+  const invalidations = yield* connect(options.invalidations, forkWrite, tier)
+
+  const many = ManyKeys.of(db)
+  const data = Policy.apply(() => ({ db: complete(db), many }), "writes", writing(tier.written, invalidations.keys))
+  const getOne = NearReads.make(ManyKeys.oneByOne(db), tier)
+  const near = Policy.decorate(
+    db,
+    { ...parent, isNear: true },
+    {
+      db: {
+        ...data.db,
+        get: (key) =>
+          Effect.flatMap(Intent.current, ({ fresh }) => {
+            const found = fresh === true || !NearReads.isNear(key) ? undefined : tier.find(key)
+            return found === undefined ? ManyKeys.only(getOne([key])) : Effect.succeed(found)
+          })
+      },
+      many: { ...data.many, get: NearReads.make(many, tier) }
+    },
+    {
+      flush: Effect.onExit(db.flush, () => {
+        tier.dropAll()
+        return invalidations.all
+      })
+    }
+  )
+  return { db: near, nearCache: tier.nearCache }
+})
+
+/** After a write, drops the old values and detaches gets that may have been answered before it. */
+const writing = (
+  written: (key: string, result: unknown, ttl: Ttl | undefined) => void,
+  publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
+): Policy.Policy => ({
+  one: (_, { key, ttl }, run) =>
+    Effect.onExit(run(), (exit) => {
+      written(key, Exit.isSuccess(exit) ? exit.value : undefined, ttl)
+      return publish([key])
+    }),
+  many: (_, targets, run) =>
+    Effect.onExit(run(), (exit) => {
+      const keys: Array<string> = []
+      for (const [at, { key, ttl }] of targets.entries()) {
+        // The client refuses invalid keys of untyped code.
+        if (typeof key !== "string") continue
+        const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
+        written(key, result && Either.getOrUndefined(result), ttl)
+        keys.push(key)
+      }
+      return publish(keys)
+    })
+})
+
+/** The client rejects an invalid TTL. */
+const millisOf = (ttl: Ttl | ShortText | undefined): number => {
+  try {
+    return Ttl.toMillis(ttl ?? Ttl.forever)
+  } catch {
+    return Infinity
+  }
+}
+
+/** Drops the keys that other processes have written, and publishes this process's writes. */
+const connect = (
+  invalidations: Invalidations | undefined,
+  forkWrite: BackgroundWrites.ForkWrite,
+  { answerUntil, drop, setTold }: ReturnType<typeof makeTier>
+): Effect.Effect<
+  { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
+  never,
+  Scope.Scope
+> => {
+  if (invalidations === undefined) return Effect.succeed({ keys: () => Effect.void, all: Effect.void })
+  const from = crypto.randomUUID()
+  const receive = (invalidation: Timed) => {
+    if (invalidation.until !== undefined) answerUntil(invalidation.until)
+    if (invalidation.from === from) return
+    switch (invalidation._tag) {
+      case "Keys":
+        return invalidation.keys.forEach(drop)
+      case "Tags":
+        return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
+      case "All":
+        return setTold(invalidation.silent !== true)
+    }
+  }
+  const publish = (invalidation: Invalidation): Effect.Effect<void> => {
+    const published = invalidations.publish({ ...invalidation, from })
+    if (invalidations.isImmediate === true) return published
+    return forkWrite(Intent.without(Effect.ignoreLogged(Effect.sandbox(published))))
+  }
+  return Effect.as(
+    Stream.runForEach(invalidations.stream, (invalidation) => Effect.sync(() => receive(invalidation))).pipe(
+      Effect.tapErrorCause((cause) => {
+        if (Cause.isInterruptedOnly(cause)) return Effect.void
+        setTold(false)
+        return Effect.logWarning(
+          "GhostDB: a near cache holds nothing, since its invalidations have ended in a defect",
+          cause
+        )
+      }),
+      Fibers.forkScoped
+    ),
+    {
+      keys: (written: ReadonlyArray<string>) => {
+        const shared = written.filter((key) => !ReservedKeys.isVolatile(key))
+        const tags = shared.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
+        const keys = shared.filter((key) => ReservedKeys.tagOf(key) === undefined)
+        return Effect.zipRight(
+          keys.length === 0 ? Effect.void : publish({ _tag: "Keys", keys }),
+          tags.length === 0 ? Effect.void : publish({ _tag: "Tags", tags })
+        )
+      },
+      all: publish({ _tag: "All" })
+    }
+  )
+}
