@@ -1,13 +1,15 @@
 /** Runs once before all tests: puts their temporary files into one folder, which is removed after the run. */
-import { mkdtempSync, rmSync } from "node:fs"
+import { chmodSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { isInstalled } from "./redis/programs.js"
 import { share } from "./redis/shared.js"
+import * as Postgres from "./support/postgres.js"
 import { hasBash, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
 
 const missing = Object.entries({
   "Redis 7 or newer (redis-server, redis-cli)": isInstalled,
+  PostgreSQL: Postgres.isInstalled,
   bash: hasBash,
   mkfifo: hasMkfifo,
   // No program makes up for another system.
@@ -17,6 +19,8 @@ const missing = Object.entries({
 export default (): (() => Promise<void>) => {
   const before = process.env.TMPDIR
   const folder = mkdtempSync(join(tmpdir(), "ghostdb-tests-"))
+  // When root runs the tests, PostgreSQL runs as another user, who must be able to reach its own folder in this one.
+  chmodSync(folder, 0o711)
   process.env.TMPDIR = folder
   const endServers = share()
   return async () => {

@@ -1,0 +1,99 @@
+/** Throw-away PostgreSQL servers on loopback. A test that needs one is skipped unless `isInstalled` holds. */
+import { execFile, spawn } from "node:child_process"
+import { once } from "node:events"
+import { chownSync, existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from "node:fs"
+import * as Net from "node:net"
+import { tmpdir } from "node:os"
+import { delimiter, dirname, join } from "node:path"
+import { promisify } from "node:util"
+import { Effect, type Scope } from "effect"
+import { listening } from "./listening.js"
+
+/** Debian keeps the server's programs off the PATH, in a folder for each version. The newest comes first. */
+const debian = "/usr/lib/postgresql"
+const ofDebian = (existsSync(debian) ? readdirSync(debian) : [])
+  .sort((one, other) => Number(other) - Number(one))
+  .map((version) => join(debian, version, "bin"))
+
+const onPath = (process.env.PATH ?? "").split(delimiter)
+
+/**
+ * The folder of the server's programs. Debian's folders count only if its wrapper `pg_ctlcluster` is on the PATH, so that a
+ * PATH with nothing but Node.js hides PostgreSQL as it hides Redis.
+ */
+const programs = [...onPath, ...(onPath.some((folder) => existsSync(join(folder, "pg_ctlcluster"))) ? ofDebian : [])]
+  .map((folder) => join(folder, "initdb"))
+  .filter((file) => existsSync(file))
+  .map((file) => dirname(realpathSync(file)))
+  .find((folder) => ["postgres", "pg_basebackup"].every((program) => existsSync(join(folder, program))))
+
+/** Whether the machine has PostgreSQL's server. */
+export const isInstalled = programs !== undefined
+
+/** PostgreSQL refuses to run as root, so root runs it as `nobody`. */
+const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined
+
+const pathOf = (program: string) => join(programs ?? "", program)
+
+const run = (cwd: string, program: string, ...args: ReadonlyArray<string>) =>
+  Effect.promise(() => promisify(execFile)(pathOf(program), args, { cwd, ...user }))
+
+const temporaryFolder = Effect.acquireRelease(
+  Effect.sync(() => {
+    const folder = mkdtempSync(join(tmpdir(), "postgres-"))
+    if (user !== undefined) chownSync(folder, user.uid, user.gid)
+    return folder
+  }),
+  (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
+)
+
+const freePort = Effect.scoped(Effect.suspend(() => listening(Net.createServer(), "127.0.0.1", () => {})))
+
+/** A running server. Its user `postgres` needs no password. */
+export interface Server {
+  readonly port: number
+  readonly url: string
+}
+
+/** Serves the folder `data` until the scope closes. */
+const serve = (cwd: string, settings: Readonly<Record<string, string>>) =>
+  Effect.gen(function* () {
+    const port = yield* freePort
+    const all = { port, listen_addresses: "127.0.0.1", unix_socket_directories: "", fsync: "off", ...settings }
+    const args = ["-D", "data", ...Object.entries(all).flatMap(([name, value]) => ["-c", `${name}=${value}`])]
+    const child = yield* Effect.acquireRelease(
+      Effect.sync(() => spawn(pathOf("postgres"), args, { cwd, stdio: ["ignore", "ignore", "pipe"], ...user })),
+      // SIGQUIT is the immediate shutdown, which also ends the server's own children.
+      (child) => Effect.promise(async () => child.kill("SIGQUIT") && (await once(child, "exit")))
+    )
+    yield* Effect.async<void, Error>((resume) => {
+      let log = ""
+      const read = (chunk: Buffer) => {
+        log += chunk
+        if (!/ready to accept (read.only )?connections/.test(log)) return
+        child.stderr.off("data", read).resume()
+        resume(Effect.void)
+      }
+      child.stderr.on("data", read)
+      child.once("close", () => resume(Effect.fail(new Error(`PostgreSQL has ended: ${log}`))))
+    })
+    return { port, url: `postgres://postgres@127.0.0.1:${port}/postgres` }
+    // Another test may have taken the port before the server did.
+  }).pipe(Effect.retry({ times: 2 }), Effect.orDie)
+
+/** Starts a server with an empty database, which ends with the scope. `settings` are those of postgresql.conf. */
+export const start = (settings: Readonly<Record<string, string>> = {}): Effect.Effect<Server, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const folder = yield* temporaryFolder
+    yield* run(folder, "initdb", "-D", "data", "-U", "postgres", "--auth=trust", "--no-sync", "--no-locale", "-EUTF8")
+    return yield* serve(folder, settings)
+  })
+
+/** Starts a streaming replica that applies each commit `lag` milliseconds late. */
+export const replicaOf = (primary: Server, lag = 0): Effect.Effect<Server, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const folder = yield* temporaryFolder
+    const how = ["--write-recovery-conf", "--checkpoint=fast", "--no-sync"]
+    yield* run(folder, "pg_basebackup", "-D", "data", "-d", primary.url, ...how)
+    return yield* serve(folder, { recovery_min_apply_delay: `${lag}ms` })
+  })
