@@ -16,6 +16,8 @@ const effect = "4.1.0"
 const dependencies: Readonly<Record<string, string>> = {
   effect,
   "@effect/platform-node": effect,
+  // The driver has no version 4.1.0, and its later ones ask for a later Effect.
+  "@effect/sql-pg": "4.0.6",
   ...Object.fromEntries(
     ["@types/node", "@typescript/native-preview", "esbuild", "fast-check", "tsx", "typescript", "vitest"].map(
       (name) => [name, installed(name)]

@@ -12,7 +12,8 @@ export const barrels: ReadonlySet<string> = new Set([
   "effect",
   "@effect/platform",
   "@effect/platform-node",
-  "@effect/experimental"
+  "@effect/experimental",
+  "@effect/sql"
 ])
 
 /** Whether a module of Effect 4 is imported from a barrel if the file did so before. Some modules are in no barrel. */
@@ -45,7 +46,8 @@ export const modules: Names = {
     "HttpServerResponse"
   ]),
   ...moved("@effect/platform", "effect/persistence", ["KeyValueStore"]),
-  ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"])
+  ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"]),
+  ...moved("@effect/sql", "effect/sql", ["SqlClient", "SqlError", "SqlSchema"])
 }
 
 /** Modules that tests replace by their own. */
