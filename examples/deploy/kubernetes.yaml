@@ -4,7 +4,7 @@
 #   kubectl --namespace cache create secret generic ghostdb --from-literal=token=$(openssl rand -hex 24)
 #   sed s/NAMESPACE/cache/ examples/deploy/kubernetes.yaml | kubectl apply --filename -
 #
-# To change the token, see "Changing the token" in examples/production.md. Pods see a changed secret after about a minute; then, for each:
+# To change the token, see "Changing the token" in examples/guide/security.md. Pods see a changed secret after about a minute; then, for each:
 #
 #   kubectl --namespace cache exec ghostdb-0 -- sh -c 'kill -HUP 1'
 apiVersion: v1

@@ -51,7 +51,7 @@ const freeze = (self: ClusterState.ClusterState) => {
   return Object.freeze(self)
 }
 
-// The model: the rules of src/cluster/README.md in their simplest form, each over the whole list of nodes
+// The model: the rules of examples/guide/outages.md in their simplest form, each over the whole list of nodes
 
 interface Entry {
   readonly node: string

@@ -41,7 +41,7 @@ describe("the files in examples/deploy", () => {
       const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S+\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
       const { nodes } = yield* NodesFile.parse("gdb.conf", text)
       expect(nodes).toEqual([0, 1, 2].map((i) => `ghostdb-${i}.ghostdb.NAMESPACE`))
-      expect(read("examples/production.md")).toContain(`\`${nodes[0]}\``)
+      expect(read("examples/guide/running-nodes.md")).toContain(`\`${nodes[0]}\``)
     })
   )
 })

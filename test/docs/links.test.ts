@@ -25,11 +25,11 @@ const anchors = (file: string) =>
       .replace(/\s/g, "-")
   )
 
-describe("the manual", () => {
+describe("the guide", () => {
   it("has each page one click from the README", () => {
     assert.deepStrictEqual(
-      published().filter((file) => !text("README.md").includes(`](${file})`)),
-      ["README.md"]
+      published().filter((file) => file.startsWith("examples") && !text("README.md").includes(`](${file})`)),
+      []
     )
   })
 })
@@ -67,8 +67,7 @@ describe("the documents", () => {
 
   for (const file of published()) {
     it(`${file}: its links lead to published files`, () => {
-      // Images are not published: the package would be twice as large.
-      for (const [, link = ""] of text(file).matchAll(/(?<!!\[[^\]]*)\]\(([^)\s#]+)[^)]*\)/g)) {
+      for (const [, link = ""] of text(file).matchAll(/\]\(([^)\s#]+)[^)]*\)/g)) {
         if (/^https?:/.test(link)) continue
         const target = join(dirname(file), link)
         assert.match(target, /^(src|examples)\/|^[A-Z]+\.md$/, link)

@@ -30,7 +30,7 @@ const categories = [
   "symbols"
 ]
 
-const pageOf = (room: string, name = "README.md") => readFileSync(join(root, "src", room, name), "utf8")
+const pageOf = (name: string) => readFileSync(join(root, "examples/guide", `${name}.md`), "utf8")
 
 /** The commands on a key. The compiler asks for those that are new, here and below. */
 const onKeys: Readonly<Record<keyof DataCommands, true>> = { get: true, put: true, add: true, delete: true }
@@ -47,7 +47,7 @@ it("each command is a static of GhostDB and a function of its module, and on the
     getWatchdogMetrics: true,
     topology: true
   }
-  const page = pageOf("model")
+  const page = pageOf("client")
   for (const name of Object.keys({ ...onKeys, ...commands })) {
     assert.property(statics, name)
     assert.property(ofModule, name)
@@ -62,13 +62,13 @@ it.effect("each command of `ghostdb` is in its help, its completions and its pag
     for (const name of [...Object.keys(onKeys), ...definitions.map(({ name }) => name)]) {
       assert.match(help.stdout, new RegExp(`^ +${name}\\b`, "m"))
       assert.match(completions.stdout, new RegExp(`\\b${name}\\b`))
-      assert.match(pageOf("cli"), new RegExp(`^\\| \`${name}\\b`, "m"))
+      assert.match(pageOf("command"), new RegExp(`^\\| \`${name}\\b`, "m"))
     }
   })
 )
 
 it("the page of options has a row for each option of the client", () => {
-  const page = pageOf("model", "options.md")
+  const page = pageOf("options")
   const missing = Object.keys(GhostDBConfig.defaults).filter((name) => !page.includes(`\n| \`${name}\` `))
   assert.deepStrictEqual(missing, [])
 })
@@ -80,7 +80,7 @@ it("the page of options has a row for each option of a store", () => {
   )
   assert.includeMembers(names, ["prefix", "ttl", "staleFor"])
   assert.deepStrictEqual(
-    names.filter((name) => !pageOf("model", "options.md").includes(`\n| \`${name}\` `)),
+    names.filter((name) => !pageOf("options").includes(`\n| \`${name}\` `)),
     []
   )
 })
@@ -90,7 +90,7 @@ it.effect("the page of the node names each option of `ghostdb serve`", () =>
     const flags = [...stdout.matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, flag]) => flag)
     const ofEachCommand = ["--log-level", "--wizard"]
     assert.deepStrictEqual(
-      flags.filter((flag) => !pageOf("server").includes(`\`${flag}\``)),
+      flags.filter((flag) => !pageOf("running-nodes").includes(`\`${flag}\``)),
       ofEachCommand
     )
   })

@@ -75,7 +75,7 @@ install()
 const surface = Surface.make(target)
 const problems = [...files, "README.md", "CHANGELOG.md"].flatMap((file) => translate(file, surface))
 cpSync(replacing, target, { recursive: true })
-for (const file of ["LICENSE", "tsconfig.build.json", "src/cli/README.md"]) cpSync(join(root, file), join(target, file))
+for (const file of ["LICENSE", "tsconfig.build.json"]) cpSync(join(root, file), join(target, file))
 // The tests use their own versions of the functions of @effect/vitest.
 const vitest = {
   "@effect/vitest": "test/support/EffectVitest.ts",

@@ -2,7 +2,7 @@
 import { mainVersion, manifest } from "./manifest.js"
 
 /** The page that compares the editions, and is the same in both. */
-export const onBothEditions = "examples/effect4.md"
+export const onBothEditions = "examples/guide/effect4.md"
 
 /** By file. Each text must be there. */
 const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | RegExp, replacement: string]>>> = {
@@ -16,8 +16,8 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     ["Effect 3.17.1 or a later 3.x; [another is for Effect 4]", "Effect 4.1 or a later 4.x; [another is for Effect 3]"]
   ],
   "CHANGELOG.md": [[`## ${mainVersion} `, `## ${manifest.version} `]],
-  "examples/testing.md": [["@effect/vitest@0 vitest", "@effect/vitest@4 vitest@5"]],
-  "examples/troubleshooting.md": [
+  "examples/guide/testing.md": [["@effect/vitest@0 vitest", "@effect/vitest@4 vitest@5"]],
+  "examples/guide/errors.md": [
     ["install-effect@3", "install-effect@4"],
     [/^### `Cannot find package '@effect\/cluster'`.*?(?=^## )/ms, ""]
   ],
@@ -26,11 +26,12 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     ["install-effect@3", "install-effect@4"],
     ["if Effect 3 is", "if Effect 4 is"]
   ],
-  "src/adapters/README.md": [
-    [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."],
-    ["`layerResult`", "`layerGhostDB`"]
+  "examples/guide/rate-limits.md": [
+    [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."]
   ],
-  "src/transport/README.md": [
+  "examples/guide/adapters.md": [["`layerResult`", "`layerGhostDB`"]],
+  "examples/guide/running-nodes.md": [["effect-ghostdb@0", "effect-ghostdb@1"]],
+  "examples/guide/runtimes.md": [
     [" This needs Effect 3.20.", ""],
     [
       /(?<=^## Tested\n\n).*/ms,

@@ -16,7 +16,7 @@ export interface Place {
   readonly cache: Cache
   /** One trouble, from its beginning to its end. */
   readonly trouble?: Effect.Effect<unknown>
-  /** Whether an old read is within a bound that `src/cache/README.md` states. */
+  /** Whether an old read is within a bound that `examples/guide/consistency.md` states. */
   readonly excuses?: (old: Old) => boolean
 }
 
