@@ -37,7 +37,7 @@ interface Namespace {
 const isRewritten = (module: string) =>
   module !== "effect-ghostdb" &&
   !module.startsWith("effect-ghostdb/") &&
-  /^(effect|@effect\/(platform|platform-node|experimental))(\/|$)/.test(module)
+  /^(effect|@effect\/(platform|platform-node|experimental|sql))(\/|$)/.test(module)
 
 /** The table's own entry for a name. */
 const of = <A>(table: Readonly<Record<string, A>>, name: string): A | undefined =>

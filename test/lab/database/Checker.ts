@@ -1,0 +1,113 @@
+/** Sets up the tables and a cache, starts the workers, and collects what they report. */
+import { fork } from "node:child_process"
+import { SqlClient } from "@effect/sql"
+import { PgClient } from "@effect/sql-pg"
+import { Context, Effect, Layer, Redacted } from "effect"
+import { NodeServer } from "effect-ghostdb"
+import * as RedisServers from "../../redis/servers.js"
+import type * as Postgres from "../../support/postgres.js"
+import { type Assignment, type Event, now, type Row } from "./events.js"
+import { judge } from "./judge.js"
+import { modes, rowsOf } from "./modes.js"
+
+export interface Settings {
+  readonly mode: string
+  readonly cache: "nodes" | "redis"
+  readonly seed: number
+  readonly processes: number
+  /** The checker replaces the schema `public` of this server. */
+  readonly postgres: Postgres.Server
+  /** The file of `worker.ts`, or of its bundle. */
+  readonly worker: string
+}
+
+/** A trigger lists each version in the transaction that writes it, so the list has exactly what was committed. */
+const schemaOf = (rows: number) => [
+  "drop schema public cascade",
+  "create schema public",
+  "create table checker_rows (id int primary key, version int, token text)",
+  "create table checker_commits (id int, version int, token text)",
+  `create function checker_list() returns trigger language plpgsql as
+    'begin insert into checker_commits values (new.*); return null; end'`,
+  "create trigger list after insert or update on checker_rows for each row execute function checker_list()",
+  `insert into checker_rows select id, 0, 'first ' || id from generate_series(0, ${rows - 1}) id`
+]
+
+const caches = {
+  nodes: Effect.map(
+    Effect.forEach([1, 2, 3], () => Effect.orDie(NodeServer.make({ port: 0 }))),
+    (nodes): Assignment["cache"] => ({ nodes: nodes.map(({ address }) => address) })
+  ),
+  redis: Effect.map(
+    Effect.flatMap(RedisServers.freePort, (port) => RedisServers.start(port)),
+    ({ port }): Assignment["cache"] => ({ redis: `redis://127.0.0.1:${port}` })
+  )
+}
+
+/** Notes each version when it appears in the table: a writer that was killed, or is another program, reports nothing. */
+const watchCommits = (sql: SqlClient.SqlClient, note: (event: Event) => void) => {
+  const seen = new Map<number, string>()
+  return Effect.gen(function* () {
+    for (const { id, token } of yield* sql<Row>`select * from checker_rows`) {
+      if (seen.get(id) !== token) note({ kind: "ended", at: now(), token })
+      seen.set(id, token)
+    }
+    yield* Effect.sleep(50)
+  }).pipe(Effect.forever)
+}
+
+/** Runs a mode until the scope closes. `verdict` judges all that has happened so far, and dies if a part of the run has failed. */
+export const start = (settings: Settings) =>
+  Effect.gen(function* () {
+    const mode = modes[settings.mode]!
+    const databaseUrl = settings.postgres.url
+    const sql = Context.get(
+      yield* Layer.build(PgClient.layer({ url: Redacted.make(databaseUrl) })),
+      SqlClient.SqlClient
+    )
+    for (const statement of schemaOf(rowsOf(mode))) yield* sql.unsafe(statement)
+    const cache = yield* caches[settings.cache]
+
+    const events: Array<Event> = []
+    const note = (event: Event) => void events.push(event)
+    let failure: unknown
+    let started = 0
+    const startWorker = (changes: Partial<Assignment>) =>
+      Effect.gen(function* () {
+        const seed = settings.seed * 1000 + started++
+        const usual = { mode: settings.mode, seed, databaseUrl, cache }
+        const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }
+        const child = yield* Effect.acquireRelease(
+          Effect.sync(() => fork(settings.worker, [JSON.stringify(assignment)])),
+          (child) => Effect.sync(() => child.kill("SIGKILL"))
+        )
+        yield* Effect.async<void>((resume) => {
+          child.on("message", (some: ReadonlyArray<Event>) => some.forEach(note))
+          child.once("message", () => resume(Effect.void))
+          child.once("exit", (code) => {
+            if (!child.killed) failure = new Error(`a worker has ended with ${code}`)
+            resume(Effect.void)
+          })
+        })
+      })
+    const inBackground = <R>(work: Effect.Effect<unknown, unknown, R>) =>
+      Effect.forkScoped(
+        Effect.catchAll(work, (error) =>
+          Effect.sync(() => {
+            failure = error
+          })
+        )
+      )
+
+    const workers = Array.from({ length: settings.processes }, () => startWorker({}))
+    yield* Effect.all(workers, { concurrency: "unbounded" })
+    if (mode.grace !== undefined) yield* inBackground(watchCommits(sql, note))
+    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, startWorker }))
+
+    const verdict = Effect.gen(function* () {
+      if (failure !== undefined) return yield* Effect.die(failure)
+      const soFar = events.slice()
+      return judge(soFar, yield* sql<Row>`select * from checker_commits`, mode.grace)
+    })
+    return { verdict }
+  })

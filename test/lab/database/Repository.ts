@@ -1,0 +1,54 @@
+/** The code of a service that keeps its rows in PostgreSQL and reads them through a store. */
+import { SqlClient } from "@effect/sql"
+import { Effect, Schema } from "effect"
+import { GhostDB } from "effect-ghostdb"
+import { type Event, Row } from "./events.js"
+
+export interface Options {
+  /** Whether entries have tags, and half of the reads use `getOrElseMany`. */
+  readonly hasTags?: boolean
+  /** Whether entries are soon stale and loads are slow, so that loads run in the background. */
+  readonly reloads?: boolean
+}
+
+/** `below` returns a seeded random integer below its argument. */
+export const make = (options: Options, below: (limit: number) => number, note: (event: Event) => Effect.Effect<void>) =>
+  Effect.gen(function* () {
+    const sql = yield* SqlClient.SqlClient
+    const store = yield* GhostDB.forSchema(Row, {
+      prefix: "row:",
+      key: Schema.Number,
+      expiry: "exact",
+      ...(options.reloads ? { ttl: "100 millis", staleFor: "1 hour" } : { ttl: "1 hour" }),
+      ...(options.hasTags && { tags: (_: Row, id: number) => [`row:${id}`] })
+    }).bound
+
+    const pause = (most: number) => Effect.suspend(() => Effect.sleep(below(most + 1)))
+    const select = (id: number) => Effect.map(sql<Row>`select * from checker_rows where id = ${id}`, ([row]) => row!)
+    const update = (id: number, token: string) =>
+      Effect.map(
+        sql<Row>`update checker_rows set version = version + 1, token = ${token} where id = ${id} returning *`,
+        ([row]) => row!
+      )
+    const load = (id: number) =>
+      Effect.gen(function* () {
+        yield* note({ kind: "load" })
+        if (options.reloads) yield* pause(30)
+        return yield* select(id)
+      })
+    const loader = { rows: (ids: ReadonlyArray<number>) => Effect.forEach(ids, load), key: (row: Row) => row.id }
+    const byId = (id: number) =>
+      Effect.suspend(() =>
+        options.hasTags && below(2) === 0
+          ? Effect.map(store.getOrElseMany([id], loader), (rows) => rows.get(id)!)
+          : store.getOrElse(id, load(id))
+      )
+    const save = (id: number, token: string) => Effect.tap(update(id, token), () => store.delete(id))
+    /** Reads a row through the store, in a transaction that must get `own`. */
+    const expect = (own: Row) =>
+      Effect.flatMap(byId(own.id), ({ token }) => note({ kind: "inside", isRight: token === own.token }))
+
+    return { sql, store, below, pause, select, update, load, byId, save, expect }
+  })
+
+export type Repository = Effect.Effect.Success<ReturnType<typeof make>>

@@ -1,0 +1,31 @@
+/** What the checker and its workers tell each other. */
+import { Schema } from "effect"
+
+/** Each write raises a row's version and gives it a token that no other write has. */
+export const Row = Schema.Struct({ id: Schema.Number, version: Schema.Number, token: Schema.String })
+export type Row = typeof Row.Type
+
+/** What a worker is started with, as JSON in its first argument. */
+export interface Assignment {
+  readonly mode: string
+  readonly seed: number
+  readonly databaseUrl: string
+  readonly cache: { readonly nodes: ReadonlyArray<string> } | { readonly redis: string }
+  /** How many fibers read, and how many write. */
+  readonly readers: number
+  readonly writers: number
+}
+
+export type Event =
+  /** A read outside any transaction. */
+  | { readonly kind: "read"; readonly began: number; readonly row: Row }
+  /** A read in a transaction, which knows what it must get. */
+  | { readonly kind: "inside"; readonly isRight: boolean }
+  /** The write with this token is over, and may or may not have committed. */
+  | { readonly kind: "ended"; readonly at: number; readonly token: string }
+  | { readonly kind: "load" }
+  /** An operation has failed, or the package has logged something. */
+  | { readonly kind: "trouble"; readonly what: string }
+
+/** Milliseconds of a clock that all processes of a machine share. */
+export const now = (): number => Number(process.hrtime.bigint()) / 1e6

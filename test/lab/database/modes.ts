@@ -1,0 +1,146 @@
+/** The workloads. Readers are the same in all of them; a mode says what the writers do, and what happens meanwhile. */
+import type { SqlClient } from "@effect/sql"
+import { Effect, Option, type Scope } from "effect"
+import type { Assignment, Event, Row } from "./events.js"
+import type { Options, Repository } from "./Repository.js"
+
+/** What a writer does to one row. If it changes the row, it gives it this token. */
+export type Write = (id: number, token: string) => Effect.Effect<unknown, unknown>
+
+/** What the checker's own process can do while the workers run. */
+export interface Scene {
+  readonly sql: SqlClient.SqlClient
+  readonly note: (event: Event) => void
+  /** Starts a further worker, which is killed when the scope closes. */
+  readonly startWorker: (changes: Partial<Assignment>) => Effect.Effect<void, never, Scope.Scope>
+}
+
+export interface Mode extends Options {
+  readonly about: string
+  /** Called once in each worker. */
+  readonly write: (repository: Repository) => Write
+  /** The number of rows. Few rows provoke races; with many, an old entry stays until a reader notices it. */
+  readonly rows?: number
+  /**
+   * For modes in which no writer can remove an entry in time: for how many milliseconds after a commit an old value is
+   * counted as late rather than wrong.
+   */
+  readonly grace?: number
+  /** Runs in the checker's own process, from the start of the workers until the end. */
+  readonly disturb?: (scene: Scene) => Effect.Effect<unknown, unknown, Scope.Scope>
+}
+
+export const rowsOf = (mode: Mode): number => mode.rows ?? 24
+
+type Writer = Mode["write"]
+
+/** Chooses one of the writers for each write. */
+const anyOf =
+  (...writers: ReadonlyArray<Writer>): Writer =>
+  (repository) => {
+    const writes = writers.map((writer) => writer(repository))
+    return (id, token) => writes[repository.below(writes.length)]!(id, token)
+  }
+
+const rolledBack = <A, E>({ pause, sql }: Repository, body: Effect.Effect<A, E>) =>
+  sql.withTransaction(Effect.all([body, pause(8), Effect.fail("undo" as const)])).pipe(
+    Effect.catchIf(
+      (error) => error === "undo",
+      () => Effect.void
+    )
+  )
+
+/** A transaction that goes on for a while after its write, and then reads what it has written. */
+const readingBack = <E>({ expect, pause, sql }: Repository, write: Effect.Effect<Row, E>) =>
+  sql.withTransaction(Effect.flatMap(write, (row) => Effect.zipRight(pause(8), expect(row))))
+
+const plain: Writer = ({ save }) => save
+
+export const committed: Writer = (repository) => (id, token) =>
+  repository.sql.withTransaction(repository.save(id, token))
+
+const inCaller: Writer = (repository) => (id, token) => readingBack(repository, repository.save(id, token))
+
+const loadThenRollback: Writer = (repository) => (id, token) =>
+  rolledBack(repository, Effect.flatMap(repository.save(id, token), repository.expect))
+
+const inSavepoint: Writer = (repository) => (id, token) =>
+  repository.sql.withTransaction(loadThenRollback(repository)(id, token))
+
+const putThenRollback: Writer = (repository) => (id, token) =>
+  rolledBack(
+    repository,
+    Effect.flatMap(repository.update(id, token), (row) => repository.store.put(id, row))
+  )
+
+const underSnapshot: Writer =
+  ({ expect, pause, select, sql }) =>
+  (id) =>
+    Effect.gen(function* () {
+      yield* sql`set transaction isolation level repeatable read`
+      const own = yield* select(id)
+      yield* pause(40)
+      yield* expect(own)
+    }).pipe(sql.withTransaction)
+
+/** With so large a `refreshAhead`, each hit would start a load in the background. */
+const reloading: Writer =
+  ({ load, sql, store }) =>
+  (id) =>
+    sql.withTransaction(store.getOrElse(id, load(id), { refreshAhead: 1e12 }))
+
+/** Leaves uncommitted rows on a connection for a while, where a load that has kept that connection would find them. */
+const uncommitted: Writer = (repository) => (id, token) =>
+  rolledBack(
+    repository,
+    repository.sql`update checker_rows set version = version + 1, token = ${token}
+      where id in (select id from checker_rows where id % 4 = ${id % 4} order by id for update)`
+  )
+
+/** The timeout settles where half of the writes exceed it, however fast the machine is. */
+const withTimeout: Writer = (repository) => {
+  let millis = 10
+  return (id, token) =>
+    Effect.map(Effect.timeoutOption(committed(repository)(id, token), millis), (result) => {
+      millis *= Option.isSome(result) ? 0.8 : 1.25
+    })
+}
+
+const byTag: Writer = (repository) => (id, token) =>
+  readingBack(
+    repository,
+    Effect.tap(repository.update(id, token), () => repository.store.expireTags([`row:${id}`]))
+  )
+
+export const modes: Readonly<Record<string, Mode>> = {
+  control: { about: "an update and then a delete, without transactions", write: plain },
+  caller: { about: "the same inside a caller's transaction", write: inCaller },
+  rollback: { about: "a transaction writes, loads, and rolls back", write: anyOf(loadThenRollback, plain) },
+  savepoint: { about: "the same in a nested transaction", write: anyOf(inSavepoint, plain) },
+  put: { about: "a transaction writes, puts, and rolls back", write: anyOf(putThenRollback, plain) },
+  snapshot: { about: "transactions read under REPEATABLE READ while others write", write: anyOf(underSnapshot, plain) },
+  background: {
+    about: "transactions read entries that are due for a reload, while others write and roll back",
+    write: anyOf(reloading, reloading, uncommitted, plain),
+    reloads: true
+  },
+  interrupt: { about: "transactions time out, some of them during the commit", write: withTimeout },
+  tags: { about: "as caller, with expireTags and getOrElseMany", write: byTag, hasTags: true },
+  mixed: {
+    about: "all of the above",
+    write: anyOf(
+      plain,
+      inCaller,
+      loadThenRollback,
+      inSavepoint,
+      putThenRollback,
+      underSnapshot,
+      reloading,
+      uncommitted,
+      withTimeout,
+      byTag
+    ),
+    hasTags: true,
+    reloads: true
+  }
+}

@@ -1,0 +1,64 @@
+/** One process of the service. It reads and writes rows at random, and reports what it sees to the checker. */
+import { randomUUID } from "node:crypto"
+import { PgClient } from "@effect/sql-pg"
+import { Cause, Effect, Layer, Logger, Redacted } from "effect"
+import { Client, SocketTransport } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { type Assignment, type Event, now } from "./events.js"
+import { modes, rowsOf } from "./modes.js"
+import * as Repository from "./Repository.js"
+
+const assignment: Assignment = JSON.parse(process.argv[2]!)
+const mode = modes[assignment.mode]!
+
+let state = assignment.seed
+const below = (limit: number) => {
+  state = (Math.imul(state, 1664525) + 1013904223) >>> 0
+  return Math.floor((state / 2 ** 32) * limit)
+}
+
+const events: Array<Event> = []
+const note = (event: Event) => Effect.sync(() => void events.push(event))
+const logger = Logger.make(({ message }) => void events.push({ kind: "trouble", what: String(message).slice(0, 100) }))
+
+// A busy machine must not look like an outage.
+const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
+const cache =
+  "redis" in assignment.cache
+    ? Redis.layer({ url: assignment.cache.redis, ...timeouts })
+    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts }), SocketTransport.layer)
+
+const database = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
+
+const work = Effect.gen(function* () {
+  const repository = yield* Repository.make(mode, below, note)
+  const writeRow = mode.write(repository)
+
+  const read = Effect.suspend(() => {
+    const began = now()
+    return Effect.flatMap(repository.byId(below(rowsOf(mode))), (row) => note({ kind: "read", began, row }))
+  })
+  const write = Effect.suspend(() => {
+    const token = randomUUID()
+    return Effect.onExit(writeRow(below(rowsOf(mode)), token), () => note({ kind: "ended", at: now(), token }))
+  })
+  const repeated = (step: Effect.Effect<unknown, unknown>, longestPause: number) =>
+    step.pipe(
+      Effect.catchAllCause((cause) => note({ kind: "trouble", what: Cause.pretty(cause).split("\n")[0]! })),
+      Effect.zipRight(repository.pause(longestPause)),
+      Effect.forever,
+      Effect.forkScoped
+    )
+
+  for (let count = 0; count < assignment.readers; count++) yield* repeated(read, 4)
+  for (let count = 0; count < assignment.writers; count++) yield* repeated(write, 20)
+  setInterval(() => process.send!(events.splice(0)), 50)
+  return yield* Effect.never
+})
+
+process.on("disconnect", () => process.exit(0))
+await work.pipe(
+  Effect.scoped,
+  Effect.provide(Layer.provideMerge(Layer.merge(database, cache), Logger.replace(Logger.defaultLogger, logger))),
+  Effect.runPromise
+)
