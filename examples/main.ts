@@ -1,15 +1,19 @@
 /**
  * The tour: a cache in front of a slow service, on three embedded nodes, one of which is stopped and restarted.
- * `npm start -- --nodes gdb.conf` runs it on your own cluster, and stops nothing.
+ * It ends with a write that wins over a slow load. `npm start -- --nodes gdb.conf` runs it on your own cluster, and
+ * stops nothing.
  */
 import { parseArgs } from "node:util"
 import { FileSystem, Path } from "@effect/platform"
 import * as NodeContext from "@effect/platform-node/NodeContext"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Array as Arr, Console, Effect, Option, Schedule, Stream } from "effect"
+import { Array as Arr, Console, Deferred, Effect, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, type Topology } from "effect-ghostdb"
 
 const { values: args } = parseArgs({ options: { nodes: { type: "string" } } })
+
+/** More points on the ring spread the keys evenly. On your own cluster, the tour keeps the default. */
+const replicas = args.nodes === undefined ? 40 : 1
 
 const paint = (code: number) => (text: string) => (process.stdout.isTTY ? `\u001b[${code}m${text}\u001b[0m` : text)
 const bold = paint(1)
@@ -25,39 +29,37 @@ const symbols = ["AMZN", "AAPL", "BRK.B", "GOOG", "INTC", "MSFT", "NVDA", "ORCL"
 /** The service that is worth caching: 50 ms per quote. */
 const fetchQuote = (symbol: string) => Effect.delay(Effect.succeed({ symbol, price: symbol.length * 100 }), "50 millis")
 
-/** The quote, and whether it was in the cache. Quotes stay available when the cache is down. */
-const quote = (symbol: string) =>
-  GhostDB.get(symbol).pipe(
-    Effect.flatMap(
-      Option.match({
-        onSome: (value) => Effect.succeed({ value, hit: true }),
-        onNone: () =>
-          fetchQuote(symbol).pipe(
-            Effect.tap((value) => GhostDB.put(symbol, value, 300)),
-            Effect.map((value) => ({ value, hit: false }))
-          )
-      })
-    ),
-    Effect.catchTag("NoMoreServers", () => Effect.map(fetchQuote(symbol), (value) => ({ value, hit: false })))
-  )
+const Quote = Schema.Struct({ symbol: Schema.String, price: Schema.Number })
+const prefix = "tour:quote:"
+const quotes = GhostDB.forSchema(Quote, { prefix, ttl: "5 minutes" })
+
+/** Reads a quote through the cache, and tells whether it was there. */
+const isHit = (symbol: string) =>
+  Effect.gen(function* () {
+    let isFetched = false
+    const fetch = Effect.tap(fetchQuote(symbol), () => Effect.sync(() => (isFetched = true)))
+    yield* quotes.getOrElse(symbol, fetch)
+    return !isFetched
+  })
 
 const liveRing = Effect.map(Stream.runHead(GhostDB.topology), (topology) =>
-  Ring.make(Option.getOrThrow(topology).live.map(({ node }) => node))
+  Ring.make(
+    Option.getOrThrow(topology).live.map(({ node }) => node),
+    { replicas }
+  )
 )
 
 /** Looks up all quotes at once, and prints for each a line with hit or miss, and the node that holds it. */
 const round = (name: string) =>
   Effect.gen(function* () {
     yield* title(name)
-    const [took, quotes] = yield* Effect.timed(Effect.forEach(symbols, quote, { concurrency: 5 }))
+    const hits = yield* Effect.forEach(symbols, isHit, { concurrency: 5 })
     const ring = yield* liveRing
-    for (const [symbol, { hit }] of Arr.zip(symbols, quotes)) {
-      const node = Ring.owner(ring, symbol) ?? ""
+    for (const [symbol, hit] of Arr.zip(symbols, hits)) {
+      const node = Ring.owner(ring, prefix + symbol) ?? ""
       yield* Console.log(`  ${symbol.padEnd(6)} ${hit ? green("hit ") : yellow("miss")}  ${dim(`on ${node}`)}`)
     }
-    const hits = quotes.filter(({ hit }) => hit).length
-    yield* Console.log(`  ${hits} of ${symbols.length} from the cache`)
-    return took
+    yield* Console.log(`  ${hits.filter(Boolean).length} of ${symbols.length} from the cache`)
   })
 
 const metrics = Effect.gen(function* () {
@@ -75,6 +77,44 @@ const metrics = Effect.gen(function* () {
     yield* Console.log(`  ${node.padEnd(22)}${columns.map((column) => String(column).padStart(10)).join("")}`)
   }
 })
+
+/** Two clients stand for two processes: one loads a price slowly, and the other changes it meanwhile. */
+const race = (file: string) =>
+  Effect.gen(function* () {
+    yield* title("A write during a slow load")
+    const prices = GhostDB.forSchema(Schema.Number, { prefix: "tour:price:", ttl: "5 minutes" })
+    const say = (who: string, text: string) => Console.log(`  ${dim(`process ${who}`)}  ${text}`)
+    const hasRead = yield* Deferred.make<void>()
+    const hasWritten = yield* Deferred.make<void>()
+    let inDatabase = 100
+
+    const slowLoad = Effect.gen(function* () {
+      const price = inDatabase
+      yield* say("A", `misses, and reads the price ${price} from the database, which is slow to answer`)
+      yield* Deferred.succeed(hasRead, undefined)
+      yield* Deferred.await(hasWritten)
+      yield* say("A", `gets its answer at last, and tries to cache ${price}`)
+      return price
+    })
+    const write = Effect.gen(function* () {
+      yield* Deferred.await(hasRead)
+      inDatabase = 120
+      yield* prices.delete("AMZN")
+      yield* say("B", `changes the price to ${inDatabase}, and deletes the entry`)
+      yield* Deferred.succeed(hasWritten, undefined)
+    }).pipe(Effect.provide(GhostDBLive(file, { replicas })))
+
+    // An earlier tour on the same cluster has left an entry.
+    yield* prices.delete("AMZN")
+    yield* Effect.all([prices.getOrElse("AMZN", slowLoad), write], { concurrency: 2 })
+    const price = yield* prices.getOrElse("AMZN", Effect.succeed(inDatabase))
+    yield* say("A", `reads again: ${price}`)
+    yield* Console.log(
+      price === inDatabase
+        ? green("  The write wins: the cache has refused the old price.")
+        : red("  These servers have stored the old price: see examples/guide/ghostdb-servers.md.")
+    )
+  })
 
 const until = (predicate: (topology: Topology) => boolean) =>
   GhostDB.topology.pipe(Stream.filter(predicate), Stream.runHead)
@@ -124,13 +164,14 @@ const onEmbeddedNodes = Effect.gen(function* () {
     yield* round("Its keys are at home again")
     yield* Effect.sleep("600 millis")
     yield* metrics
-  }).pipe(Effect.provide(GhostDBLive(file, { revive: Schedule.spaced("500 millis") })))
+    yield* race(file)
+  }).pipe(Effect.provide(GhostDBLive(file, { replicas, revive: Schedule.spaced("500 millis") })))
 })
 
 /** The servers, sorted by how many of the symbols they hold, most first. */
 const byKeysIn = (ring: Ring.Ring) => {
   const keys = (server: NodeServer.NodeServer) =>
-    symbols.filter((symbol) => Ring.owner(ring, symbol) === server.address).length
+    symbols.filter((symbol) => Ring.owner(ring, prefix + symbol) === server.address).length
   return (a: NodeServer.NodeServer, b: NodeServer.NodeServer) => {
     const more = keys(b) - keys(a)
     return more > 0 ? 1 : more < 0 ? -1 : 0
@@ -145,6 +186,7 @@ const onCluster = (file: string) =>
     yield* round("First round")
     yield* round("Second round")
     yield* metrics
+    yield* race(file)
   }).pipe(Effect.provide(GhostDBLive(file)))
 
 const main = args.nodes === undefined ? onEmbeddedNodes : onCluster(args.nodes)
