@@ -1,6 +1,6 @@
 name: Publish
 
-# The tag v0.3.1 publishes 0.3.1 for Effect 3, and 1.3.1 for Effect 4.
+# The tag v0.x.y publishes 0.x.y for Effect 3, and 1.x.y for Effect 4. CONTRIBUTING.md says how to set this up.
 on:
   push:
     tags: ["v*"]
@@ -33,31 +33,30 @@ jobs:
   # Only this job has the right to publish, and it runs no code of any dependency.
   publish:
     needs: [check, pack]
-    strategy:
-      # If one edition fails, its job can be run again alone.
-      fail-fast: false
-      matrix:
-        include:
-          - { edition: effect3, tag: effect3 }
-          - { edition: effect4, tag: latest }
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm
     permissions:
-      id-token: write # for npm's provenance
+      id-token: write # npm trusts this workflow by its OIDC token, so there is no secret
     steps:
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 24 # trusted publishing needs npm 11.5.1
       - uses: actions/download-artifact@v5
         with:
           name: packages
+      # The registry refuses two writes to a package at once, so the editions go one after the other.
+      # One that is already there is skipped, so that the job can be run again after a failure.
       - name: Publish
-        env:
-          EDITION: ${{ matrix.edition }}
-          TAG: ${{ matrix.tag }}
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
-          registry=$(npm config get registry)
-          npm config set "${registry#https:}:_authToken" "\${NPM_TOKEN}"
-          npm publish ./"$EDITION"/*.tgz --tag "$TAG"
+          publish() {
+            local version
+            version=$(tar -xzOf "$1" package/package.json | jq --raw-output .version)
+            if [ "$(npm view "effect-ghostdb@$version" version 2>/dev/null)" = "$version" ]; then
+              echo "$version is already published"
+            else
+              npm publish "$1" --tag "$2" --provenance
+            fi
+          }
+          publish ./effect3/*.tgz effect3
+          publish ./effect4/*.tgz latest
