@@ -8,7 +8,7 @@ x-node: &node
   image: node:22-slim
   init: true
   restart: unless-stopped
-  command: npx --yes --package effect-ghostdb ghostdb serve --nodes 1 --host 0.0.0.0 --port 7991 --file /tmp/gdb.conf
+  command: npx --yes --package effect-ghostdb@0 ghostdb serve --nodes 1 --host 0.0.0.0 --port 7991 --file /tmp/gdb.conf
 
 services:
   node1:

@@ -7,15 +7,18 @@ export const onBothEditions = "examples/guide/effect4.md"
 /** By file. Each text must be there. */
 const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | RegExp, replacement: string]>>> = {
   "README.md": [
-    [/^npm install effect-ghostdb@0 .*/m, "npm install effect-ghostdb@1 effect@4 @effect/platform-node@4"],
+    [
+      /^The package is not on npm yet\..*/m,
+      "Version 1 is the edition for Effect 4. Until it is on npm, [build it in a clone](examples/guide/effect4.md#move-to-effect-4)."
+    ],
+    [/^npm install --allow-git=all .*/m, "npm install effect-ghostdb@1 effect@4 @effect/platform-node@4"],
     [
       "## Speed\n\n",
       "## Speed\n\nThese figures are of the edition for Effect 3; `src/build/effect4/README.md` in the repository compares the two.\n\n"
     ],
-    [/^npm, pnpm and Yarn 1 can also install .*?^```\n\n/ms, ""],
     ["Effect 3.17.1 or a later 3.x; [another is for Effect 4]", "Effect 4.1 or a later 4.x; [another is for Effect 3]"]
   ],
-  "CHANGELOG.md": [[`## ${mainVersion} `, `## ${manifest.version} `]],
+  "CHANGELOG.md": [[`## ${mainVersion}`, `## ${manifest.version}`]],
   "examples/guide/testing.md": [["@effect/vitest@0 vitest", "@effect/vitest@4 vitest@5"]],
   "examples/guide/errors.md": [
     ["install-effect@3", "install-effect@4"],

@@ -19,8 +19,8 @@ const fromReadme = (pattern: RegExp): string => {
 /** The commands of README's first session, each with what it prints. */
 const session = [...fromReadme(/^```console\n(.*?)^```$/ms).matchAll(/^\$ (.*)\n((?:[^$].*\n)+)/gm)]
 
-/** The time at which an entry expires is another in each run. */
-const withoutTime = (output: string) => output.replace(/"expiresAt":\d+/, '"expiresAt":0')
+/** README's command that installs the package, with a real source in place of its placeholder. */
+const installFrom = (source: string) => fromReadme(/^(npm install .*git\+URL.*)$/m).replace("git+URL", `'${source}'`)
 
 /** npm puts the project's own tools on the `PATH` of its scripts, and a newcomer has none of them. */
 const systemPath = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"))
@@ -76,20 +76,19 @@ const follow = (install: string, tools: ReadonlyArray<string> = []) =>
     ok(session.some(([, , output = ""]) => support.firstOutput.test(output)))
     await serving(folder, env, async () => {
       for (const [, command = "", output = ""] of session) {
-        deepStrictEqual(withoutTime(await shell(command)), withoutTime(output), command)
+        deepStrictEqual(await shell(command), output, command)
       }
     })
   })
 
 /** The packed package stands in for the published one. */
-export const fromPackage = (tarball: string): Promise<void> =>
-  follow(fromReadme(/^(npm install effect-ghostdb@0 .*)$/m).replace("effect-ghostdb@0", `'${tarball}'`))
+export const fromPackage = (tarball: string): Promise<void> => follow(installFrom(tarball))
 
 /** Installs the last commit from its git URL, so that npm has to build it. */
 export const fromGit = (tools: ReadonlyArray<string> = []): Promise<void> =>
   inEmptyFolder(async (clone) => {
     await support.succeed("git", ["clone", "--quiet", support.root, "."], clone)
-    await follow(fromReadme(/^(npm install .*git\+URL.*)$/m).replace("git+URL", `'git+file://${clone}'`), tools)
+    await follow(installFrom(`git+file://${clone}`), tools)
   })
 
 /** npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package. */

@@ -74,7 +74,7 @@ export const quiet = ["--no-audit", "--no-fund", "--prefer-offline"]
 
 /** The other packages that README's command installs. */
 export const peersOfReadme = (): ReadonlyArray<string> => {
-  const command = /^npm install effect-ghostdb@0 (.*)$/m.exec(readFileSync(join(root, "README.md"), "utf8"))?.[1]
+  const command = /^npm install .*git\+URL (.*)$/m.exec(readFileSync(join(root, "README.md"), "utf8"))?.[1]
   const peers = command?.split(" ") ?? []
   ok(peers.length === 3)
   return peers
@@ -103,7 +103,7 @@ export const firstProgramInJavaScript = (): string => firstProgram().replaceAll(
  */
 export const composeOptions = (): ReadonlyArray<string> => {
   const compose = readFileSync(join(root, "examples", "compose.yaml"), "utf8")
-  const command = /^ {2}command: npx --yes --package effect-ghostdb ghostdb serve (.*)$/m.exec(compose)?.[1] ?? ""
+  const command = /^ {2}command: npx --yes --package effect-ghostdb@0 ghostdb serve (.*)$/m.exec(compose)?.[1] ?? ""
   const here = new Map([
     ["--host", "127.0.0.1"],
     ["--port", "0"],
