@@ -11,10 +11,10 @@ import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type * as Types from "effect/Types"
-import * as FailOpen from "./backend/FailOpen.js"
-import * as ManyKeys from "./backend/ManyKeys.js"
-import * as PerClient from "./backend/PerClient.js"
+import type { KeyResult } from "./backend/Backend.js"
+import * as Batch from "./backend/Batch.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
+import * as Service from "./backend/Service.js"
 import * as StoreKeys from "./cache/keys/StoreKeys.js"
 import { keepsStale } from "./cache/options/checkOptions.js"
 import type * as StoreOptions from "./cache/options/StoreOptions.js"
@@ -209,7 +209,9 @@ export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
  * @category caching
  * @since 0.1.0
  */
-export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(tag, (db) => StoreStats.all(db))
+export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(tag, (db) =>
+  StoreStats.all(Service.backendOf(db).context)
+)
 
 /**
  * {@link GhostDB.expireTags} as a function: ends all entries with one of the tags.
@@ -218,7 +220,7 @@ export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(
  * @since 0.1.0
  */
 export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, options?: StoreOptions.ExpireOptions) =>
-  Effect.flatMap(tag, (db) => Writes.expireTags(db, tags, keepsStale(options)))
+  Effect.flatMap(tag, (db) => Writes.expireTags(Service.backendOf(db), tags, keepsStale(options)))
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -227,7 +229,7 @@ export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, op
  * @since 0.1.0
  */
 export const cacheEvents: typeof GhostDB.cacheEvents = /* @__PURE__ */ Stream.unwrap(
-  /* @__PURE__ */ Effect.map(tag, (db) => CacheEvents.stream(PerClient.of(db).shared.listeners))
+  /* @__PURE__ */ Effect.map(tag, (db) => CacheEvents.stream(Service.backendOf(db).context.eventListeners))
 )
 
 /**
@@ -237,7 +239,7 @@ export const cacheEvents: typeof GhostDB.cacheEvents = /* @__PURE__ */ Stream.un
  * @since 0.1.0
  */
 export const failOpen: typeof GhostDB.failOpen = (self) =>
-  Effect.flatMap(tag, (db) => Effect.provideService(self, tag, FailOpen.of(db)))
+  Effect.flatMap(tag, (db) => Effect.provideService(self, tag, Service.failOpen(db)))
 
 /**
  * {@link GhostDB.requireLive} as a function: makes a layer fail if no node answers while it is built.
@@ -254,7 +256,8 @@ export const requireLive: typeof GhostDB.requireLive = (layer) =>
  * @category commands
  * @since 0.1.0
  */
-export const getMany: typeof GhostDB.getMany = (keys) => Fibers.withService(tag, (db) => ManyKeys.getMap(db, keys))
+export const getMany: typeof GhostDB.getMany = (keys) =>
+  Fibers.withService(tag, (db) => Service.getMany(Service.backendOf(db), keys))
 
 /**
  * {@link GhostDB.getSomes} as a function: the values of the keys that have one.
@@ -263,7 +266,7 @@ export const getMany: typeof GhostDB.getMany = (keys) => Fibers.withService(tag,
  * @since 0.1.0
  */
 export const getSomes: typeof GhostDB.getSomes = (keys) =>
-  Effect.flatMap(getMany(keys), (results) => fromEither(ManyKeys.somes(results)))
+  Effect.flatMap(getMany(keys), (results) => fromEither(Batch.somes(results)))
 
 /**
  * {@link GhostDB.putMany} as a function: stores many values, as one operation.
@@ -272,7 +275,9 @@ export const getSomes: typeof GhostDB.getSomes = (keys) =>
  * @since 0.1.0
  */
 export const putMany: typeof GhostDB.putMany = (entries, options) => {
-  const run = Fibers.withService(tag, (db) => ManyKeys.writeMap(db, "put", entries, Ttl.known(options?.ttl)))
+  const run = Fibers.withService(tag, (db) =>
+    Service.storeMany(Service.backendOf(db), "put", entries, Ttl.known(options?.ttl))
+  )
   return options?.ttl === undefined ? run : checkTtl("GhostDB.putMany", undefined, options.ttl, run)
 }
 
@@ -283,7 +288,9 @@ export const putMany: typeof GhostDB.putMany = (entries, options) => {
  * @since 0.1.0
  */
 export const addMany: typeof GhostDB.addMany = (entries, options) => {
-  const run = Fibers.withService(tag, (db) => ManyKeys.writeMap(db, "add", entries, Ttl.known(options?.ttl)))
+  const run = Fibers.withService(tag, (db) =>
+    Service.storeMany(Service.backendOf(db), "add", entries, Ttl.known(options?.ttl))
+  )
   return options?.ttl === undefined ? run : checkTtl("GhostDB.addMany", undefined, options.ttl, run)
 }
 
@@ -294,7 +301,7 @@ export const addMany: typeof GhostDB.addMany = (entries, options) => {
  * @since 0.1.0
  */
 export const deleteMany: typeof GhostDB.deleteMany = (keys) =>
-  Fibers.withService(tag, (db) => ManyKeys.deleteMap(db, keys))
+  Fibers.withService(tag, (db) => Service.deleteMany(Service.backendOf(db), keys))
 
 /** A ping shows that no node answers; a command that runs on each node shows why. */
 const failUnlessLive = /* @__PURE__ */ Effect.fnUntraced(function* (db: GhostDBService) {
@@ -660,7 +667,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    */
   static getMany(
     keys: Iterable<string>
-  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<Option.Option<Json>>>, never, GhostDB> {
+  ): Effect.Effect<ReadonlyMap<string, KeyResult<Option.Option<Json>>>, never, GhostDB> {
     return getMany(keys)
   }
   /**
@@ -682,7 +689,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   static putMany<E extends readonly [key: string, value: unknown]>(
     entries: Iterable<E & readonly [key: string, value: Storable<E[1]>]>,
     options?: { readonly ttl?: Ttl | ShortText | undefined }
-  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<StoreResult>>, never, GhostDB> {
+  ): Effect.Effect<ReadonlyMap<string, KeyResult<StoreResult>>, never, GhostDB> {
     return putMany(entries, options)
   }
   /**
@@ -694,7 +701,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   static addMany<E extends readonly [key: string, value: unknown]>(
     entries: Iterable<E & readonly [key: string, value: Storable<E[1]>]>,
     options?: { readonly ttl?: Ttl | ShortText | undefined }
-  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<StoreResult>>, never, GhostDB> {
+  ): Effect.Effect<ReadonlyMap<string, KeyResult<StoreResult>>, never, GhostDB> {
     return addMany(entries, options)
   }
   /**
@@ -705,7 +712,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    */
   static deleteMany(
     keys: Iterable<string>
-  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<DeleteResult>>, never, GhostDB> {
+  ): Effect.Effect<ReadonlyMap<string, KeyResult<DeleteResult>>, never, GhostDB> {
     return deleteMany(keys)
   }
 }

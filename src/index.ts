@@ -2,7 +2,7 @@
 
 export * as Resolver from "./adapters/Resolver.js"
 export * as Stats from "./adapters/Stats.js"
-export type { KeyResult } from "./backend/ManyKeys.js"
+export type { KeyResult } from "./backend/Backend.js"
 export type { LockOptions } from "./cache/flight/Lock.js"
 export { LoadTimeout } from "./cache/load/LoadTimeout.js"
 export type {

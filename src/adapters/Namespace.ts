@@ -1,12 +1,12 @@
 /**
  * The entries of one adapter's store, which can be cleared all at once, although GhostDB cannot list keys.
  *
- * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since the epoch, or null>
- * }`. It is valid only while its generation is the `id` of the store's stamp: see Stamps. `clear` makes a new stamp.
- * Losing the stamp, to an eviction or a restart, loses entries but never revives any.
+ * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since 1970, or null> }`. It is
+ * valid only while its generation is the `id` of the store's version, which is kept as a tag's is: see `TagVersions`.
+ * `clear` writes a new version. Losing the version to an eviction or a restart loses entries, but never revives any.
  *
  * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are
- * overwritten, expire, or are evicted. Every command also reads the stamp from its node.
+ * overwritten, expire, or are evicted. Every command also reads the version from its node.
  */
 
 import * as Clock from "effect/Clock"
@@ -15,20 +15,23 @@ import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Intent from "../backend/Intent.js"
-import * as ManyKeys from "../backend/ManyKeys.js"
+import type { Backend, Entry, KeyResult, Read } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
+import * as FailOpen from "../backend/FailOpen.js"
 import * as Outage from "../backend/Outage.js"
-import * as PerClient from "../backend/PerClient.js"
 import type * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as Service from "../backend/Service.js"
 import * as SafeDecode from "../cache/entry/SafeDecode.js"
-import * as Calls from "../cache/flight/SingleFlight.js"
-import * as Stamps from "../cache/tags/TagVersions.js"
+import * as Fill from "../cache/flight/Fill.js"
+import type { TagState } from "../cache/tags/TagState.js"
+import * as TagVersions from "../cache/tags/TagVersions.js"
+import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
-import * as JsonCodec from "../model/JsonCodec.js"
+import * as Losses from "../model/Losses.js"
 import { illegal, shown } from "../model/shown.js"
 import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -65,7 +68,7 @@ const decode = SafeDecode.decoderOption(
   })
 )
 
-const absent = Either.right(Option.none<Json>())
+const absent: KeyResult<Read> = Either.right(miss)
 
 /** The value of a valid entry. A value in another format counts as a miss. */
 const valueOf = (json: Json, generation: string, now: number): Option.Option<unknown> =>
@@ -75,10 +78,10 @@ const valueOf = (json: Json, generation: string, now: number): Option.Option<unk
 
 /** Throws on a value that JSON cannot represent exactly (a defect inside an Effect). */
 const storable = (key: string, value: unknown): Json => {
-  const wrong = JsonCodec.unstorable(value)
+  const wrong = Losses.unstorable(value)
   // It has just been checked.
   if (wrong === undefined) return value as Json
-  throw illegal(`the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${JsonCodec.showPath(wrong.path)}`)
+  throw illegal(`the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${Losses.showPath(wrong.path)}`)
 }
 
 /**
@@ -86,76 +89,66 @@ const storable = (key: string, value: unknown): Json => {
  * none counts as loaded, and does not replace what another process has written since.
  */
 export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Refills): Namespace => {
-  const { failsOpen } = PerClient.of(db)
-  // The answers of a client that fails open do not show whether a value was too large or no node served it.
+  const { context, failsOpen } = Service.backendOf(db)
+  // The namespace fails open by itself, because it has to tell an outage from a miss or from a value that is too large.
+  const backend: Backend = FailOpen.strict(Service.backendOf(db))
   const orElse = <A, B, E>(
     answer: B,
     self: Effect.Effect<A, E | NoMoreServers>
   ): Effect.Effect<A | B, E | NoMoreServers> =>
     failsOpen
       ? Effect.catchIf(
-          Intent.run({ strict: true }, self),
+          self,
           (error): error is E & NoMoreServers => Outage.isOutage(error),
-          (error) => Effect.as(Outage.record(PerClient.of(db), error), answer)
+          (error) => Effect.as(Outage.record(context, error), answer)
         )
       : self
 
-  const many = ManyKeys.of(db)
-  const outages = (results: Iterable<ManyKeys.KeyResult<unknown>>) =>
-    [...results].flatMap((result) => (Either.isLeft(result) && Outage.isOutage(result.left) ? [result.left] : []))
-
-  /** Remembers that a fiber has found no values: it may load them now. */
-  const begin = (
+  /** Takes fences for the keys that a fiber has missed, since it may load them now. */
+  const beginRefills = Effect.fnUntraced(function* (
     refills: Refills,
     fiber: Fiber.RuntimeFiber<unknown, unknown>,
-    missing: ReadonlyMap<string, ManyKeys.KeyResult<Option.Option<Json>>>,
-    stamp: Option.Option<Stamps.Stamp>
-  ) =>
-    Effect.gen(function* () {
-      // Whoever clears the namespace later makes another one. In an outage nobody does, since that would end all
-      // values.
-      const current = Option.isSome(stamp)
-        ? stamp
-        : yield* Effect.option(Intent.run({ strict: true }, Stamps.readOrMake(db, space.generation)))
-      const generation = Option.getOrUndefined(current)?.id
-      const missed = Array.from(missing, ([key, found]) => ({
-        key,
-        // What is loaded in an outage never holds.
-        fence: Either.isRight(found) && generation !== undefined ? Fence.of(found.right) : Fence.broken()
-      }))
-      const fences = yield* ManyKeys.fences(db, missed, true)
-      const foundAt = Fibers.now(Fibers.clockOf(fiber))
-      for (const [at, { key }] of missed.entries()) {
-        refills.begin(fiber, key, { fence: fences[at], generation: generation ?? "", foundAt })
-      }
+    missing: ReadonlyArray<readonly [key: string, KeyResult<Read>]>,
+    version: Option.Option<TagState>
+  ) {
+    // The values need a generation from before their load, so that a `clear` during the load invalidates them.
+    const current = Option.isSome(version)
+      ? version
+      : yield* Effect.option(TagVersions.readOrMake(backend, space.generation))
+    const generation = Option.getOrUndefined(current)?.id
+    const targets = missing.map(([key, read]): Fill.Target => {
+      // A value that was loaded in an outage is never stored.
+      if (Either.isLeft(read) || generation === undefined) return { key, fence: Fence.broken }
+      return { key, origin: read.right.origin, fence: read.right._tag === "Miss" ? read.right.fence : undefined }
     })
+    const fenced = yield* Fill.withFences(backend, targets, true)
+    const foundAt = Fibers.now(Fibers.clockOf(fiber))
+    for (const target of fenced) refills.begin(fiber, target.key, { ...target, generation: generation ?? "", foundAt })
+  })
 
   const getMany: Namespace["getMany"] = (keys) => {
     const entryKeys = keys.map(space.entry)
-    const read = Effect.map(many.get([space.generation, ...entryKeys]), (results) =>
-      ManyKeys.zip([space.generation, ...entryKeys], results)
-    )
     const get = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
-      const results = yield* failsOpen ? Intent.run({ strict: true }, read) : read
-      const [outage, ...others] = failsOpen ? outages(results.values()) : []
-      if (outage !== undefined) yield* Outage.record(PerClient.of(db), outage, others.length + 1)
+      const all = [space.generation, ...entryKeys]
+      const results = Batch.zip(all, yield* backend.getMany(all))
+      const [outage, ...others] = failsOpen ? [...results.values()].filter(Outage.isOutageResult) : []
+      if (outage !== undefined) yield* Outage.record(context, outage.left, others.length + 1)
       const found = (key: string) => {
         const result = results.get(key) ?? absent
-        return fromEither(failsOpen && Either.isLeft(result) && Outage.isOutage(result.left) ? absent : result)
+        return fromEither(failsOpen && Outage.isOutageResult(result) ? absent : result)
       }
-      const stamp = yield* Stamps.settle(db, space.generation, yield* found(space.generation))
+      const version = yield* TagVersions.settle(backend, space.generation, yield* found(space.generation))
       const now = yield* Clock.currentTimeMillis
       const values: Array<Option.Option<unknown>> = []
+      const missing: Array<readonly [string, KeyResult<Read>]> = []
       for (const key of entryKeys) {
-        const json = yield* found(key)
-        values.push(
-          Option.isNone(json) || Option.isNone(stamp) ? Option.none() : valueOf(json.value, stamp.value.id, now)
-        )
+        const read = yield* found(key)
+        const value =
+          read._tag === "Miss" || Option.isNone(version) ? Option.none() : valueOf(read.value, version.value.id, now)
+        values.push(value)
+        if (Option.isNone(value)) missing.push([key, results.get(key) ?? absent])
       }
-      const missing = entryKeys.filter((_, at) => Option.isNone(values[at] ?? Option.none()))
-      if (refills !== undefined && missing.length > 0) {
-        yield* begin(refills, fiber, new Map(missing.map((key) => [key, results.get(key) ?? absent])), stamp)
-      }
+      if (refills !== undefined && missing.length > 0) yield* beginRefills(refills, fiber, missing, version)
       return values
     })
     return Fibers.withCaller(get)
@@ -169,27 +162,20 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
         const json = storable(key, value)
         return { key: space.entry(key), value: json, ttl, refill: refills?.end(fiber, space.entry(key), setAt) }
       })
-      const isLoaded = checked.every(({ refill }) => refill !== undefined)
-      const current = isLoaded ? "" : (yield* Stamps.readOrMake(db, space.generation)).id
-      const answers = yield* Calls.putFenced(
-        db,
-        checked.map(({ key, refill, ttl, value }) => ({
-          key,
-          value: {
-            generation: refill?.generation ?? current,
-            value,
-            expiresAt: Number.isFinite(ttl) ? now + ttl : null
-          },
-          ttl: ttlForServer(ttl),
-          fence: refill?.fence
-        }))
-      )
-      const results = yield* fromEither(Either.all(answers))
-      // Where there is a newer value, all is as if this one had come first.
-      const isLost = checked.some(
-        ({ refill }, at) => results[at] === "NOT_STORED" && refill?.fence?.isOutdated !== true
-      )
-      return isLost ? "NOT_STORED" : "STORED"
+      const entryOf = ({ key, ttl, value }: (typeof checked)[number], generation: string): Entry => ({
+        key,
+        value: { generation, value, expiresAt: Number.isFinite(ttl) ? now + ttl : null },
+        ttl: ttlForServer(ttl)
+      })
+      const given = checked.filter(({ refill }) => refill === undefined)
+      const generation = given.length === 0 ? "" : (yield* TagVersions.readOrMake(backend, space.generation)).id
+      const loaded = checked.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation)))
+      const targets = checked.flatMap(({ refill }) => refill ?? [])
+      const filled = yield* Fill.resume(backend, targets, "load", (fill) => fill.store(loaded))
+      const written = yield* backend.put(given.map((one) => entryOf(one, generation)))
+      const answers = yield* fromEither(Either.all([...filled.values(), ...written]))
+      // A refused value counts as stored, as if it had come just before the write that replaced it.
+      return answers.every((answer) => answer === "STORED" || answer === "REFUSED") ? "STORED" : "NOT_STORED"
     })
     return orElse("OUTAGE" as const, Fibers.withCaller(set))
   }
@@ -214,8 +200,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
     remove: (key) =>
       ending(
         (refills, fiber) => refills.end(fiber, space.entry(key), 0),
-        orElse(undefined, Effect.asVoid(db.delete(space.entry(key))))
+        orElse(undefined, Effect.asVoid(Batch.only(backend.delete([space.entry(key)]))))
       ),
-    clear: ending((refills, fiber) => refills.endAll(fiber), orElse(undefined, Stamps.renew(db, [space.generation])))
+    clear: ending(
+      (refills, fiber) => refills.endAll(fiber),
+      orElse(undefined, TagVersions.expire(backend, [space.generation]))
+    )
   }
 }

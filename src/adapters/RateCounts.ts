@@ -12,15 +12,12 @@ import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Intent from "../backend/Intent.js"
-import * as ManyKeys from "../backend/ManyKeys.js"
-import * as PerClient from "../backend/PerClient.js"
+import type { Backend } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
 import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
-import { ttlForServer } from "../model/Ttl.js"
+import { type Ttl, ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 const Count = Schema.Struct({ tokens: Schema.Number, at: Schema.Number, until: Schema.Number })
@@ -60,11 +57,11 @@ const later = (a: Version | undefined, b: unknown): Version | undefined =>
   isVersion(b) && b.number > (a?.number ?? 0) ? b : a
 
 /** Reads the later head of a key, and other entries with it. */
-const read = (db: GhostDBService, key: string, ...others: ReadonlyArray<string>) =>
-  Intent.run({ fresh: true }, ManyKeys.of(db).get([headOf(key, 0), headOf(key, 1), ...others])).pipe(
+const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
+  backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
     Effect.flatMap((results) => fromEither(Either.all(results))),
     Effect.map((values) => {
-      const [even, odd, ...rest] = values.map((value): unknown => Option.getOrUndefined(value))
+      const [even, odd, ...rest] = values.map((read): unknown => (read._tag === "Hit" ? read.value : undefined))
       return [later(later(undefined, even), odd), ...rest] as const
     })
   )
@@ -77,28 +74,29 @@ interface Link {
 }
 
 /** Removes the links that the heads have passed. The others end with their TTL. */
-const sweep = (db: GhostDBService, links: ReadonlyArray<Link>) =>
+const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
   Effect.forEach(
     Object.entries(Arr.groupBy(links, ({ key }) => key)),
     ([key, links]) =>
-      read(db, key).pipe(
+      read(backend, key).pipe(
         Effect.map(([head]) => links.filter(({ number }) => number <= (head?.number ?? 0))),
-        Effect.flatMap((passed) => ManyKeys.of(db).delete(passed.map(({ entry }) => entry))),
+        Effect.flatMap((passed) => backend.delete(passed.map(({ entry }) => entry))),
         Effect.ignore
       ),
     { concurrency: 128, discard: true }
   )
 
 /** Returns a function that changes the count of a key. Its links are removed for as long as the scope is open. */
-export const make = Effect.fnUntraced(function* (db: GhostDBService) {
-  const { shared } = PerClient.of(db)
+export const make = Effect.fnUntraced(function* (backend: Backend) {
+  const write = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) =>
+    Batch.only(backend[command]([{ key, value, ttl }]))
   const clock = yield* Effect.clock
   const scope = yield* Effect.scope
 
   const links: Array<Link> = []
   let isSweeping = false
   const sweeping = Effect.gen(function* () {
-    while (links.length > 0) yield* Effect.delay(sweep(db, links.splice(0)), linksStay)
+    while (links.length > 0) yield* Effect.delay(sweep(backend, links.splice(0)), linksStay)
     isSweeping = false
   })
   const removeLater = (link: Link) => {
@@ -112,9 +110,9 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
   const append = Effect.fnUntraced(function* (key: string, from: Version | undefined, next: Version, readAt: number) {
     const entry = linkOf(key, from)
     const ttl = ttlForServer(Math.max(0, next.count.until - (yield* Clock.currentTimeMillis)))
-    const result = yield* db.add(entry, next, ttl)
+    const result = yield* write("add", entry, next, ttl)
     // The entry tells who has won, not the result: a reply may be lost, and GhostDB's own servers may accept two adds.
-    const [head, link] = yield* read(db, key, entry)
+    const [head, link] = yield* read(backend, key, entry)
     const isOwn = isVersion(link) ? link.id === next.id : result === "STORED"
     if (!isOwn) {
       const latest = later(later(from, link), head)
@@ -125,7 +123,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
     // The place may have been free only because the true successor was removed.
     const isLate = Fibers.now(clock) - readAt >= linksStay
     if (head !== undefined && head.number >= next.number && (isLate || head.first !== next.first)) return head
-    if (later(next, head) === next) yield* Effect.ignore(db.put(headOf(key, next.number), next, ttl))
+    if (later(next, head) === next) yield* Effect.ignore(write("put", headOf(key, next.number), next, ttl))
     return next
   })
 
@@ -133,7 +131,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
     Effect.gen(function* () {
       const startedAt = Fibers.now(clock)
       let readAt = startedAt
-      let [version, pauseUntil] = yield* read(db, key, pauseOf(key))
+      let [version, pauseUntil] = yield* read(backend, key, pauseOf(key))
       const pause = Number(pauseUntil) - (yield* Clock.currentTimeMillis)
       if (pause > 0 && pause <= maxPause) yield* Effect.sleep(pause)
       const tryingSince = Fibers.now(clock)
@@ -141,7 +139,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
         const triedAt = Fibers.now(clock)
         const [answer, count] = change(version?.count, yield* Clock.currentTimeMillis)
         if (count === undefined || count === version?.count) return answer
-        if (tries >= minTries && triedAt - startedAt > shared.deadline) {
+        if (tries >= minTries && triedAt - startedAt > backend.context.deadline) {
           return yield* new NotCounted({ message: "other processes were first until the deadline" })
         }
         const id = crypto.randomUUID()
@@ -153,7 +151,7 @@ export const make = Effect.fnUntraced(function* (db: GhostDBService) {
         // Otherwise a process that is slower than the others would never win.
         if (tries > 0 && time - tryingSince > patience) {
           const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
-          yield* db.put(pauseOf(key), until, 1)
+          yield* write("put", pauseOf(key), until, 1)
         }
       }
     })

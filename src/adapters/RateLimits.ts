@@ -3,10 +3,10 @@ import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Intent from "../backend/Intent.js"
+import * as FailOpen from "../backend/FailOpen.js"
 import * as Outage from "../backend/Outage.js"
-import * as PerClient from "../backend/PerClient.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as Service from "../backend/Service.js"
 import { GhostDB } from "../GhostDB.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as RateCounts from "./RateCounts.js"
@@ -98,8 +98,8 @@ export const make = Effect.fnUntraced(function* ({
 }) {
   const windows = ReservedKeys.space("RateLimiter", prefix, "window")
   const buckets = ReservedKeys.space("RateLimiter", prefix, "bucket")
-  const db = yield* GhostDB
-  const update = yield* RateCounts.make(db)
+  const backend = Service.backendOf(yield* GhostDB)
+  const update = yield* RateCounts.make(FailOpen.strict(backend))
   const scope = yield* Effect.scope
   /** The calls without an answer, by key. */
   const waiting = new Map<string, Set<Call>>()
@@ -112,7 +112,7 @@ export const make = Effect.fnUntraced(function* ({
   const serve = Effect.fnUntraced(function* (key: string, calls: Set<Call>) {
     while (calls.size > 0) {
       const oldest = [...calls]
-      const exit = yield* Effect.exit(Intent.run({ strict: true }, update(key, together(calls))))
+      const exit = yield* Effect.exit(update(key, together(calls)))
       if (Exit.isSuccess(exit)) for (const [call, answer] of exit.value) end(calls, call, Exit.succeed(answer))
       else for (const call of oldest) end(calls, call, Exit.failCause(exit.cause))
     }
@@ -148,8 +148,8 @@ export const make = Effect.fnUntraced(function* ({
     ).pipe(
       Effect.catchIf(Outage.isOutage, (error) =>
         // The answer to the first call on a key.
-        PerClient.of(db).failsOpen
-          ? Effect.as(Outage.record(PerClient.of(db), error), change(undefined, 0)[0])
+        backend.failsOpen
+          ? Effect.as(Outage.record(backend.context, error), change(undefined, 0)[0])
           : Effect.fail(error)
       )
     )

@@ -3,19 +3,18 @@
  * sets the key a moment later. Another process may have written it meanwhile, and then the value may be an old one.
  */
 import type * as Fiber from "effect/Fiber"
-import type { Fence } from "../model/Fence.js"
+import type { Target } from "../cache/flight/Fill.js"
 
 /** What was known of a key when it had no value. */
-export interface Refill {
-  readonly fence: Fence | undefined
-  /** See Namespace. */
+export interface Refill extends Target {
+  /** The value belongs to the namespace's generation at the time of the miss. */
   readonly generation: string
-  /** In milliseconds of the monotonic clock. */
+  /** The miss was at this time of the monotonic clock. */
   readonly foundAt: number
 }
 
-/** How long a load may take, in milliseconds. After that, a value counts as one of the program's own. */
-const patience = 60_000
+/** A load may take this many milliseconds. After that, a value counts as an ordinary write of the program's. */
+const loadTimeout = 60_000
 
 export class Refills {
   private readonly open = new WeakMap<Fiber.RuntimeFiber<unknown, unknown>, Map<string, Refill>>()
@@ -30,7 +29,7 @@ export class Refills {
     const own = this.open.get(fiber)
     const refill = own?.get(key)
     own?.delete(key)
-    return refill !== undefined && now < refill.foundAt + patience ? refill : undefined
+    return refill !== undefined && now < refill.foundAt + loadTimeout ? refill : undefined
   }
 
   /** The fiber has cleared the namespace. */

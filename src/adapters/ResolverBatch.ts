@@ -1,20 +1,24 @@
-/** Resolves a batch of requests, identified by their keys, with a cache in front. */
-
+/** Resolves a batch of requests, identified by their keys, with a store in front. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import type * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
-import * as ManyKeys from "../backend/ManyKeys.js"
+import type { Backend } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
 import * as Outage from "../backend/Outage.js"
-import * as PerClient from "../backend/PerClient.js"
-import * as Calls from "../cache/flight/SingleFlight.js"
-import * as StoreKeys from "../cache/keys/StoreKeys.js"
+import * as Service from "../backend/Service.js"
+import * as Entries from "../cache/entry/Entries.js"
+import * as Prepare from "../cache/entry/Prepare.js"
+import * as Versions from "../cache/entry/Versions.js"
+import * as Fill from "../cache/flight/Fill.js"
+import * as Settings from "../cache/options/Settings.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
-import * as Marks from "../cache/tags/SeenVersions.js"
+import * as Internals from "../cache/store/Internals.js"
+import * as Reads from "../cache/store/Reads.js"
+import * as SeenVersions from "../cache/tags/SeenVersions.js"
 import type { GhostDB, Store } from "../GhostDB.js"
-import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
 
@@ -22,7 +26,7 @@ import type { Ttl } from "../model/Ttl.js"
 export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, G, K> {
   readonly db: GhostDBService
   readonly store: Store<A, E, R, X, G, Written, K>
-  /** 0: do not store successes. Undefined: the store's. */
+  /** With 0, successes are not stored. Undefined stands for the store's TTL. */
   readonly ttl: Ttl | undefined
   readonly keys: Iterable<K>
   /** Resolves the requests that are not in the store. */
@@ -31,71 +35,138 @@ export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, 
   readonly finish: (key: K, result: Exit.Exit<A, F>) => void
 }
 
-/**
- * Looks a batch up, resolves the missing requests, and stores the successes. Requests whose lookup fails are resolved
- * too.
- */
-export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>({
-  ask,
-  db: provided,
-  finish,
-  keys,
-  store,
-  ttl
-}: ResolverBatch<A, F, E, R, X, G, K>): Effect.Effect<void, never, GhostDB | R> =>
+/** What a lookup has found for a request. */
+interface Looked<A> extends Omit<Fill.Target, "key"> {
+  readonly value: Either.Either<Option.Option<A>, unknown>
+}
+
+/** How a batch reads and writes its store. */
+interface Access<A, R, K> {
+  readonly keyOf: (request: K) => string
+  readonly isExact: boolean
+  readonly lookUp: (requests: ReadonlyArray<K>) => Effect.Effect<ReadonlyArray<Looked<A> | undefined>, never, R>
+  /** Runs before the requests are resolved, and gives the function that stores their values. */
+  readonly begin: (
+    fill: Fill.Fill
+  ) => Effect.Effect<(values: ReadonlyArray<readonly [K, A]>) => Effect.Effect<unknown, never, R>>
+}
+
+/** Looks the batch up, resolves the requests that are missing or could not be read, and stores the successes. */
+export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
+  batch: ResolverBatch<A, F, E, R, X, G, K>
+): Effect.Effect<void, never, GhostDB | R> =>
   Effect.gen(function* () {
-    const { client: db = provided, stamps } = StoreKeys.factsOf(store)
-    const calls = Calls.of(PerClient.of(db))
-    const lookups = yield* Effect.catchAllDefect(store.getMany(keys), (defect) =>
-      Effect.as(Outage.recordNotRead(PerClient.of(db), defect), new Map<K, never>())
+    const { ask, finish, store, ttl } = batch
+    const internals = Internals.of<A, R, K>(store)
+    const backend = Service.backendOf(internals?.client ?? batch.db)
+    const access: Access<A, GhostDB | R, K> =
+      internals === undefined || internals.isChanged
+        ? byMethods(batch, backend, internals)
+        : direct(backend, internals, ttl)
+
+    const requests = [...batch.keys]
+    const lookups = yield* Effect.catchAllDefect(
+      Effect.suspend(() => access.lookUp(requests)),
+      (defect) => Effect.as(Outage.recordNotRead(backend.context, defect), [])
     )
     const missing: Array<K> = []
-    const unserved = new Set<K>()
-    for (const key of keys) {
-      const lookup = lookups.get(key)
-      if (lookup !== undefined && Either.isRight(lookup) && Option.isSome(lookup.right)) {
-        finish(key, Exit.succeed(lookup.right.value))
+    const targets = new Map<K, Fill.Target>()
+    for (const [request, looked] of Batch.zip(requests, lookups)) {
+      if (looked?.value._tag === "Right" && Option.isSome(looked.value.right)) {
+        finish(request, Exit.succeed(looked.value.right.value))
         continue
       }
-      missing.push(key)
-      if (lookup !== undefined && Either.isLeft(lookup) && Outage.isOutage(lookup.left)) {
-        unserved.add(key)
-        yield* Outage.record(PerClient.of(db), lookup.left)
-      }
+      missing.push(request)
+      if (looked?.value._tag === "Left" && Outage.isOutage(looked.value.left)) {
+        yield* Outage.record(backend.context, looked.value.left)
+      } else if (ttl !== 0)
+        targets.set(request, { key: access.keyOf(request), fence: looked?.fence, origin: looked?.origin })
     }
-    const begun = missing.map((request) => {
-      const lookup = lookups.get(request)
-      const key = StoreKeys.keyOf(store, request)
-      const fence = lookup !== undefined && Either.isRight(lookup) ? Fence.of(lookup.right) : undefined
-      return { request, key, call: calls.watch(key), fence }
+
+    const load = Effect.fnUntraced(function* (fill: Fill.Fill) {
+      const store = yield* access.begin(fill)
+      const results = yield* ask(missing)
+      const values = results.flatMap(([request, result]) =>
+        targets.has(request) && Exit.isSuccess(result) ? [[request, result.value] as const] : []
+      )
+      yield* Effect.catchAllCause(
+        Effect.suspend(() => store(values)),
+        (cause) =>
+          Cause.isInterruptedOnly(cause)
+            ? Effect.failCause(cause)
+            : Outage.recordNotStored(backend.context, values[0] ? access.keyOf(values[0][0]) : "", cause)
+      )
+      return results
     })
-    yield* Effect.gen(function* () {
-      const fences = ttl === 0 ? [] : yield* ManyKeys.fences(db, begun, false)
-      const start = yield* Marks.begin(db, ttl === 0 || missing.length === unserved.size ? [] : stamps)
-      const results = new Map(yield* ask(missing))
-      const found = begun.flatMap((one, at) => {
-        const result = results.get(one.request)
-        return ttl !== 0 && result !== undefined && Exit.isSuccess(result) && !unserved.has(one.request)
-          ? [{ ...one, fence: fences[at], value: result.value }]
-          : []
+    const options = { kind: "load", isExact: access.isExact } as const
+    const results = yield* targets.size === 0 ? ask(missing) : Fill.run(backend, [...targets.values()], options, load)
+    for (const [request, result] of results) finish(request, result)
+  })
+
+/** A store of this package is read and written as its own loads do it. */
+const direct = <A, R, K>(
+  backend: Backend,
+  { entries, fix }: Internals.Internals<A, R, K>,
+  ttl: Ttl | undefined
+): Access<A, R, K> => {
+  const settings = Settings.withTtl(entries.settings, ttl === 0 ? undefined : ttl)
+  const { isExact, version } = entries.format
+  const keyOf = (request: K) => fix(request).key
+  return {
+    keyOf,
+    isExact,
+    lookUp: Effect.fnUntraced(function* (requests) {
+      const found = yield* Entries.findMany(backend, entries, requests.map(keyOf))
+      const values = yield* Reads.make(entries).valuesOf(backend, yield* Effect.clock, found)
+      return values.map((value, at) => {
+        const read = found[at]?._tag === "Right" ? found[at].right : undefined
+        return { value, origin: read?.origin, fence: read?._tag === "Miss" ? read.fence : undefined }
       })
-      const stored = calls.store(found, (wanted) =>
+    }),
+    begin: (fill) =>
+      Effect.map(SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags)), (start) =>
+        Effect.fnUntraced(function* (values) {
+          const keyed = values.map(([request, value]) => ({ ...fix(request), value }))
+          const prepared = yield* Prepare.values(backend, entries, keyed, settings, { start, took: 0 })
+          const writes: Array<Prepare.Prepared & { readonly key: string }> = []
+          for (const exit of prepared) {
+            // A value that cannot be encoded is left out, while a defect of the store's options is reported.
+            const write = yield* Effect.orElseSucceed(exit, () => undefined)
+            if (write !== undefined) writes.push({ ...write, key: write.entry.key })
+          }
+          const merged =
+            version === undefined
+              ? writes
+              : yield* Versions.besideOthers(backend, version, writes, settings.staleFor, false)
+          yield* fill.store(merged.map(({ entry }) => entry))
+        })
+      )
+  }
+}
+
+/** A store that a user has written or changed is reached by its methods, and those take no fences. */
+const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
+  { store, ttl }: ResolverBatch<A, F, E, R, X, G, K>,
+  backend: Backend,
+  internals: Internals.Internals<A, R, K> | undefined
+): Access<A, GhostDB | R, K> => {
+  const keyOf = (request: K) => internals?.fix(request).key ?? String(request)
+  return {
+    keyOf,
+    isExact: false,
+    lookUp: (requests) =>
+      Effect.map(store.getMany(requests), (found) =>
+        requests.map((request) => {
+          const value = found.get(request)
+          return value && { value }
+        })
+      ),
+    begin: (fill) =>
+      Effect.as(Outage.recordUnfencedStore(backend.context), (values) =>
         store.putMany(
-          wanted.map(({ request, value }) => [request, value] as const),
+          values.filter(([request]) => fill.isWanted(keyOf(request))),
           { ttl }
         )
       )
-      yield* Effect.catchAllCause(Marks.since(start, stored), (cause) =>
-        Cause.isInterruptedOnly(cause)
-          ? Effect.failCause(cause)
-          : Outage.recordNotStored(PerClient.of(db), found[0]?.key ?? "", cause)
-      )
-      for (const [key, result] of results) finish(key, result)
-    }).pipe(
-      Effect.ensuring(
-        Effect.sync(() => {
-          for (const { call } of begun) calls.end(call)
-        })
-      )
-    )
-  })
+  }
+}

@@ -1,73 +1,53 @@
-/** Failing open: an outage of the cache counts as a miss. */
-
+/** Middleware for failing open: an outage of the cache counts as a miss, or as a write that was dropped. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
+import { miss, type Written } from "../model/Answer.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
-import {
-  type CompleteCommands,
-  type CompleteService,
-  complete,
-  type FlushResult,
-  type GhostDBService
-} from "../model/GhostDBService.js"
+import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
-import type { Door } from "./Door.js"
-import * as Intent from "./Intent.js"
-import * as ManyKeys from "./ManyKeys.js"
+import type { Backend, Options, Read, Results } from "./Backend.js"
+import { aroundWrites } from "./Middleware.js"
 import * as Outage from "./Outage.js"
-import * as PerClient from "./PerClient.js"
-import * as Policy from "./Policy.js"
 
-const isFailed = <A>(result: ManyKeys.KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
-  Either.isLeft(result) && Outage.isOutage(result.left)
-
-/** The commands without a key that can fail. */
-type OnNodes = Omit<CompleteService, keyof CompleteCommands | "ping" | "leader" | "topology">
-
-/**
- * The same client, but its commands never fail with `NoMoreServers`. Instead, `get` and `nodeSize` return none, `put`
- * and `add` `NOT_STORED`, `delete` `NOT_FOUND`, `flush` `ERR_FLUSH`, and the metrics are empty. Each outage is counted
- * in `ghostdb.client.outages`; at most one a minute is logged.
- */
-export const wrap = (db: GhostDBService, many: ManyKeys.ManyKeys, door: Door): GhostDBService => {
-  /** Counts an outage, and gives the answer for it, unless the policy that runs the command handles outages itself. */
-  const unlessStrict = <A, E>(error: NoMoreServers, count: number, strictly: Effect.Effect<A, E>, answer: () => A) =>
-    Effect.flatMap(Intent.current, ({ strict }) =>
-      strict === true ? strictly : Effect.map(Outage.record(door, error, count), answer)
-    )
-  const otherwise =
-    <B>(answer: B) =>
-    <E>(self: Effect.Effect<B, E | NoMoreServers>) =>
-      Effect.catchIf(self, Outage.isOutage, (error) => unlessStrict(error, 1, Effect.fail(error), () => answer))
-  const data = Policy.apply(() => ({ db: complete(db), many }), "all", {
-    one: (inOutage, _, run) => otherwise(inOutage)(run()),
-    many: (inOutage, _, run) =>
-      Effect.flatMap(run(), (results) => {
-        const failed = results.filter(isFailed)
-        const [first] = failed
-        return first === undefined
-          ? Effect.succeed(results)
-          : unlessStrict(first.left, failed.length, Effect.succeed(results), () =>
-              results.map((result) => (isFailed(result) ? Either.right(inOutage) : result))
-            )
-      })
-  })
-  const onNodes: OnNodes = {
-    flush: otherwise<FlushResult>("ERR_FLUSH")(db.flush),
-    nodeSize: (node) => otherwise<Option.Option<number>>(Option.none())(db.nodeSize(node)),
-    getSnitchMetrics: otherwise<Metrics<SnitchMetrics>>({ metrics: [] })(db.getSnitchMetrics),
-    getWatchdogMetrics: otherwise<Metrics<WatchdogMetrics>>({ metrics: [] })(db.getWatchdogMetrics)
+/** The back end that never fails with `NoMoreServers`, unless a command is `strict`. It records each outage. */
+export const failOpen = (backend: Backend): Backend => {
+  const { admin, context } = backend
+  const orElse = <A, E>(answer: A, command: Effect.Effect<A, E | NoMoreServers>) =>
+    Effect.catchIf(command, Outage.isOutage, (error) => Effect.as(Outage.record(context, error), answer))
+  const eachOrElse = <A>(answer: A, options: Options | undefined, command: Results<A>): Results<A> =>
+    options?.strict === true
+      ? command
+      : Effect.flatMap(command, (results) => {
+          const outages = results.filter(Outage.isOutageResult)
+          if (outages[0] === undefined) return Effect.succeed(results)
+          const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer) : result))
+          return Effect.as(Outage.record(context, outages[0].left, outages.length), answers)
+        })
+  return {
+    ...backend,
+    failsOpen: true,
+    get: (key, options) =>
+      options?.strict === true ? backend.get(key, options) : orElse(miss, backend.get(key, options)),
+    getMany: (keys, options) => eachOrElse<Read>(miss, options, backend.getMany(keys, options)),
+    put: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.put(entries, options)),
+    add: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.add(entries, options)),
+    delete: (keys, options) => eachOrElse<DeleteResult>("NOT_FOUND", options, backend.delete(keys, options)),
+    admin: {
+      ...admin,
+      flush: orElse<FlushResult, never>("ERR_FLUSH", admin.flush),
+      nodeSize: (node) => orElse<Option.Option<number>, never>(Option.none(), admin.nodeSize(node)),
+      getSnitchMetrics: orElse<Metrics<SnitchMetrics>, never>({ metrics: [] }, admin.getSnitchMetrics),
+      getWatchdogMetrics: orElse<Metrics<WatchdogMetrics>, never>({ metrics: [] }, admin.getWatchdogMetrics)
+    }
   }
-  return Policy.decorate(db, { ...door, failsOpen: true }, data, onNodes)
 }
 
-/** One wrapper for each service of a client: callers share work by service. */
-const wrappers = /* @__PURE__ */ new WeakMap<GhostDBService, GhostDBService>()
-
-/** {@link wrap} for any service. */
-export const of = (db: GhostDBService): GhostDBService => {
-  const open = wrappers.get(db) ?? wrap(db, ManyKeys.of(db), PerClient.of(db))
-  wrappers.set(db, open)
-  return open
-}
+/** The back end whose commands on keys are all `strict`, for work that has to know whether a server has answered. */
+export const strict = (backend: Backend): Backend => ({
+  ...backend,
+  failsOpen: false,
+  get: (key, options) => backend.get(key, { ...options, strict: true }),
+  getMany: (keys, options) => backend.getMany(keys, { ...options, strict: true }),
+  ...aroundWrites(backend, (_, options, write) => write({ ...options, strict: true }))
+})

@@ -2,18 +2,22 @@
 
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import type * as Either from "effect/Either"
 import * as Metric from "effect/Metric"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import { escaped, shown } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
 import * as Withheld from "../telemetry/Withheld.js"
-import type { Door } from "./Door.js"
-import * as PerClient from "./PerClient.js"
+import type { KeyResult } from "./Backend.js"
+import * as ClientContext from "./ClientContext.js"
 
 /** Whether an error is an outage. */
 export const isOutage = (error: unknown): error is NoMoreServers =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === "NoMoreServers"
+
+export const isOutageResult = <A>(result: KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
+  result._tag === "Left" && isOutage(result.left)
 
 const interval = 60_000
 
@@ -22,16 +26,16 @@ interface LoggedWarning {
   readonly suppressed: number
 }
 
-const warnings = /* @__PURE__ */ PerClient.slot(() => new Map<string, LoggedWarning>())
+const warnings = /* @__PURE__ */ ClientContext.slot(() => new Map<string, LoggedWarning>())
 
 /**
  * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
  * last.
  */
-const warn = (door: Door, message: string, reason: string): Effect.Effect<void> =>
+const warn = (context: ClientContext.ClientContext, message: string, reason: string): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
     const now = Fibers.now(clock)
-    const known = warnings(door)
+    const known = warnings(context)
     const last = known.get(message)
     if (last !== undefined && now - last.loggedAt < interval) {
       known.set(message, { ...last, suppressed: last.suppressed + 1 })
@@ -44,28 +48,43 @@ const warn = (door: Door, message: string, reason: string): Effect.Effect<void> 
   })
 
 /** No node served `count` commands, and the callers continue without the cache. */
-export const record = (door: Door, error: NoMoreServers, count = 1): Effect.Effect<void> =>
+export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),
-    warn(door, "GhostDB does not answer: going on without the cache", error.message)
+    warn(context, "GhostDB does not answer: going on without the cache", error.message)
   )
 
 /** A refresh in the background failed; the stale value stays. */
-export const recordFailedRefresh = (door: Door, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
-  warn(door, "GhostDB cache-aside: a stale value could not be refreshed", Withheld.pretty(cause))
+export const recordFailedRefresh = (
+  context: ClientContext.ClientContext,
+  cause: Cause.Cause<unknown>
+): Effect.Effect<void> =>
+  warn(context, "GhostDB cache-aside: a stale value could not be refreshed", Withheld.pretty(cause))
 
 /** The effect of a background call did not end in time, and is interrupted. */
-export const recordAbandoned = (door: Door, key: string): Effect.Effect<void> =>
-  warn(door, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
+export const recordAbandoned = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
+  warn(context, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
 
 /** Entries could not be read because a decoder threw, not because of the nodes. They count as missing. */
-export const recordNotRead = (door: Door, defect: unknown): Effect.Effect<void> =>
+export const recordNotRead = (context: ClientContext.ClientContext, defect: unknown): Effect.Effect<void> =>
   warn(
-    door,
+    context,
     "GhostDB resolver: a cached batch is unreadable, and is loaded from its source",
     Withheld.pretty(Cause.die(defect))
   )
 
 /** A result could not be stored, but not because of the nodes: its `ttl` is invalid, for instance. */
-export const recordNotStored = (door: Door, key: string, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
-  warn(door, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
+export const recordNotStored = (
+  context: ClientContext.ClientContext,
+  key: string,
+  cause: Cause.Cause<unknown>
+): Effect.Effect<void> =>
+  warn(context, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
+
+/** A cached resolver stores through methods that a user has written, which pass no fences on. */
+export const recordUnfencedStore = (context: ClientContext.ClientContext): Effect.Effect<void> =>
+  warn(
+    context,
+    "GhostDB resolver: a slow request may replace what another process has written",
+    "the store's getMany or putMany is your own"
+  )

@@ -5,15 +5,37 @@
 import { illegal, shown } from "../model/shown.js"
 
 const mark = "\u0001"
-const tagPrefix = "\u0001tag:"
-const prefixPrefix = "\u0001prefix:"
-const ownKey =
-  /^(?:\u0001key:)*\u0001(?:lock|notices|KeyValueStore|Persistence|tag|prefix|report|RateLimiter|\w+-generation):/
-const overwrittenKey = /^\u0001(?:tag|prefix|report|RateLimiter|\w+-generation):/
-const volatileKey = /^\u0001(?:lock|report|RateLimiter|\w+-generation):/
+
+/**
+ * The kinds of reserved keys, by the word after the mark. An `overwritten` key is put again and again, whatever the
+ * user does. Of a `volatile` key only the current value matters, so near caches do not hold it.
+ */
+const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "volatile">>([
+  ["lock", ["volatile"]],
+  ["notices", []],
+  ["KeyValueStore", []],
+  ["Persistence", []],
+  ["tag", ["overwritten"]],
+  ["prefix", ["overwritten"]],
+  ["report", ["overwritten", "volatile"]],
+  ["RateLimiter", ["overwritten", "volatile"]],
+  ["generation", ["overwritten", "volatile"]]
+])
+
+/** The word of a reserved key; the generations of all adapters are one kind. Other keys have the empty word. */
+const kindOf = (key: string): string => {
+  if (key.charCodeAt(0) !== 1) return ""
+  const word = key.slice(1, Math.max(key.indexOf(":"), 0))
+  if (word === "generation") return ""
+  return /^\w+-generation$/.test(word) ? "generation" : word
+}
+
+/** A user's key that looks reserved gets this in front, once more each time. */
+const escapes = /^(?:\u0001key:)*/
 
 /** Whether this package gives a key of that form a meaning of its own. */
-export const isOwn = (key: string): boolean => typeof key === "string" && key.charCodeAt(0) === 1 && ownKey.test(key)
+export const isOwn = (key: string): boolean =>
+  typeof key === "string" && key.charCodeAt(0) === 1 && kinds.has(kindOf(key.replace(escapes, "")))
 
 /** Where the entry of a user is whose key {@link isOwn}: users' keys never meet the package's. */
 export const ofUser = (key: string): string => (isOwn(key) ? `${mark}key:${key}` : key)
@@ -24,18 +46,18 @@ export const lock = (key: string): string => `${mark}lock:${key}`
 /** The key of the entry in which near caches tell each other of their writes. */
 export const notices = "\u0001notices:"
 
-/** The key of a tag's stamp. No server refuses it, whatever the tag. */
-export const tag = (tag: string): string => `${tagPrefix}${tag}`.toWellFormed()
+/** The key of a tag's version. No server refuses it, whatever the tag. */
+export const tag = (tag: string): string => `${mark}tag:${tag}`.toWellFormed()
 
-/** The key of the stamp for all entries with a store's prefix. */
-export const prefix = (prefix: string): string => `${prefixPrefix}${prefix}`.toWellFormed()
+/** The key of the version that clears a store: all its entries carry it as a tag. */
+export const prefix = (prefix: string): string => `${mark}prefix:${prefix}`.toWellFormed()
 
 /** The key of the numbers that a process reports; without a process, that of their list. */
 export const report = (process: string): string => `${mark}report:${process}`
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {
-  /** The key of the stamp whose `id` is the generation of the entries. */
+  /** The key of the tag version whose `id` is the generation of the entries. */
   readonly generation: string
   /** The key of an entry. */
   readonly entry: (key: string) => string
@@ -58,15 +80,13 @@ export const space = (
   }
 }
 
-/** Whether near caches must not hold the key, because only its current value matters. */
-export const isVolatile = (key: string): boolean => key.charCodeAt(0) === 1 && volatileKey.test(key)
+export const isVolatile = (key: string): boolean => kinds.get(kindOf(key))?.includes("volatile") === true
 
-/** Whether the key is that of a stamp that usually does not exist: near caches also hold its absence. */
-export const isStamp = (key: string): boolean => key.startsWith(tagPrefix) || key.startsWith(prefixPrefix)
+export const isOverwritten = (key: string): boolean => kinds.get(kindOf(key))?.includes("overwritten") === true
 
-/** Whether the key is one that this package puts again and again, whatever its user does. */
-export const isOverwritten = (key: string): boolean => overwrittenKey.test(key)
+/** Whether the key holds the version of a tag or of a store. Most of those do not exist, so near caches hold misses. */
+export const isTagVersion = (key: string): boolean => kindOf(key) === "tag" || kindOf(key) === "prefix"
 
-/** The tag whose stamp has this key, if it is one. */
+/** The tag whose version has this key, if it is one. */
 export const tagOf = (key: string): string | undefined =>
-  key.startsWith(tagPrefix) ? key.slice(tagPrefix.length) : undefined
+  kindOf(key) === "tag" ? key.slice(key.indexOf(":") + 1) : undefined

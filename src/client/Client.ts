@@ -8,10 +8,9 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { WriteOptions } from "../backend/Door.js"
-import * as FailOpen from "../backend/FailOpen.js"
-import * as PerClient from "../backend/PerClient.js"
-import * as Policy from "../backend/Policy.js"
+import type { Backend } from "../backend/Backend.js"
+import * as ClientContext from "../backend/ClientContext.js"
+import * as Service from "../backend/Service.js"
 import * as Cluster from "../cluster/Cluster.js"
 import * as Lines from "../discovery/Lines.js"
 import * as Parse from "../discovery/Parse.js"
@@ -20,7 +19,6 @@ import { fromEither } from "../model/fromEither.js"
 import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { Losses } from "../model/JsonCodec.js"
 import { logWarnings } from "../model/misuse.js"
 import { escaped, illegal, shown } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -28,8 +26,9 @@ import * as Registry from "../runtime/Registry.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import * as PostOnly from "../transport/PostOnly.js"
 import { type Connections, Transport } from "../transport/Transport.js"
+import { admin } from "./Admin.js"
 import type { Environment } from "./Command.js"
-import { fences, manyKeys, service } from "./Service.js"
+import { commands } from "./Keys.js"
 
 /**
  * {@link GhostDBConfig.GhostDBOptions} and the nodes.
@@ -56,13 +55,13 @@ export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
  */
 export const make = (options: ClientOptions): Effect.Effect<GhostDBService, NodesFileError, Transport | Scope.Scope> =>
   Effect.flatMap(GhostDBConfig.resolveOrDie(options), (settings) =>
-    PerClient.open((background) => start(options, settings, background))
+    ClientContext.open((background) => start(options, settings, background))
   )
 
 const start = Effect.fnUntraced(function* (
   options: ClientOptions,
   settings: GhostDBConfig.Settings,
-  background: PerClient.Background
+  background: ClientContext.Background
 ) {
   if (!isList(options.nodes)) {
     const problem = `nodes must be an array of addresses, as "10.0.0.1" or "10.0.0.1:7991", not ${shown(options.nodes)}`
@@ -91,7 +90,7 @@ const start = Effect.fnUntraced(function* (
   const counted = metrics ? registry : undefined
   const post = connections.isolatesCallers === true ? postInPassing(connections, cluster) : connections.post
   const isTraced = spans === "auto" ? Fibers.isTraced : () => spans === "always"
-  const state = PerClient.make({
+  const context = ClientContext.make({
     ...background,
     deadline: settings.deadline,
     isTraced,
@@ -107,17 +106,10 @@ const start = Effect.fnUntraced(function* (
     clock,
     registry: counted,
     attempts: Telemetry.attemptsOf(counted),
-    losses: new Losses(),
     isTraced
   }
-  state.shared.connect = (limits) => transport.connect({ ...settings, ...limits })
-  state.shared.fences = fences(env)
-  const commands = (how?: WriteOptions) => {
-    const from = how === undefined ? env : { ...env, ...how }
-    return { db: service(from), many: manyKeys(from) }
-  }
-  const { db, many } = Policy.attach(commands, state)
-  return settings.failOpen ? FailOpen.wrap(db, many, state) : db
+  const connect: Backend["connect"] = (limits) => transport.connect({ ...settings, ...limits })
+  return Service.ofClient({ ...commands(env), context, admin: admin(env), connect }, settings)
 })
 
 /** For untyped code: the compiler accepts nothing else. */

@@ -3,7 +3,6 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type { WriteOptions } from "../backend/Door.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import type * as Cluster from "../cluster/Cluster.js"
 import type * as ClusterState from "../cluster/ClusterState.js"
@@ -11,11 +10,10 @@ import * as Routing from "../cluster/Routing.js"
 import type { Dialect } from "../model/Dialect.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import { type Fault, KeyError, type NodeFailure, NoMoreServers } from "../model/GhostDBError.js"
-import type { Losses } from "../model/JsonCodec.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
 import { escaped, shorten } from "../model/shown.js"
 import { type JsonText, type Reply, withheld } from "../model/Wire.js"
-import { fencedProtocols, protocols } from "../protocol/Dialects.js"
+import { protocolOf } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
@@ -24,7 +22,7 @@ import type { Connections, EarlierRequest } from "../transport/Transport.js"
 import type * as Progress from "./Progress.js"
 
 /** What every command needs. */
-export interface Environment extends WriteOptions {
+export interface Environment {
   readonly cluster: Cluster.Cluster
   readonly post: Connections["post"]
   readonly exchange: NonNullable<Connections["exchange"]>
@@ -34,7 +32,8 @@ export interface Environment extends WriteOptions {
   /** Where its metrics are; undefined without any. */
   readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts
-  readonly losses: Losses
+  /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
+  readonly startedAt?: number | undefined
   /** Whether a command of the fiber has a span. */
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
@@ -98,8 +97,7 @@ export const prepare = (
   now: number,
   write: ToRequest<unknown> | undefined
 ): Protocol.Protocol | undefined => {
-  // With a configured dialect a node is not asked whether it has fences: other servers ignore members that are unknown.
-  const protocol = (to?.fences === false ? protocols : fencedProtocols)[dialect]
+  const protocol = protocolOf(dialect, to?.fences)
   if (key === "" && !protocol.allowsEmptyKey) return undefined
   if (to === undefined) return protocol
   if (dialect === "raft") {

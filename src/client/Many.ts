@@ -7,10 +7,10 @@
 
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { KeyResult } from "../backend/ManyKeys.js"
+import type { KeyResult } from "../backend/Backend.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
-import type { CompleteCommands } from "../model/GhostDBService.js"
+import type { DataCommands } from "../model/GhostDBService.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
 import type { Reply } from "../model/Wire.js"
 import type * as Protocol from "../protocol/Protocol.js"
@@ -39,7 +39,7 @@ import { lateFailure, runWithFailover } from "./Failover.js"
 
 /** The command on many keys. */
 export interface ManyCommand<A> {
-  readonly operation: keyof CompleteCommands
+  readonly operation: keyof DataCommands
   readonly access: "read" | "write"
   readonly keys: ReadonlyArray<string>
   /** Called for each attempt and for its reply. */

@@ -4,7 +4,7 @@ interface Named {
 }
 
 /** A change copies one page, and comparisons skip the others: each node's first answer is a change, of thousands. */
-export const pageSize = 128
+const pageSize = 128
 
 /** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */
 export class NodeTable<State extends Named> {
@@ -13,7 +13,7 @@ export class NodeTable<State extends Named> {
   private constructor(
     private readonly positions: ReadonlyMap<string, number>,
     /** The states in their order, {@link pageSize} to a page. */
-    readonly pages: ReadonlyArray<ReadonlyArray<State>>
+    private readonly pages: ReadonlyArray<ReadonlyArray<State>>
   ) {}
 
   /** A table of these states in their order. No two may have the same address. */
@@ -35,7 +35,12 @@ export class NodeTable<State extends Named> {
 
   get(node: string): State | undefined {
     const position = this.positions.get(node)
-    return position === undefined ? undefined : this.pages[(position / pageSize) | 0]?.[position % pageSize]
+    return position === undefined ? undefined : this.at(position)
+  }
+
+  /** The node at a position of the ring. */
+  at(position: number): State | undefined {
+    return this.pages[(position / pageSize) | 0]?.[position % pageSize]
   }
 
   /** The table with a new state for a node. The same table if the node is not in it. */

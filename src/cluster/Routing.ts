@@ -1,7 +1,6 @@
 /** Chooses the node for a command, from the state of the cluster. Pure. */
 import * as Ring from "../ring/Ring.js"
 import * as ClusterState from "./ClusterState.js"
-import { type NodeTable, pageSize } from "./NodeTable.js"
 
 /**
  * The destination of a command: a node, or why there is none. `"no leader"`: no leader is known; `"no node"`: no node
@@ -12,13 +11,9 @@ export type Route = ClusterState.NodeState | "no leader" | "no node" | "gone"
 /** Which nodes serve a key: `"standIn"` lets the next live node stand in for a dead owner. */
 export type Failover = "standIn" | "none"
 
-/** The node at a position of the ring. */
-const stateAt = ({ pages }: NodeTable<ClusterState.NodeState>, position: number): ClusterState.NodeState | undefined =>
-  pages[(position / pageSize) | 0]?.[position % pageSize]
-
 /** The node at a position of the ring, if it is live. */
 const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): ClusterState.NodeState | undefined => {
-  const state = stateAt(nodes, position)
+  const state = nodes.at(position)
   return state?.death === undefined ? state : undefined
 }
 
@@ -42,13 +37,13 @@ export const route = (
 
 /** The node that owns the key when all nodes are live. */
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
-  Ring.find(ring, key, (position) => stateAt(nodes, position))?.node
+  Ring.find(ring, key, (position) => nodes.at(position))?.node
 
 /** The dead nodes in whose place a live one serves the key. */
 export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): ReadonlyArray<string> => {
   const dead: Array<string> = []
   Ring.find(ring, key, (position) => {
-    const state = stateAt(nodes, position)
+    const state = nodes.at(position)
     if (state?.death === undefined) return state
     if (!dead.includes(state.node)) dead.push(state.node)
     return undefined

@@ -93,19 +93,3 @@ export interface GhostDBService extends DataCommands {
   /** The live and the dead nodes now, then each change. Ends with the layer's scope or its consumer. */
   readonly topology: Stream.Stream<Topology>
 }
-
-/**
- * The service with every command. One that came after release 0.1.0 is optional in {@link GhostDBService}, since
- * programs implement that; here it is required, so that the compiler asks for it in each client and policy of this
- * package.
- */
-export type CompleteService = Required<GhostDBService>
-
-/** The commands on one key, none of them optional. */
-export type CompleteCommands = Required<DataCommands>
-
-/**
- * Completes a service that a program may have written itself: a command that it lacks is made here of those that it
- * has.
- */
-export const complete = (db: GhostDBService): CompleteService => db

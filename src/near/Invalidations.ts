@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as PubSub from "effect/PubSub"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Service from "../backend/Service.js"
 import { type GhostDB, tag } from "../GhostDB.js"
 import type { Invalidation, Invalidations } from "./Channel.js"
 import * as ThroughNodes from "./ThroughNodes.js"
@@ -39,7 +40,7 @@ export type { Invalidation, Invalidations } from "./Channel.js"
  */
 export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> = /* @__PURE__ */ Effect.flatMap(
   tag,
-  (db) => ThroughNodes.make(db)
+  (db) => ThroughNodes.make(Service.backendOf(db))
 )
 
 /**

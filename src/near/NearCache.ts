@@ -7,20 +7,18 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Door } from "../backend/Door.js"
-import * as Intent from "../backend/Intent.js"
-import * as ManyKeys from "../backend/ManyKeys.js"
-import * as PerClient from "../backend/PerClient.js"
-import * as Policy from "../backend/Policy.js"
+import type { Backend } from "../backend/Backend.js"
+import * as ClientContext from "../backend/ClientContext.js"
+import { aroundWrites } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as Service from "../backend/Service.js"
 import * as EntryFormat from "../cache/entry/EntryFormat.js"
 import { GhostDB } from "../GhostDB.js"
+import { Hit, miss } from "../model/Answer.js"
 import { unknownOptions } from "../model/GhostDBConfig.js"
-import { complete, type GhostDBService } from "../model/GhostDBService.js"
-import * as JsonCodec from "../model/JsonCodec.js"
+import * as JsonValue from "../model/JsonValue.js"
 import { logWarnings } from "../model/misuse.js"
 import { illegal } from "../model/shown.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
@@ -129,8 +127,11 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
       Effect.gen(function* () {
         const given = options.invalidations
         const invalidations = isMade(given) ? given : yield* given
-        const { db, nearCache } = yield* make(yield* GhostDB, yield* Effect.clock, { ...options, invalidations })
-        return Context.make(GhostDB, db).pipe(Context.add(NearCache, nearCache))
+        const { near, nearCache } = yield* make(Service.backendOf(yield* GhostDB), yield* Effect.clock, {
+          ...options,
+          invalidations
+        })
+        return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, nearCache))
       })
     )
   }
@@ -162,28 +163,24 @@ const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, ttl }: NearCacheOp
 }
 
 /** The entries of this process, the requests that load them, and the counters. */
-const makeTier = (parent: Door, clock: Clock.Clock, options: NearCacheOptions) => {
+const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, options: NearCacheOptions) => {
   const settings = resolve(options)
   const entries = NearEntries.make(settings, () => Fibers.now(clock))
-  const { deadline, isolatesCallers, registry } = parent.shared
+  const { deadline, registry } = context
   let hits = 0
   let misses = 0
-  /** Whether others' writes are told. */
-  let isTold = true
+  /** False while the channel may miss the writes of other processes. */
+  let isNotified = true
 
-  const requests = new NearRequests({
-    fork: (work, onEnd) => PerClient.fork(parent, work, onEnd),
-    isolatesCallers,
-    hold: (key, value, holdFor) => {
-      if (!isTold) return
-      if (Option.isSome(value)) {
-        JsonCodec.freeze(value.value)
-        const rest = EntryFormat.expiryOf(value.value) - clock.unsafeCurrentTimeMillis()
-        entries.hold(key, value, Math.min(settings.lifetime, holdFor, rest))
-      } else if (ReservedKeys.isStamp(key)) entries.hold(key, value, settings.lifetime)
-      // Without its fence, which does not hold for a load that begins later.
-      else entries.hold(key, Option.none(), settings.absenceLifetime)
-    }
+  const requests = new NearRequests(context, (key, read, holdFor) => {
+    if (!isNotified) return
+    if (read._tag === "Hit") {
+      JsonValue.freeze(read.value)
+      const rest = EntryFormat.expiryOf(read.value) - clock.unsafeCurrentTimeMillis()
+      entries.hold(key, new Hit(read.value), Math.min(settings.lifetime, holdFor, rest))
+    } else if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
+    // The miss is held without its fence, which would be too old for a load that begins later.
+    else entries.hold(key, miss, settings.absenceLifetime)
   })
   const drop = (key: string) => {
     requests.write(key)
@@ -193,9 +190,9 @@ const makeTier = (parent: Door, clock: Clock.Clock, options: NearCacheOptions) =
     requests.writeAll()
     entries.clear()
   }
-  /** While others' writes are not told, nothing is held. */
-  const setTold = (told: boolean) => {
-    isTold = told
+  /** While the near cache is not notified of other processes' writes, it holds nothing. */
+  const setNotified = (notified: boolean) => {
+    isNotified = notified
     dropAll()
   }
   const nearCache: NearCacheService = {
@@ -208,7 +205,7 @@ const makeTier = (parent: Door, clock: Clock.Clock, options: NearCacheOptions) =
     requests,
     drop,
     dropAll,
-    setTold,
+    setNotified,
     answerUntil: entries.answerUntil,
     find: (key: string) => {
       const found = entries.find(key)
@@ -220,77 +217,57 @@ const makeTier = (parent: Door, clock: Clock.Clock, options: NearCacheOptions) =
     },
     missed: (count: number) => {
       // The reply to an earlier request may be from before a write.
-      if (!isTold) requests.writeAll()
+      if (!isNotified) requests.writeAll()
       misses += count
       ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
       return misses
     },
     /** A write has ended. Without a result, a node may still carry it out. */
-    written: (key: string, result: unknown, ttl: Ttl | undefined) => {
+    written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key)
       if (result === undefined) entries.distrust(key, 2 * deadline)
       // A write that was not stored leaves the existing entry and its expiry unchanged.
-      else if (result !== "NOT_STORED") entries.willLive(key, millisOf(ttl))
+      else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
     }
   }
 }
 
-const make = Effect.fnUntraced(function* (db: GhostDBService, clock: Clock.Clock, options: NearCacheOptions) {
-  const parent = PerClient.of(db)
-  const tier = makeTier(parent, clock, options)
+/** The near cache is middleware: it answers reads where it can, and drops what is written through it. */
+const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, options: NearCacheOptions) {
+  const { admin, context } = backend
+  const tier = makeTier(context, clock, options)
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
-  const forkWrite = yield* BackgroundWrites.make((write) => PerClient.fork(parent, write))
+  const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(options.invalidations, forkWrite, tier)
 
-  const many = ManyKeys.of(db)
-  const data = Policy.apply(() => ({ db: complete(db), many }), "writes", writing(tier.written, invalidations.keys))
-  const getOne = NearReads.make(ManyKeys.oneByOne(db), tier)
-  const near = Policy.decorate(
-    db,
-    { ...parent, isNear: true },
-    {
-      db: {
-        ...data.db,
-        get: (key) =>
-          Effect.flatMap(Intent.current, ({ fresh }) => {
-            const found = fresh === true || !NearReads.isNear(key) ? undefined : tier.find(key)
-            return found === undefined ? ManyKeys.only(getOne([key])) : Effect.succeed(found)
-          })
-      },
-      many: { ...data.many, get: NearReads.make(many, tier) }
-    },
-    {
-      flush: Effect.onExit(db.flush, () => {
-        tier.dropAll()
-        return invalidations.all
-      })
-    }
-  )
-  return { db: near, nearCache: tier.nearCache }
-})
-
-/** After a write, drops the old values and detaches gets that may have been answered before it. */
-const writing = (
-  written: (key: string, result: unknown, ttl: Ttl | undefined) => void,
-  publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
-): Policy.Policy => ({
-  one: (_, { key, ttl }, run) =>
-    Effect.onExit(run(), (exit) => {
-      written(key, Exit.isSuccess(exit) ? exit.value : undefined, ttl)
-      return publish([key])
-    }),
-  many: (_, targets, run) =>
-    Effect.onExit(run(), (exit) => {
+  // The keys are dropped after the write, because a read in flight may have been answered before it.
+  const writes = aroundWrites(backend, (targets, options, write) =>
+    Effect.onExit(write(options), (exit) => {
       const keys: Array<string> = []
       for (const [at, { key, ttl }] of targets.entries()) {
         // The client refuses invalid keys of untyped code.
         if (typeof key !== "string") continue
         const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
-        written(key, result && Either.getOrUndefined(result), ttl)
+        tier.written(key, result && Either.getOrUndefined(result), ttl)
         keys.push(key)
       }
-      return publish(keys)
+      return invalidations.keys(keys)
     })
+  )
+  const flush = Effect.onExit(admin.flush, () => {
+    tier.dropAll()
+    return invalidations.all
+  })
+  const near: Backend = {
+    ...backend,
+    ...writes,
+    ...NearReads.make(backend, tier),
+    admin: { ...admin, flush },
+    isNear: true,
+    // The near cache may answer differently from the client that a wrapper beneath it spreads.
+    wrapper: backend.wrapper && { spreads: undefined }
+  }
+  return { near, nearCache: tier.nearCache }
 })
 
 /** The client rejects an invalid TTL. */
@@ -306,7 +283,7 @@ const millisOf = (ttl: Ttl | ShortText | undefined): number => {
 const connect = (
   invalidations: Invalidations | undefined,
   forkWrite: BackgroundWrites.ForkWrite,
-  { answerUntil, drop, setTold }: ReturnType<typeof makeTier>
+  { answerUntil, drop, setNotified }: ReturnType<typeof makeTier>
 ): Effect.Effect<
   { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
   never,
@@ -323,19 +300,19 @@ const connect = (
       case "Tags":
         return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
       case "All":
-        return setTold(invalidation.silent !== true)
+        return setNotified(invalidation.silent !== true)
     }
   }
   const publish = (invalidation: Invalidation): Effect.Effect<void> => {
     const published = invalidations.publish({ ...invalidation, from })
     if (invalidations.isImmediate === true) return published
-    return forkWrite(Intent.without(Effect.ignoreLogged(Effect.sandbox(published))))
+    return forkWrite(Effect.ignoreLogged(Effect.sandbox(published)))
   }
   return Effect.as(
     Stream.runForEach(invalidations.stream, (invalidation) => Effect.sync(() => receive(invalidation))).pipe(
       Effect.tapErrorCause((cause) => {
         if (Cause.isInterruptedOnly(cause)) return Effect.void
-        setTold(false)
+        setNotified(false)
         return Effect.logWarning(
           "GhostDB: a near cache holds nothing, since its invalidations have ended in a defect",
           cause

@@ -1,4 +1,4 @@
-import type * as Option from "effect/Option"
+import type { Read } from "../backend/Backend.js"
 import type { Json } from "../model/Json.js"
 import { Lru } from "../runtime/Lru.js"
 
@@ -7,9 +7,9 @@ import { Lru } from "../runtime/Lru.js"
  * milliseconds.
  */
 export interface NearEntries {
-  readonly find: (key: string) => Option.Option<Json> | undefined
+  readonly find: (key: string) => Read | undefined
   /** Holds a value for at most this time, unless the key is distrusted. */
-  readonly hold: (key: string, value: Option.Option<Json>, lifetime: number) => void
+  readonly hold: (key: string, value: Read, lifetime: number) => void
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
   readonly distrust: (key: string, lifetime: number) => void
@@ -23,7 +23,7 @@ export interface NearEntries {
 }
 
 interface Held {
-  readonly value: Option.Option<Json>
+  readonly value: Read
   readonly expiresAt: number
   readonly bytes: number
 }
@@ -74,7 +74,7 @@ export const make = (
       // Real servers expire late. If they still have the entry, this read has restarted its TTL.
       if (end <= time) ends.delete(key)
       const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
-      const bytes = overhead + 2 * key.length + (value._tag === "Some" ? sizeOf(value.value) : 0)
+      const bytes = overhead + 2 * key.length + (value._tag === "Hit" ? sizeOf(value.value) : 0)
       if (expiresAt > time) held.set(key, { value, expiresAt, bytes })
       else held.delete(key)
     },

@@ -7,14 +7,13 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import type * as Option from "effect/Option"
-import type { Fork } from "../cache/flight/SingleFlight.js"
+import type { Read } from "../backend/Backend.js"
+import * as ClientContext from "../backend/ClientContext.js"
 import { type KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { Json } from "../model/Json.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 /** The result for one key. */
-export type GetResult = Exit.Exit<Option.Option<Json>, NoMoreServers | KeyError>
+export type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
 
 /** Requests that are sent together. They end when no caller waits for any of them. */
 interface RequestBatch {
@@ -36,18 +35,8 @@ interface NearRequest {
   found: GetResult | undefined
 }
 
-/** The near cache's functions for its requests. */
-export interface NearRequestsOptions {
-  /** Starts background work. */
-  readonly fork: Fork<never>
-  /**
-   * Whether work can vanish without a result when the request of the caller that started it ends. Then nothing is
-   * shared.
-   */
-  readonly isolatesCallers: boolean
-  /** Holds a value that was found. */
-  readonly hold: (key: string, value: Option.Option<Json>, holdFor: number) => void
-}
+/** Holds what a request has found, for at most `holdFor` milliseconds. */
+type Hold = (key: string, read: Read, holdFor: number) => void
 
 /** How to read keys from nodes. */
 export interface NearQuery {
@@ -64,11 +53,16 @@ const closed: GetResult = Exit.fail(new NoMoreServers({ failures: [] }))
 export class NearRequests {
   readonly #requests = new Map<string, ReadonlyArray<NearRequest>>()
 
-  constructor(private readonly options: NearRequestsOptions) {}
+  constructor(
+    private readonly context: ClientContext.ClientContext,
+    private readonly hold: Hold
+  ) {}
 
   /** The results for the keys, in their order. Joins requests in flight; all other keys are read together. */
   get(keys: ReadonlyArray<string>, { ask, holdFor, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
-    const { fork, hold, isolatesCallers } = this.options
+    const { context, hold } = this
+    // Where work can vanish with the request that started it, nothing is shared.
+    const { isolatesCallers } = context
     return Effect.uninterruptibleMask((restore) => {
       const batch: RequestBatch = { requests: [], callers: 0, fiber: undefined }
       const requests = keys.map((key) => {
@@ -102,7 +96,7 @@ export class NearRequests {
       for (const joined of batches) joined.callers++
       const waited = Effect.ensuring(restore(settled(requests)), this.#leave(batches))
       if (own.length === 0) return waited
-      return Effect.flatMap(fork(run, end), (fiber) => {
+      return Effect.flatMap(ClientContext.fork(context, run, end), (fiber) => {
         batch.fiber = fiber
         return waited
       })

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import type { Line } from "../backend/Door.js"
+import type { Line } from "../backend/Backend.js"
 import { parse } from "../model/JsonCodec.js"
 import * as Fibers from "../runtime/Fibers.js"
 

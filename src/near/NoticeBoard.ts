@@ -5,12 +5,11 @@
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
-import * as Intent from "../backend/Intent.js"
+import type { Backend } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { type Report, trustTime } from "./NodeWrites.js"
 
@@ -48,7 +47,7 @@ export class NoticeBoard {
   )
 
   constructor(
-    private readonly db: GhostDBService,
+    private readonly backend: Backend,
     private readonly clock: Clock.Clock,
     private readonly report: (report: Report) => void
   ) {}
@@ -77,11 +76,11 @@ export class NoticeBoard {
   }
 
   #visit(): Effect.Effect<void> {
-    const { clock, db } = this
+    const { backend, clock } = this
     const visit = Effect.suspend(() => {
       const sentAt = Fibers.now(clock)
-      return Effect.flatMap(db.get(ReservedKeys.notices), (found) => {
-        const json: unknown = Option.getOrNull(found)
+      return Effect.flatMap(backend.get(ReservedKeys.notices, { fresh: true, strict: true }), (found) => {
+        const json: unknown = found._tag === "Hit" ? found.value : null
         const board = new Map(this.#isBoard(json) ? json.map(({ id, keys }) => [id, keys]) : [])
         const now = Fibers.now(clock)
         const news = this.#read(board, now)
@@ -89,11 +88,13 @@ export class NoticeBoard {
         this.#trustedUntil = sentAt + trustTime - 2 * interval
         this.report({ _tag: "Told", keys, until: this.#trustedUntil, owed: [] })
         const next = this.#next(board, now)
-        return next === undefined ? Effect.void : Effect.asVoid(db.put(ReservedKeys.notices, next, 86_400))
+        if (next === undefined) return Effect.void
+        const entry = { key: ReservedKeys.notices, value: next, ttl: 86_400 }
+        return Effect.asVoid(Batch.only(backend.put([entry], { strict: true })))
       })
     })
     const silent = Effect.sync(() => this.report({ _tag: "Silent" }))
-    return Effect.catchAll(Intent.run({ fresh: true, strict: true }, visit), () => silent)
+    return Effect.catchAll(visit, () => silent)
   }
 
   /** Returns the keys of others' notices that are new. */

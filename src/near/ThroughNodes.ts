@@ -6,9 +6,8 @@ import * as FiberMap from "effect/FiberMap"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as PerClient from "../backend/PerClient.js"
+import type { Backend } from "../backend/Backend.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
-import { complete, type GhostDBService } from "../model/GhostDBService.js"
 import type { Topology } from "../model/Topology.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Invalidation, Invalidations, Timed } from "./Channel.js"
@@ -82,13 +81,13 @@ const streamOf = (sources: Sources): Stream.Stream<Invalidation> =>
 const routesOf = ({ live }: Topology): string =>
   live.map(({ node, since }) => `${node} ${DateTime.toEpochMillis(since)}`).join()
 
-export const make = (db: GhostDBService): Effect.Effect<Invalidations, never, Scope.Scope> =>
+export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const { connect } = PerClient.of(db).shared
+    const { admin, connect } = backend
     const line = connect && (yield* connect({ attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }))
     const sources = new Sources()
     const heardOfAll = yield* Deferred.make<void>()
-    const board = new NoticeBoard(db, yield* Effect.clock, (report) => {
+    const board = new NoticeBoard(backend, yield* Effect.clock, (report) => {
       sources.board = report
       update(report._tag === "Told" ? report.keys : [])
     })
@@ -112,7 +111,7 @@ export const make = (db: GhostDBService): Effect.Effect<Invalidations, never, Sc
         update(report._tag === "Told" ? report.keys : [])
       }
       if (line === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
-      const check = Effect.ignore(complete(db).nodeSize(node))
+      const check = Effect.ignore(admin.nodeSize(node))
       return Effect.ensuring(Effect.interruptible(listen(line, node, check, report)), line.release(node))
     }
 
@@ -134,7 +133,7 @@ export const make = (db: GhostDBService): Effect.Effect<Invalidations, never, Sc
       for (const node of added) run(node, listenTo(node))
     })
 
-    yield* Fibers.forkScoped(Stream.runForEach(db.topology, follow))
+    yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
     yield* Fibers.timeoutOption(Deferred.await(heardOfAll), trustTime)
     sources.hasDropped = false
     return {

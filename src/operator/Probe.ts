@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import { request } from "../cluster/request.js"
+import { toOption } from "../model/Answer.js"
 import type { Dialect } from "../model/Dialect.js"
 import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
@@ -135,7 +136,7 @@ export const make = Effect.fnUntraced(function* ({
     flush: asking((protocol) => protocol.flush),
     snitchMetrics: asking((protocol) => protocol.getSnitchMetrics),
     watchdogMetrics: asking((protocol) => protocol.getWatchdogMetrics),
-    get: (node, dialect, key) => ask(node, Dialects.protocols[dialect].get(key)),
+    get: (node, dialect, key) => Effect.map(ask(node, Dialects.protocols[dialect].get(key)), toOption),
     release: connections.release
   }
 })

@@ -15,7 +15,14 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
 }
 
 /** The same for nodes of this package, which have fences. */
-export const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
+const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
+
+/**
+ * The protocol for a node. A client with a configured dialect has not asked whether the node has fences. It sends them
+ * anyway, because other servers ignore unknown members.
+ */
+export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
+  (hasFences === false ? protocols : fencedProtocols)[dialect]
 
 const isV2 = Schema.is(envelopes.v2)
 

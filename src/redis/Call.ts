@@ -3,11 +3,9 @@
 import type * as Clock from "effect/Clock"
 import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
-import type { WriteOptions } from "../backend/Door.js"
 import { noMoreServers } from "../client/Command.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
-import type { Losses } from "../model/JsonCodec.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
@@ -18,7 +16,7 @@ import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.
 import { Open, type OpenCalls } from "./OpenCalls.js"
 
 /** What every command needs. */
-export interface CallEnvironment extends WriteOptions {
+export interface CallEnvironment {
   readonly connection: ServerConnection
   readonly lastWrites: LastWrites
   readonly claims: Claims
@@ -27,7 +25,8 @@ export interface CallEnvironment extends WriteOptions {
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines.Deadlines
   readonly open: OpenCalls
-  readonly losses: Losses
+  /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
+  readonly startedAt?: number | undefined
   /** The number of writes that were carried out. */
   readonly writes: { count: number }
   /** Where its metrics are; undefined without any. */

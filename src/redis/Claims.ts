@@ -6,8 +6,7 @@
  */
 import { createHash, randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
-import type { Shared } from "../backend/Door.js"
-import { broken, Fence } from "../model/Fence.js"
+import { broken, type Fence } from "../model/Fence.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import { logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
@@ -97,7 +96,7 @@ export class Claims {
   }
 
   /**
-   * Claims a key before its value is loaded; see {@link Shared.fences} for `isExact`. The reply is a fence, if there
+   * Claims a key before its value is loaded; see `Backend.fences` for `isExact`. The reply is a fence, if there
    * can be one.
    */
   claim(connection: ServerConnection, key: string, isExact: boolean, time: number, onReply: OnReply): void {
@@ -106,7 +105,7 @@ export class Claims {
     claim.run(connection, key, args, (fault, reply) =>
       onReply(
         fault,
-        typeof reply === "string" ? new Fence(`redis ${client} ${run} ${time + lifetime} ${reply}`) : undefined
+        typeof reply === "string" ? { text: `redis ${client} ${run} ${time + lifetime} ${reply}` } : undefined
       )
     )
   }
@@ -148,7 +147,7 @@ export class Claims {
    * back.
    */
   afterFailure({ failures }: NoMoreServers): Fence | undefined {
-    if (!failures.some(isForbidden)) return broken()
+    if (!failures.some(isForbidden)) return broken
     this.isForbidden = true
     return undefined
   }

@@ -13,15 +13,13 @@ import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
-import type { WriteOptions } from "../backend/Door.js"
-import * as FailOpen from "../backend/FailOpen.js"
-import * as PerClient from "../backend/PerClient.js"
-import * as Policy from "../backend/Policy.js"
+import type { Backend } from "../backend/Backend.js"
+import * as ClientContext from "../backend/ClientContext.js"
+import * as Service from "../backend/Service.js"
 import { type GhostDB, tag } from "../GhostDB.js"
 import { fromEither } from "../model/fromEither.js"
 import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
-import { Losses } from "../model/JsonCodec.js"
 import { logWarnings } from "../model/misuse.js"
 import { illegal } from "../model/shown.js"
 import type { Invalidations } from "../near/Invalidations.js"
@@ -32,7 +30,7 @@ import type { CallEnvironment } from "./Call.js"
 import { Claims } from "./Claims.js"
 import * as Clients from "./Clients.js"
 import * as Connection from "./Connection.js"
-import { dataCommands, fences, manyKeys } from "./Keys.js"
+import { commands } from "./Keys.js"
 import { LastWrites } from "./LastWrites.js"
 import { OpenCalls } from "./OpenCalls.js"
 import * as Recheck from "./Recheck.js"
@@ -90,9 +88,9 @@ const defaultPrefix = "ghostdb:"
  * @since 0.1.0
  */
 export const make = (options: RedisOptions): Effect.Effect<GhostDBService, never, Scope.Scope> =>
-  PerClient.open((background) => start(options, background))
+  ClientContext.open((background) => start(options, background))
 
-const start = (options: RedisOptions, background: PerClient.Background) =>
+const start = (options: RedisOptions, background: ClientContext.Background) =>
   Effect.gen(function* () {
     const { connect, settings } = yield* resolveOrDie(options)
     yield* logWarnings(warnings(options))
@@ -117,7 +115,7 @@ const start = (options: RedisOptions, background: PerClient.Background) =>
     })
     const counted = settings.metrics ? registry : undefined
     const isTraced = settings.spans === "auto" ? Fibers.isTraced : () => settings.spans === "always"
-    const state = PerClient.make({
+    const context = ClientContext.make({
       ...background,
       deadline: settings.deadline,
       isTraced,
@@ -134,22 +132,13 @@ const start = (options: RedisOptions, background: PerClient.Background) =>
       deadlines,
       open: new OpenCalls(deadlines),
       registry: counted,
-      losses: new Losses(),
       writes: { count: 0 },
       isTraced
     }
-    state.shared.fences = fences(env)
-    state.shared.locate = (key) => locate(env, `${env.prefix}${key}`)
     const recheck = Recheck.make(env)
-    const commands = (how?: WriteOptions) => {
-      const from = how === undefined ? env : { ...env, ...how }
-      return {
-        db: { ...dataCommands(from), ...serverCommands(from), topology: topology.changes },
-        many: manyKeys(from)
-      }
-    }
-    const { db, many } = Policy.attach(commands, state)
-    return settings.failOpen ? FailOpen.wrap(db, many, state) : db
+    const admin = { ...serverCommands(env), topology: topology.changes }
+    const locateKey: Backend["locate"] = (key) => locate(env, `${env.prefix}${key}`)
+    return Service.ofClient({ ...commands(env), context, admin, locate: locateKey }, settings)
   })
 
 /**

@@ -45,7 +45,7 @@ const recorded = <A>(
   f: (deadline: number) => Effect.Effect<A, NoMoreServers>
 ): Effect.Effect<A, NoMoreServers> =>
   Effect.withFiberRuntime((fiber) => {
-    const startedAt = env.startedAt ?? now(env)
+    const startedAt = now(env)
     const recorder = Telemetry.recorder(operation, env.registry)
     const seconds = () => (now(env) - startedAt) / 1000
     const run = f(startedAt + env.settings.deadline).pipe(

@@ -2,6 +2,7 @@
 import type * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
+import { Hit, Miss } from "../model/Answer.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { boundaries, counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.js"
 import type { Registry } from "../runtime/Registry.js"
@@ -41,7 +42,10 @@ export interface Recorder {
 
 /** The name of an answer, whose lower case is its label: `hit`, `miss`, `STORED`, … */
 const outcomeOf = (answer: unknown): string => {
-  if (typeof answer === "string") return answer
+  // The labels are those of the public service, which does not say why a value was not stored.
+  if (typeof answer === "string") return answer === "REFUSED" || answer === "TOO_LARGE" ? "NOT_STORED" : answer
+  if (answer instanceof Hit) return "hit"
+  if (answer instanceof Miss) return "miss"
   return Option.isOption(answer) ? (answer._tag === "Some" ? "hit" : "miss") : "ok"
 }
 

@@ -1,16 +1,16 @@
 /** What happens to a call, in any order. */
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "effect/FastCheck"
-import * as CallState from "../../src/cache/flight/FlightState.js"
+import * as FlightState from "../../src/cache/flight/FlightState.js"
 
-const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = CallState
+const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = FlightState
 
 /** The states that a call passes through. */
 const story = (
-  begin: CallState.CallState,
-  ...steps: ReadonlyArray<(self: CallState.CallState) => CallState.CallState>
+  begin: FlightState.FlightState,
+  ...steps: ReadonlyArray<(self: FlightState.FlightState) => FlightState.FlightState>
 ) => steps.reduce((state, step) => step(state), begin)
-const ended = (self: CallState.CallState) => end(self, "value")
+const ended = (self: FlightState.FlightState) => end(self, "value")
 
 describe("a call", () => {
   it("a lookup ends with what was read, a load once its value is stored", () => {
@@ -40,7 +40,7 @@ describe("a call", () => {
   })
 
   it("has one result, whatever happens later", () => {
-    const steps = fc.constantFrom(store, refuse, detach, retire, (self: CallState.CallState) => end(self, "other"))
+    const steps = fc.constantFrom(store, refuse, detach, retire, (self: FlightState.FlightState) => end(self, "other"))
     fc.assert(
       fc.property(fc.array(steps), fc.array(steps), (before, after) => {
         const first = ended(story(loading(), ...before.filter((step) => story(loading(), step)._tag !== "ended")))

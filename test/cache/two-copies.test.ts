@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Deferred, Effect, Exit, Layer, Option, Schema, Scope, TestClock } from "effect"
 import * as One from "effect-ghostdb"
 import { build } from "esbuild"
-import { all, settle } from "../support/cache.js"
+import { settle } from "../support/cache.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const folder = mkdtempSync(join(root, "build", "copy-"))
@@ -62,47 +62,23 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
     )
   )
 
-  it.effect("callers share one run", () =>
-    scene((mine, other) =>
-      Effect.gen(function* () {
-        let runs = 0
-        const load = Effect.zipRight(
-          settle,
-          Effect.sync(() => ++runs)
-        )
-        const lookups = [mine, other, mine].map((copy) => storeOf(copy).getOrElse("a", load))
-        expect(yield* Effect.all(lookups, all)).toEqual([1, 1, 1])
+  it.effect("a load is refused after a write of another process", () =>
+    Effect.gen(function* () {
+      const [mine, other] = copies()
+      const race = Effect.gen(function* () {
+        const writer = yield* (yield* mine.TestCluster).client()
+        const write = Effect.provideService(storeOf(mine).put("a", 200), mine.GhostDB, writer)
+        yield* storeOf(other).getOrElse("a", Effect.as(write, 100))
+        return yield* storeOf(other).get("a")
       })
-    )
+      expect(yield* race.pipe(Effect.scoped, Effect.provide(mine.TestCluster.layer()))).toEqual(Option.some(200))
+    })
   )
 
   it.effect("a load may look up its own key by the other copy", () =>
     scene((mine, other) =>
       Effect.gen(function* () {
         expect(yield* storeOf(mine).getOrElse("a", storeOf(other).getOrElse("a", Effect.succeed(1)))).toBe(1)
-      })
-    )
-  )
-
-  it.effect("the door has what its version promises", () =>
-    scene((mine, other) =>
-      Effect.gen(function* () {
-        for (const copy of [mine, other]) yield* storeOf(copy).getOrElse("a", Effect.succeed(1))
-        const db = yield* mine.GhostDB
-        const { shared, ...own } = Reflect.get(db, Symbol.for("effect-ghostdb/Door/1"))
-        expect(own).toEqual({ failsOpen: false, isNear: false })
-        expect(shared.guests).toHaveLength(2)
-        expect(Object.keys(shared)).toEqual(
-          expect.arrayContaining([
-            "scope",
-            "deadline",
-            "isolatesCallers",
-            "isTraced",
-            "registry",
-            "listeners",
-            "fences"
-          ])
-        )
       })
     )
   )
@@ -126,21 +102,6 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
     })
   )
 })
-
-it.effect("a service written by hand has one state, too", () =>
-  Effect.gen(function* () {
-    const { topology, ...db } = yield* One.GhostDB
-    const mock: One.GhostDBService = { ...db, topology }
-    for (const id of Object.getOwnPropertySymbols(mock)) Reflect.deleteProperty(mock, id)
-    let runs = 0
-    const load = Effect.zipRight(
-      settle,
-      Effect.sync(() => ++runs)
-    )
-    const lookups = [One, Two].map((copy) => storeOf(copy).getOrElse("a", load))
-    expect(yield* Effect.provideService(Effect.all(lookups, all), One.GhostDB, mock)).toEqual([1, 1])
-  }).pipe(Effect.provide(One.GhostDBTest))
-)
 
 it.scoped("a request that is too large is not sent over the other's transport", () =>
   Effect.gen(function* () {

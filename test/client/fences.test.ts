@@ -1,8 +1,8 @@
 import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Either, type Layer, Option } from "effect"
 import { type Dialect, GhostDB, Ring, TestCluster } from "effect-ghostdb"
-import * as ManyKeys from "../../src/backend/ManyKeys.js"
-import * as PerClient from "../../src/backend/PerClient.js"
+import { backendOf } from "../../src/backend/Service.js"
+import type { Read } from "../../src/model/Answer.js"
 import * as Fence from "../../src/model/Fence.js"
 import { Ttl } from "../../src/model/Ttl.js"
 import { embeddedLayer } from "../support/clients.js"
@@ -11,25 +11,30 @@ const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
 
 /** The client's commands on many keys, as the cache layer uses them. */
 const own = Effect.map(GhostDB, (db) => {
-  const { fences } = PerClient.of(db).shared
-  const many = ManyKeys.of(db)
+  const many = backendOf(db)
+  const ask = (keys: ReadonlyArray<string>, isExact: boolean) =>
+    many.fences(
+      keys.map((key) => ({ key })),
+      isExact
+    )
   const store = (value: string, fences: ReadonlyArray<Fence.Fence | undefined>) =>
     Effect.map(many.put(keys.map((key, i) => ({ key, value, ttl: Ttl.forever, fence: fences[i] }))), (results) =>
       results.map((result) => (Either.isRight(result) ? result.right : result.left._tag))
     )
   const values = Effect.forEach(keys, GhostDB.get)
-  return { ask: fences!, many, store, values }
+  return { ask, many, store, values }
 })
+
+const fenceOf = (read: Read) => (read._tag === "Miss" ? read.fence : undefined)
 
 const all = <A>(value: A) => keys.map(() => value)
 
 const contract = (name: string, nodes: Layer.Layer<GhostDB>) =>
   layer(nodes)(name, (it) => {
-    it.effect("a miss carries a fence, and is a plain None all the same", () =>
+    it.effect("a miss carries a fence, which the public service leaves out", () =>
       Effect.gen(function* () {
-        const missed = yield* GhostDB.get("missing")
-        expect(missed).toEqual(Option.none())
-        expect(Fence.lackOf(Fence.of(missed)).since).not.toBeNaN()
+        expect(yield* GhostDB.get("missing")).toBe(Option.none())
+        expect(Fence.epochOf(fenceOf(yield* backendOf(yield* GhostDB).get("missing")))).toBeDefined()
       })
     )
 
@@ -37,8 +42,8 @@ const contract = (name: string, nodes: Layer.Layer<GhostDB>) =>
       [
         "misses",
         ({ many }: Effect.Effect.Success<typeof own>) =>
-          Effect.map(many.get(keys), (found) =>
-            found.map((one) => Fence.of(Either.isRight(one) ? one.right : Option.none()))
+          Effect.map(many.getMany(keys), (found) =>
+            found.map((one) => (Either.isRight(one) ? fenceOf(one.right) : undefined))
           )
       ],
       ["one question", ({ ask }: Effect.Effect.Success<typeof own>) => ask(keys, true)]
@@ -50,12 +55,10 @@ const contract = (name: string, nodes: Layer.Layer<GhostDB>) =>
           const before = yield* ask(client)
           expect(before.filter((fence) => fence === undefined)).toEqual([])
           for (const key of keys) yield* GhostDB.delete(key)
-          expect(yield* client.store("old", before)).toEqual(all("NOT_STORED"))
-          expect(before.map((fence) => fence?.isOutdated)).toEqual(all(true))
+          expect(yield* client.store("old", before)).toEqual(all("REFUSED"))
           expect(yield* client.values).toEqual(all(Option.none()))
           const after = yield* ask(client)
           expect(yield* client.store("new", after)).toEqual(all("STORED"))
-          expect(after.map((fence) => fence?.isOutdated)).toEqual(all(false))
           expect(yield* client.values).toEqual(all(Option.some("new")))
         })
       )
@@ -77,8 +80,7 @@ describe("fences", () => {
         yield* cluster.stop(Ring.owner(Ring.make(cluster.nodes), keys[0]!)!)
         const results = yield* client.store("loaded", before)
         // Nobody can tell whether the dead node had taken a write.
-        expect(new Set(results)).toEqual(new Set(["STORED", "NOT_STORED"]))
-        expect(before.map((fence) => fence?.isOutdated)).toEqual(results.map((result) => result === "NOT_STORED"))
+        expect(new Set(results)).toEqual(new Set(["STORED", "REFUSED"]))
       })
     )
   })
@@ -88,8 +90,8 @@ describe("fences", () => {
       Effect.gen(function* () {
         const { ask, store } = yield* own
         expect(yield* ask(keys, true)).toEqual(all(undefined))
-        expect(Fence.of(yield* GhostDB.get("missing"))).toBeUndefined()
-        expect(yield* store("value", all(new Fence.Fence("1-a-1")))).toEqual(all("STORED"))
+        expect(fenceOf(yield* backendOf(yield* GhostDB).get("missing"))).toBeUndefined()
+        expect(yield* store("value", all({ text: "1-a-1" }))).toEqual(all("STORED"))
       })
     )
   })

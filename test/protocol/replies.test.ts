@@ -1,6 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { assertMatch, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import { FastCheck, Option, Predicate } from "effect"
+import { Hit } from "../../src/model/Answer.js"
 import type { Dialect } from "../../src/model/Dialect.js"
 import { SnitchMetrics, WatchdogMetrics } from "../../src/model/Metrics.js"
 import type { Reply } from "../../src/model/Wire.js"
@@ -332,7 +333,7 @@ describe("a reply", () => {
     for (const text of ["hello", "", "{", "CACHE_MISS ", "'x'", "undefined", "NaN", "01"]) {
       deepStrictEqual(decode(reply(JSON.stringify({ Key: "k", Value: text, TTL: 0 }))), {
         ok: true,
-        answer: Option.some(text)
+        answer: new Hit(text)
       })
     }
   })

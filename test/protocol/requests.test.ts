@@ -1,6 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import { FastCheck, Option } from "effect"
+import { FastCheck } from "effect"
+import { miss } from "../../src/model/Answer.js"
 import { stringOf } from "../../src/model/JsonCodec.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
 import { dialects, words } from "./wire.js"
@@ -10,10 +11,10 @@ for (const dialect of dialects) {
 
   describe(`${dialect}: requests`, () => {
     it("have a result for when they are too large", () => {
-      strictEqual(protocol.put("k", () => "1", -1).whenTooLarge, "NOT_STORED")
-      strictEqual(protocol.add("k", () => "1", -1).whenTooLarge, "NOT_STORED")
+      strictEqual(protocol.put("k", () => "1", -1).whenTooLarge, "TOO_LARGE")
+      strictEqual(protocol.add("k", () => "1", -1).whenTooLarge, "TOO_LARGE")
       strictEqual(protocol.delete("k").whenTooLarge, "NOT_FOUND")
-      deepStrictEqual(protocol.get("k").whenTooLarge, Option.none())
+      deepStrictEqual(protocol.get("k").whenTooLarge, miss)
     })
 
     it("know whether the empty key is allowed", () => {

@@ -1,6 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import { FastCheck, Option, Predicate } from "effect"
+import { Hit, toOption } from "../../src/model/Answer.js"
 import type { Dialect } from "../../src/model/Dialect.js"
 import { jsonText, stringOf } from "../../src/model/JsonCodec.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
@@ -72,7 +73,7 @@ for (const dialect of dialects) {
           dialect,
           protocol.put("k", () => json, -1)
         )
-        deepStrictEqual(protocol.get("k").decode(reply(body)), { ok: true, answer: Option.some(JSON.parse(json)) })
+        deepStrictEqual(protocol.get("k").decode(reply(body)), { ok: true, answer: new Hit(JSON.parse(json)) })
         assertTrue(!("Message" in Object.prototype))
       })
     }
@@ -102,7 +103,7 @@ for (const dialect of dialects) {
           ? `{"Key":"k","Value":"${json}","TTL":0}`
           : `{"Gobj":{"Key":"","Value":${json},"TTL":${dialect === "v2" ? "-1" : '"-1"'}},"Status":1,"Message":"OK","Error":""}`
       const decoded = protocol.get("k").decode(reply(body))
-      const value = decoded.ok ? Option.getOrUndefined(decoded.answer) : undefined
+      const value = decoded.ok ? Option.getOrUndefined(toOption(decoded.answer)) : undefined
       let found = 0
       for (let list: unknown = value; Array.isArray(list); list = list[0]) found++
       strictEqual(found, depth)

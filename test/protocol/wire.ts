@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs"
 import { FastCheck, Schema } from "effect"
+import { Hit, Miss, toOption } from "../../src/model/Answer.js"
 import { Dialect } from "../../src/model/Dialect.js"
 import type { Reply } from "../../src/model/Wire.js"
 import * as Dialects from "../../src/protocol/Dialects.js"
@@ -23,10 +24,12 @@ export const dialects = Dialect.literals
 
 export type AnyRequest = Omit<Protocol.Request<unknown>, "whenTooLarge">
 
+const shown = (answer: unknown) => (answer instanceof Hit || answer instanceof Miss ? toOption(answer) : answer)
+
 /** A decoded reply, or the reason it is none. */
 export const read = (request: AnyRequest, reply: Reply): unknown => {
   const decoded = request.decode(reply)
-  return decoded.ok ? { answer: decoded.answer } : decoded.fault.reason
+  return decoded.ok ? { answer: shown(decoded.answer) } : decoded.fault.reason
 }
 
 export const reply = (body: string, status = 200): Reply => ({ status, body })

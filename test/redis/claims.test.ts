@@ -4,8 +4,7 @@ import { Effect, Either, Layer, Logger, Option, Redacted, Schema } from "effect"
 import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
-import * as ManyKeys from "../../src/backend/ManyKeys.js"
-import * as PerClient from "../../src/backend/PerClient.js"
+import { backendOf } from "../../src/backend/Service.js"
 import type { Fence } from "../../src/model/Fence.js"
 import { onRedis, ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
@@ -16,12 +15,15 @@ const [first, second] = ["a", "b"]
 
 /** Claims keys before their values are loaded, as the cache layer does. */
 const claim = (db: GhostDBService, isExact = false, keys = [first, second]) =>
-  PerClient.of(db).shared.fences!(keys, isExact)
+  backendOf(db).fences(
+    keys.map((key) => ({ key })),
+    isExact
+  )
 
 /** Stores a loaded value under each key. */
 const fill = (db: GhostDBService, fences: ReadonlyArray<Fence | undefined>, ttl = 60) =>
   Effect.map(
-    ManyKeys.of(db).put([first, second].map((key, at) => ({ key, value: "loaded", ttl, fence: fences[at] }))),
+    backendOf(db).put([first, second].map((key, at) => ({ key, value: "loaded", ttl, fence: fences[at] }))),
     (results) => results.map((result) => (Either.isRight(result) ? result.right : result.left._tag))
   )
 
@@ -33,8 +35,7 @@ for (const [name, service] of onRedis) {
           const db = yield* GhostDB
           const [one, other] = [yield* claim(db), yield* claim(db)]
           expect(yield* fill(db, one)).toEqual(["STORED", "STORED"])
-          expect(yield* fill(db, other)).toEqual(["NOT_STORED", "NOT_STORED"])
-          expect([one, other].map(([fence]) => fence?.isOutdated)).toEqual([false, true])
+          expect(yield* fill(db, other)).toEqual(["REFUSED", "REFUSED"])
           expect(yield* GhostDB.get(first)).toEqual(Option.some("loaded"))
         })
       )
@@ -70,8 +71,7 @@ for (const [name, service] of onRedis) {
               const fences = yield* claim(db, true)
               yield* write
               const found = yield* GhostDB.get(first)
-              expect((yield* fill(db, fences))[0]).toBe("NOT_STORED")
-              expect(fences[0]?.isOutdated).toBe(true)
+              expect((yield* fill(db, fences))[0]).toBe("REFUSED")
               expect(yield* GhostDB.get(first)).toEqual(found)
             })
           )
@@ -168,8 +168,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
       const after = yield* start(port)
       // As on a replica that lacks the last writes: another process may have deleted the key.
       yield* Effect.promise(() => after.client.rpush("ghostdb:a", ...claims))
-      expect(yield* fill(db, fences)).toEqual(["NOT_STORED", "NOT_STORED"])
-      expect(fences.map((fence) => fence?.isOutdated)).toEqual([true, true])
+      expect(yield* fill(db, fences)).toEqual(["REFUSED", "REFUSED"])
     })
   )
 })

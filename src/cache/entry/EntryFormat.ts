@@ -3,23 +3,23 @@
  *
  * With `expiry: "server"` an entry is only the value's encoded JSON. With `expiry: "exact"` it is `{ "value": <JSON>,
  * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
- * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `Marks`),
+ * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `SeenVersions`),
  * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
  * `{ "failure": null, "expiresAt": 0, "absentUntil": … }`, which every release can take for a miss. For the member
  * `"versions"`, see `Versions`.
  */
 
-import type * as Clock from "effect/Clock"
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import type { Origin } from "../../backend/Backend.js"
 import type { Json } from "../../model/Json.js"
-import { type Ttl, ttlForServer } from "../../model/Ttl.js"
+import { Ttl, ttlForServer } from "../../model/Ttl.js"
 import * as Withheld from "../../telemetry/Withheld.js"
-import type { Mark, Verdict } from "../tags/SeenVersions.js"
+import type { Seen, Validity } from "../tags/SeenVersions.js"
 
 /** An entry as stored; its value or failure is still encoded. */
-export interface StoredEntry extends Mark {
+export interface StoredEntry extends Seen {
   readonly _tag: "Value" | "Failure" | "Absence"
   readonly json: unknown
   /** `Infinity` for never. */
@@ -29,8 +29,10 @@ export interface StoredEntry extends Mark {
   readonly took: number
 }
 
-/** What a node stored under a key. */
-export interface Found extends Verdict {
+/** What a read has found under a key, and what its tags have done to it. */
+export interface Found extends Validity {
+  readonly _tag: "Found"
+  readonly origin?: Origin | undefined
   readonly json: Json
   /** The entry, or why it is not valid. */
   readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
@@ -41,8 +43,6 @@ export interface Format {
   /** Whether entries say themselves when they end. */
   readonly isExact: boolean
   readonly version?: string
-  /** The encoded value of an entry that has not expired and has no tags; undefined for all others. */
-  readonly fresh: (json: Json, clock: Clock.Clock) => unknown
   readonly read: (json: Json) => Either.Either<StoredEntry, ParseResult.ParseError>
   readonly write: (entry: StoredEntry & { readonly json: Json }) => Json
   /**
@@ -93,15 +93,26 @@ const isEnd = (value: unknown) => value === null || Number.isFinite(value)
 
 const endOf = (time: number) => (Number.isFinite(time) ? time : null)
 
+/** With `expiry: "server"`, an entry is only the JSON of its value. */
+export const plain: Format = {
+  isExact: false,
+  read: (json) =>
+    Either.right({
+      _tag: "Value",
+      json,
+      expiresAt: Infinity,
+      loadedAt: -Infinity,
+      seen: noTags,
+      tags: noTags,
+      took: 0
+    }),
+  write: ({ json }) => json,
+  ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
+}
+
 /** Values and failures with their expiry. */
 export const exact: Format = {
   isExact: true,
-  fresh: (json, clock) =>
-    isEnvelope(json) &&
-    json.tags === undefined &&
-    (json.expiresAt === null || clock.unsafeCurrentTimeMillis() < json.expiresAt)
-      ? json.value
-      : undefined,
   read: (json) => {
     if (!isEnvelope(json)) {
       return Either.left(Withheld.withoutValue(ParseResult.parseError(new ParseResult.Type(EntrySchema.ast, json))))

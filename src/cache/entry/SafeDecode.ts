@@ -3,7 +3,7 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
-import { maxDepth } from "../../model/JsonCodec.js"
+import { maxDepth } from "../../model/Losses.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Withheld from "../../telemetry/Withheld.js"
 

@@ -8,10 +8,8 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Option from "effect/Option"
-import * as Intent from "../../backend/Intent.js"
-import * as ManyKeys from "../../backend/ManyKeys.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { Backend, Entry } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
 import type { Json } from "../../model/Json.js"
 import { ttlForServer } from "../../model/Ttl.js"
 import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
@@ -29,7 +27,6 @@ export const format = (version: string): Format => {
     ...exact,
     version,
     read: (json) => exact.read(own(json)),
-    fresh: (json, clock) => exact.fresh(own(json), clock),
     write: (entry) => ({ ...nothing, versions: { [version]: exact.write(entry) } })
   }
 }
@@ -53,10 +50,10 @@ export const besideOthers = <
   W extends {
     readonly key: string
     readonly found?: Found | undefined
-    readonly entry: ManyKeys.Entry & { readonly value: Json }
+    readonly entry: Entry & { readonly value: Json }
   }
 >(
-  db: GhostDBService,
+  backend: Backend,
   version: string,
   writes: ReadonlyArray<W>,
   staleFor: number,
@@ -68,10 +65,14 @@ export const besideOthers = <
       !hasLooked || othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
     )
     if (keys.length === 0) return writes
-    const read = ManyKeys.zip(keys, yield* Intent.run({ fresh: true }, ManyKeys.of(db).get(keys)))
+    const read = Batch.zip(keys, yield* backend.getMany(keys, { fresh: true }))
     return writes.map((write) => {
       const json = read.get(write.key)
-      const others = othersIn(json?._tag === "Right" ? Option.getOrNull(json.right) : null, version, oldest)
+      const others = othersIn(
+        json?._tag === "Right" && json.right._tag === "Hit" ? json.right.value : null,
+        version,
+        oldest
+      )
       if (others.length === 0) return write
       // Servers keep no order of members, so each says how many were written after it.
       const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)

@@ -1,77 +1,68 @@
 /**
- * The states of a call, and all its transitions. Pure: the effects around them are in `Calls`.
- *
- * A lookup goes from `looking` to `ended`; a load from `loading` to `storing` and `ended`, or to `refused` on its way.
- * A write of the key detaches either.
+ * The states of a flight and their transitions, as pure functions. A lookup goes from `looking` to `ended`. A load goes
+ * from `loading` through `storing` to `ended`, perhaps by way of `refused`. A write of the key detaches either.
  */
 
-export type CallState =
+export type FlightState =
   /**
-   * It reads the entry. Callers of that moment join it: a later one may have begun after a write that the server
-   * carries out first.
+   * The flight reads the entry. Only callers of the same moment join it, because a later one may have begun after a
+   * write that this read does not see.
    */
   | { readonly _tag: "looking"; readonly moment: number }
-  /** It runs the effect, or is about to. Callers join it until a time, in milliseconds of the monotonic clock. */
+  /** The flight runs the user's effect, or is about to. Callers join it until a time of the monotonic clock. */
   | { readonly _tag: "loading"; readonly joinableUntil: number; readonly hasBegun: boolean }
-  /** It has loaded the value, which is being stored. Nobody joins it any more. */
+  /** The loaded value is being stored. A caller who comes now waits for that, and reads again. */
   | { readonly _tag: "storing" }
-  /**
-   * The key was written while the value was loaded, perhaps elsewhere: the value is only for callers that began before
-   * that.
-   */
+  /** The key may have been written during the load, so the value is only for callers that began before the load. */
   | { readonly _tag: "refused" }
-  /**
-   * This process has written the key, or another call has taken its place: nobody joins it, and its value is not
-   * stored.
-   */
+  /** This process has written the key, or another flight has replaced this one. Its value is not stored. */
   | { readonly _tag: "detached"; readonly wasStoring: boolean }
-  /** Those that wait for it have its result; without one, they look for themselves. */
+  /** The waiting callers have the result. If there is none, they read for themselves. */
   | { readonly _tag: "ended"; readonly result: unknown; readonly isOutdated: boolean }
 
-export const looking = (moment: number): CallState => ({ _tag: "looking", moment })
+export const looking = (moment: number): FlightState => ({ _tag: "looking", moment })
 
-export const loading = (joinableUntil: number = Infinity): CallState => ({
+export const loading = (joinableUntil: number = Infinity): FlightState => ({
   _tag: "loading",
   joinableUntil,
   hasBegun: false
 })
 
-/** Only its end is of interest: nobody joins it. */
-export const alone: CallState = { _tag: "loading", joinableUntil: -Infinity, hasBegun: true }
+/** No caller can join a load in this state, but a write still detaches it. */
+export const alone: FlightState = { _tag: "loading", joinableUntil: -Infinity, hasBegun: true }
 
-const storing: CallState = { _tag: "storing" }
-const refused: CallState = { _tag: "refused" }
+const storing: FlightState = { _tag: "storing" }
+const refused: FlightState = { _tag: "refused" }
+const detached: FlightState = { _tag: "detached", wasStoring: false }
+const detachedLate: FlightState = { _tag: "detached", wasStoring: true }
 
-/** Whether its value may be stored. */
-export const isWanted = (self: CallState): boolean => self._tag === "loading" || self._tag === "storing"
+/** Whether the flight's value may be stored. */
+export const isWanted = (self: FlightState): boolean => self._tag === "loading" || self._tag === "storing"
 
-/** Whether a value is being stored at this moment. */
-export const isStoring = (self: CallState): boolean =>
+/** Whether the flight's value is on its way to the server. */
+export const isStoring = (self: FlightState): boolean =>
   self._tag === "storing" || (self._tag === "detached" && self.wasStoring)
 
-/** Its effect begins: what that reads is new enough for the callers that have joined until here. */
-export const begin = (self: CallState): CallState => (self._tag === "loading" ? { ...self, hasBegun: true } : self)
+/** The user's effect begins. What it reads is new enough for every caller that has joined so far. */
+export const begin = (self: FlightState): FlightState => (self._tag === "loading" ? { ...self, hasBegun: true } : self)
 
-/** It has loaded the value. */
-export const store = (self: CallState): CallState => (self._tag === "loading" ? storing : self)
+/** The user's effect has ended. */
+export const store = (self: FlightState): FlightState => (self._tag === "loading" ? storing : self)
 
-/** The key was written, or one of its tags expired, while the value was loaded. */
-export const refuse = (self: CallState): CallState => (self._tag === "storing" ? refused : self)
+/** The key was written during the load, one of its tags was expired, or no server could rule that out. */
+export const refuse = (self: FlightState): FlightState => (self._tag === "storing" ? refused : self)
 
-/** The key was written, or another call has taken its place. */
-export const detach = (self: CallState): CallState => {
+/** This process writes the key, or another flight takes this one's place. */
+export const detach = (self: FlightState): FlightState => {
   if (self._tag === "storing") return detachedLate
   return self._tag === "looking" || self._tag === "loading" ? detached : self
 }
 
-const detached: CallState = { _tag: "detached", wasStoring: false }
-const detachedLate: CallState = { _tag: "detached", wasStoring: true }
+/** Later callers start their own load. Unless one does, this flight's value is still stored. */
+export const retire = (self: FlightState): FlightState => (self._tag === "loading" ? alone : self)
 
-/** Later callers run their own. Until one does, its value is stored. */
-export const retire = (self: CallState): CallState => (self._tag === "loading" ? alone : self)
-
-/** It has a result, or none. The first one counts. */
-export const end = (self: CallState, result: unknown): CallState =>
+/** The flight ends, with or without a result. Only the first end counts. */
+export const end = (self: FlightState, result: unknown): FlightState =>
   self._tag === "ended"
     ? self
     : { _tag: "ended", result, isOutdated: self._tag === "refused" || self._tag === "detached" }

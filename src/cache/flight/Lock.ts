@@ -1,10 +1,10 @@
 /**
  * A guard against stampedes across processes: one process computes while the others wait for the value that it stores.
  *
- * The lock of a key is an entry of its own, `{ "token": <random>, "until": <milliseconds since the epoch>
- * }`, made by `add`. Its deadline is part of the value because the server expires entries late, and every `get` extends
- * their TTL. When the deadline has passed by the `Clock` of a process that wants the lock, the holder counts as dead:
- * that process deletes the entry and adds its own. If several processes do that, the `add` decides.
+ * The lock of a key is an entry of its own, made by `add`: `{ "token": <random>, "until": <milliseconds since 1970> }`.
+ * Its deadline is part of the value because the server expires entries late, and every `get` extends their TTL. When
+ * the deadline has passed by the `Clock` of a process that wants the lock, the holder counts as dead: that process
+ * deletes the entry and adds its own. If several processes do that, the `add` decides.
  *
  * This is not mutual exclusion, for which GhostDB has no command. Two processes compute at the same time when the
  * holder takes longer than its lease, when a delete meant for a dead holder's lock hits that of its successor, when
@@ -16,11 +16,10 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import * as Intent from "../../backend/Intent.js"
-import * as PerClient from "../../backend/PerClient.js"
+import type { Backend, Read } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
 import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../../model/Ttl.js"
 import * as Fibers from "../../runtime/Fibers.js"
 
@@ -75,42 +74,39 @@ interface Lock {
   readonly releasing: <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 }
 
-const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock => {
+const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
   const lockKey = ReservedKeys.lock(key)
   const token = crypto.randomUUID()
-  const isOwn = (found: Option.Option<unknown>) =>
-    Option.exists(Option.flatMap(found, decode), (holder) => holder.token === token)
+  const read = Effect.suspend(() => backend.get(lockKey, { fresh: true }))
+  const remove = Effect.suspend(() => Batch.only(backend.delete([lockKey])))
+  const isOwn = (found: Read) =>
+    found._tag === "Hit" && Option.exists(decode(found.value), (holder) => holder.token === token)
   let added = false
-  const release = Intent.run({ fresh: true }, db.get(lockKey)).pipe(
-    Effect.flatMap((found) => (isOwn(found) ? Effect.asVoid(db.delete(lockKey)) : Effect.void)),
-    Effect.ignore
-  )
+  const release = Effect.ignore(Effect.flatMap(read, (found) => (isOwn(found) ? Effect.asVoid(remove) : Effect.void)))
   return {
     take: Effect.gen(function* () {
-      const current = yield* db.get(lockKey)
+      const current = yield* read
       const now = yield* Clock.currentTimeMillis
-      if (Option.isSome(current)) {
+      if (current._tag === "Hit") {
         const holder = decode(current.value)
         // A value that is not a lock belongs to a user: never delete it.
         if (Option.isNone(holder) || holder.value.until > now) return false
-        yield* db.delete(lockKey)
+        yield* remove
       }
       added = true
-      const result = yield* db.add(lockKey, { token, until: now + lease }, ttlForServer(lease))
-      if (result === "STORED") return true
+      const entry = { key: lockKey, value: { token, until: now + lease }, ttl: ttlForServer(lease) }
+      if ((yield* Batch.only(backend.add([entry]))) === "STORED") return true
       // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the
       // client fails open in an outage: there is nothing to wait for.
-      const after = yield* db.get(lockKey)
-      return Option.isNone(after) || isOwn(after)
+      const after = yield* read
+      return after._tag === "Miss" || isOwn(after)
     }),
     releasing: (work) => {
-      const door = PerClient.of(db)
       const ended = Effect.unsafeMakeLatch()
       // The fiber starts before the work: a closing client interrupts background loads without waiting for their end.
       const later = Effect.flatMap(Fibers.stay(ended.await), () => (added ? release : Effect.void))
-      const fork = door.shared.forkWrite?.(later) ?? Effect.asVoid(PerClient.fork(door, later))
       return Effect.acquireUseRelease(
-        fork,
+        backend.context.forkWrite(later),
         () => work,
         () => ended.open
       )
@@ -120,10 +116,10 @@ const make = (db: GhostDBService, key: string, { lease }: LockSettings): Lock =>
 
 /** The work that is done under the lock of a key. */
 export interface Locked<A, E, R, E2, R2, E3> {
-  readonly db: GhostDBService
+  readonly backend: Backend
   readonly key: string
   readonly options: LockSettings
-  /** The answer that another process has stored. It is read from the nodes, bypassing near caches. */
+  /** The answer that another process has stored. The caller reads it fresh, past near caches. */
   readonly lookup: Effect.Effect<Option.Option<A>, E | NoMoreServers, R>
   /** `reachable` is false if the lock's nodes did not answer: the caller should not wait for another write to them. */
   readonly compute: (reachable: boolean) => Effect.Effect<A, E2, R2>
@@ -139,14 +135,14 @@ const isOutage = (error: { readonly _tag: string }): error is NoMoreServers => e
  */
 export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>({
   compute,
-  db,
+  backend,
   key,
   lookup,
   onOutage,
   options
 }: Locked<A, E, R, E2, R2, E3>): Effect.Effect<A, E | E2 | E3 | KeyError, R | R2> =>
   Effect.suspend(() => {
-    const lock = make(db, key, options)
+    const lock = make(backend, key, options)
     let answer = Option.none<A>()
     let reachable = false
     const turn = Effect.flatMap(lock.take, (held) => {
@@ -157,10 +153,7 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
       })
     })
     const turns = Effect.repeat(turn, { schedule: options.poll, until: (isOver) => isOver })
-    const turnOrTimeout = Effect.map(
-      Fibers.timeoutOption(Intent.run({ fresh: true }, turns), options.wait),
-      () => answer
-    )
+    const turnOrTimeout = Effect.map(Fibers.timeoutOption(turns, options.wait), () => answer)
     return turnOrTimeout.pipe(
       Effect.catchIf(isOutage, (error) => {
         reachable = false
@@ -176,19 +169,19 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
 /** Computes if no other process holds the lock or has stored an answer; otherwise none. */
 export const tryWithLock = <A, E, R, E2, R2>({
   compute,
-  db,
+  backend,
   key,
   lookup,
   options
-}: Pick<Locked<unknown, E, R, never, never, never>, "db" | "key" | "options" | "lookup"> & {
+}: Pick<Locked<unknown, E, R, never, never, never>, "backend" | "key" | "options" | "lookup"> & {
   readonly compute: Effect.Effect<A, E2, R2>
 }): Effect.Effect<Option.Option<A>, E | E2 | NoMoreServers | KeyError, R | R2> =>
   Effect.suspend(() => {
-    const lock = make(db, key, options)
+    const lock = make(backend, key, options)
     const isWanted = Effect.flatMap(lock.take, (held) =>
       held ? Effect.map(lookup, Option.isNone) : Effect.succeed(false)
     )
-    return Intent.run({ fresh: true }, isWanted).pipe(
+    return isWanted.pipe(
       Effect.flatMap((wanted) => (wanted ? Effect.asSome(compute) : Effect.succeedNone)),
       lock.releasing
     )

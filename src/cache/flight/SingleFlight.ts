@@ -1,10 +1,9 @@
 /**
- * Single flight: callers of one key share work. The first caller leads: it runs the work in its own fiber and context,
- * or in the background. If it is interrupted, those that wait look for themselves.
+ * Single flight: the callers of one key share a lookup or a load. The first caller leads, and runs the work in its own
+ * fiber and context, or in the background. If the leader is interrupted, the waiting callers read for themselves.
  *
- * Only this module changes a call. Its states are those of `CallState`.
+ * Only this module changes a flight's state. The states and their transitions are in `FlightState`.
  */
-
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -12,26 +11,22 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
-import { type Door, type Guest, type Shared, version, type Write, type WriteOptions } from "../../backend/Door.js"
-import * as Intent from "../../backend/Intent.js"
-import * as ManyKeys from "../../backend/ManyKeys.js"
-import * as PerClient from "../../backend/PerClient.js"
-import type { Fence } from "../../model/Fence.js"
-import type { GhostDBService, StoreResult } from "../../model/GhostDBService.js"
+import { type Backend, type Located, version } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
 import * as Fibers from "../../runtime/Fibers.js"
-import * as CallState from "./FlightState.js"
+import * as FlightState from "./FlightState.js"
 
-/** What a call is: it reads the entry, loads a value that is missing, or one that is to replace an old one. */
+/** A flight reads an entry, loads a value that is missing, or loads one that replaces an old one. */
 export type Kind = "lookup" | "load" | "refresh"
 
-/** Who asks for keys. Callers share a call only if their `door` and `shape` are the same. */
+/** A caller, as far as sharing is concerned. */
 export interface Asker {
-  /** The services of one client may answer differently. */
-  readonly door: Door
-  /** The same for stores whose entries are interchangeable. */
+  /** The back ends of one client may answer differently, so only callers of the same one share a flight. */
+  readonly backend: Backend
+  /** Stores whose entries are interchangeable have the same shape, and share flights. */
   readonly shape: string
   readonly clock: Clock.Clock
-  /** {@link Calls.count} when it began: whatever later calls find is new enough for it. */
+  /** This is {@link SingleFlight.count} when the caller began. What any later flight finds is new enough for it. */
   readonly began: number
 }
 
@@ -44,8 +39,8 @@ const endMoment = () => {
 }
 
 /**
- * The number of this moment: of what a process does between two messages from outside. What begins in one moment cannot
- * know of anything that another process has done since the moment began.
+ * Numbers the moments of this process, each of which lasts from one message from outside to the next. Callers that begin
+ * in the same moment cannot know of anything that another process has done since it began.
  */
 const moment = (): number => {
   if (isMomentOver) queueMicrotask(endMoment)
@@ -53,96 +48,98 @@ const moment = (): number => {
   return moments
 }
 
-/** Work in flight. */
-export interface Call {
+/** A lookup or a load of one key, while it is in flight. */
+export interface Flight {
   readonly key: string
   readonly kind: Kind
-  readonly state: CallState.CallState
-  /** Whether other callers have joined it during its work. */
-  readonly isShared: boolean
+  readonly state: FlightState.FlightState
+  /** True if a caller has joined after the work began, and so may know of a write that the work has missed. */
+  readonly hasLateCallers: boolean
 }
 
 /**
- * A class, not a literal: V8 puts literals that live through a request among the long-lived objects, where they keep
- * all that they refer to.
+ * This is a class because V8 allocates literals that live through a request among the long-lived objects, where they
+ * keep all that they refer to.
  */
-class OwnedCall implements Call {
-  /**
-   * Created with the first caller that waits: most calls have none, and creating it costs as much as everything else
-   * here.
-   */
+class OwnedFlight implements Flight {
+  /** The first waiting caller creates the audience. Most flights have none, and it costs as much as all the rest. */
   audience: Audience | undefined = undefined
-  isShared = false
-  /** Another call for the same key. */
-  next: OwnedCall | undefined = undefined
-  /** Its place among the calls of its client. */
+  hasLateCallers = false
+  /** The flights of one key form a list. */
+  next: OwnedFlight | undefined = undefined
+  /** A client numbers its flights in the order of their starts. */
   number = 0
 
   constructor(
     readonly key: string,
     readonly kind: Kind,
     readonly asker: Asker | undefined,
-    public state: CallState.CallState
+    readonly origin: string | undefined,
+    public state: FlightState.FlightState
   ) {}
 }
 
-/** Those that wait for a call. */
+/** The callers that wait for a flight. */
 interface Audience {
   readonly ended: Deferred.Deferred<void>
-  /** Of other copies of the package. */
-  readonly followers: Array<() => void>
   readonly waiters: Set<Waiter>
-  /** The fiber of a background call: it is interrupted when the last caller leaves, unless the call is kept. */
+  /** A background flight's fiber is interrupted when the last caller leaves, unless the flight is kept. */
   fiber: Fiber.Fiber<unknown> | undefined
   isKept: boolean
 }
 
-/** A caller that waits. */
 interface Waiter {
-  /** The calls whose work waits with it. */
+  /** The waiter is part of the work of these flights, which therefore wait with it. */
   readonly own: ReadonlySet<object>
 }
 
 /**
- * The calls whose work the fiber is part of. It runs its own where it would wait for one of them, and so for itself.
- * Those of other copies of the package are among them, and are not looked into.
+ * The flights whose work the fiber is part of. Joining one of these would deadlock, so the fiber loads separately.
+ * Flights of other copies of the package are among them.
  */
 const ofFiber = /* @__PURE__ */ Fibers.inherited<ReadonlySet<object>>(`effect-ghostdb/${version}/within`, new Set())
 
-const isOpen = (call: object): call is OwnedCall => call instanceof OwnedCall && call.state._tag !== "ended"
+/**
+ * Names the entry that a key stands for. Through a user's wrapper, one key may stand for several, such as one for each
+ * tenant. Which one is unknown until the key has been read, so lookups through a wrapper are not shared.
+ */
+const originOf = ({ backend }: Asker, kind: Kind, { origin }: Omit<Located, "key">): string | undefined => {
+  if (backend.wrapper === undefined) return ""
+  return kind === "lookup" ? undefined : origin?.name
+}
 
-/** These calls, and all whose work waits for one of them, perhaps by way of others. */
-const withWaiting = (calls: ReadonlySet<object>): ReadonlySet<object> => {
-  if (calls.size === 0) return calls
-  const all = new Set(calls)
+/** A wrapper that spreads a client shares loads with that client. */
+const isSameBackend = (one: Backend, other: Backend): boolean =>
+  (one.wrapper?.spreads ?? one) === (other.wrapper?.spreads ?? other)
+
+const isOpen = (flight: object): flight is OwnedFlight => flight instanceof OwnedFlight && flight.state._tag !== "ended"
+
+/** Adds every flight whose work waits for one of these, perhaps by way of others. */
+const withWaiting = (flights: ReadonlySet<object>): ReadonlySet<object> => {
+  if (flights.size === 0) return flights
+  const all = new Set(flights)
   // The loop also visits what it adds.
-  for (const call of all) {
-    if (isOpen(call)) for (const { own } of call.audience?.waiters ?? []) for (const other of own) all.add(other)
+  for (const flight of all) {
+    if (isOpen(flight)) for (const { own } of flight.audience?.waiters ?? []) for (const other of own) all.add(other)
   }
   return all
 }
 
-/** Runs the work of calls. */
-export const within = <A, E, R>(calls: ReadonlyArray<Call>, work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  ofFiber.locallyWith(work, (outer) => new Set([...outer, ...calls]))
+/** Runs work as part of these flights, so that it never waits for one of them. */
+export const within = <A, E, R>(flights: ReadonlyArray<Flight>, work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  ofFiber.locallyWith(work, (outer) => new Set([...outer, ...flights]))
 
-/** Whether work for a key is that of the fiber, or waits for it. A fiber may outlive the work that forked it. */
+/** Whether a flight of the key runs in this fiber, or waits for it. A fiber may outlive the work that forked it. */
 export const isWithin = (key: string): Effect.Effect<boolean> =>
-  Effect.map(ofFiber.get, (own) => [...withWaiting(own)].some((call) => isOpen(call) && call.key === key))
+  Effect.map(ofFiber.get, (own) => [...withWaiting(own)].some((flight) => isOpen(flight) && flight.key === key))
 
-/** Starts work in the background. Calls `onEnd` when it has ended, even if it was interrupted before it started. */
-export type Fork<R> = <A, E>(
-  work: Effect.Effect<A, E, R>,
-  onEnd: (exit: Exit.Exit<A, E>) => void
-) => Effect.Effect<Fiber.Fiber<A, E>, never, R>
-
-/** The options of a background call. Times in milliseconds. */
+/** The options of a background flight. Times are in milliseconds. */
 export interface BackgroundOptions {
   readonly kind: "load" | "refresh"
-  /** The call is interrupted after this time, and `onLimit` runs. */
+  /** The flight is interrupted after this time, and `onLimit` runs. */
   readonly limit: number
   readonly onLimit: Effect.Effect<void>
-  /** How long other callers may join it. */
+  /** Other callers may join the flight for this long. */
   readonly joinableFor: number
 }
 
@@ -152,17 +149,17 @@ export interface Led<A> {
   readonly result: A
 }
 
-/** A call that a caller can wait for. */
+/** A flight that a caller can wait for. */
 export interface Joined {
-  readonly call: Call
+  readonly flight: Flight
   /**
-   * When this caller came: it has started the call, in the background; began earlier than the call; or joined before,
-   * during or after its work.
+   * The caller has either started the flight in the background, or began `earlier` than the flight, or joined it
+   * `before`, `during` or `after` its work.
    */
   readonly since: "start" | "earlier" | "before" | "during" | "after"
 }
 
-/** What {@link Calls.lead} has done, and what is left to wait for. */
+/** What {@link SingleFlight.lead} has done, and what is left to wait for. */
 export interface Leading<A> {
   readonly led: ReadonlyArray<Led<A>>
   readonly joined: ReadonlyArray<Joined>
@@ -170,101 +167,77 @@ export interface Leading<A> {
 
 const nothing: Leading<never> = { led: [], joined: [] }
 
-/** A call whose value is stored. */
-export interface Stored {
-  readonly call: Call
-  /** What its server has handed out before the value was loaded. */
-  readonly fence?: Fence | undefined
-}
+export const of: (context: ClientContext.ClientContext) => SingleFlight = /* @__PURE__ */ ClientContext.slot(
+  (context) => {
+    const flights = new SingleFlight(context)
+    context.writeListeners.push(flights)
+    return flights
+  }
+)
 
-/** The calls of a client. */
-export const of: (door: Door) => Calls = /* @__PURE__ */ PerClient.slot((shared) => {
-  const calls = new Calls(shared)
-  shared.guests.push(calls)
-  return calls
-})
-
-/** Stores entries, of which some may have fences. A service written by hand has no argument for those. */
-export const putFenced = (
-  db: GhostDBService,
-  entries: ReadonlyArray<ManyKeys.Entry>
-): ReturnType<ManyKeys.ManyKeys["put"]> => {
-  const many = ManyKeys.of(db)
-  if (many.isByHand !== true) return many.put(entries)
-  const calls = of(PerClient.of(db))
-  return Effect.acquireUseRelease(
-    Effect.sync(() =>
-      entries.flatMap(({ fence, key }) => (fence === undefined ? [] : { call: calls.watch(key), fence }))
-    ),
-    (fenced) => calls.store(fenced, () => many.put(entries)),
-    (fenced) =>
-      Effect.sync(() => {
-        for (const { call } of fenced) calls.end(call)
-      })
-  )
-}
-
-/** The work in flight of one client. */
-export class Calls implements Guest {
-  /** The calls of a key are linked, the latest first. */
-  #calls = new Map<string, OwnedCall>()
+/** The flights of one client. */
+export class SingleFlight implements ClientContext.WriteListener {
+  /** This holds the latest flight of each key. */
+  #flights = new Map<string, OwnedFlight>()
   #count = 0
-  /** The count when that map was made. */
+  /** The map was last copied at this count. */
   #copiedAt = 0
 
-  constructor(readonly shared: Shared) {}
+  constructor(private readonly context: ClientContext.ClientContext) {}
 
-  /** How many calls there have been. */
+  /** The number of flights that the client has started. */
   get count(): number {
     return this.#count
   }
 
   /** Whether no other caller looks for the key. */
   isFree(key: string): boolean {
-    return !this.#calls.has(key)
+    return !this.#flights.has(key)
   }
 
-  /** A lookup that this caller leads. {@link end} must follow. */
-  look(key: string, asker: Asker): Call {
-    return this.#add(new OwnedCall(key, "lookup", asker, CallState.looking(moment())))
+  /** Starts a lookup that this caller leads. {@link end} must follow. */
+  look(key: string, asker: Asker): Flight {
+    return this.#add(
+      new OwnedFlight(key, "lookup", asker, originOf(asker, "lookup", {}), FlightState.looking(moment()))
+    )
   }
 
-  /** A call that no caller joins; it shows whether its key is written meanwhile. {@link end} must follow. */
-  watch(key: string): Call {
-    return this.#add(new OwnedCall(key, "load", undefined, CallState.alone))
+  /** Starts a flight that no caller joins, only to learn whether its key is written. {@link end} must follow. */
+  watch(key: string): Flight {
+    return this.#add(new OwnedFlight(key, "load", undefined, undefined, FlightState.alone))
   }
 
   /**
-   * Runs `work` once for the keys that no other caller works on, and ends their calls with its results, which are in
+   * Runs `work` once for the keys that no other caller works on, and ends their flights with its results, which are in
    * their order. An interruption ends them without any. What others do is left to {@link join}.
    */
-  lead<A, E, R>(
+  lead<T extends Located, A, E, R>(
     asker: Asker,
     kind: "lookup" | "load",
-    keys: ReadonlyArray<string>,
-    work: (led: ReadonlyArray<Call>) => Effect.Effect<ReadonlyArray<A>, E, R>
+    targets: ReadonlyArray<T>,
+    work: (led: ReadonlyArray<T & { readonly flight: Flight }>) => Effect.Effect<ReadonlyArray<A>, E, R>
   ): Effect.Effect<Leading<A>, E, R> {
-    if (keys.length === 0) return Effect.succeed(nothing)
+    if (targets.length === 0) return Effect.succeed(nothing)
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(ofFiber.get, (own) => {
         const waiting = withWaiting(own)
         const joined: Array<Joined> = []
-        const led: Array<Call> = []
-        for (const key of keys) {
-          const other = this.#joinable(asker, key, kind, waiting)
+        const led: Array<T & { readonly flight: Flight }> = []
+        for (const target of targets) {
+          const other = this.#joinable(asker, target, kind, waiting)
           if (other !== undefined) joined.push(other)
-          else if (kind === "lookup") led.push(this.look(key, asker))
-          else led.push(this.#add(new OwnedCall(key, kind, asker, CallState.loading())))
+          else if (kind === "lookup") led.push({ ...target, flight: this.look(target.key, asker) })
+          else led.push({ ...target, flight: this.#load(asker, target, kind, Infinity) })
         }
         if (led.length === 0) return Effect.succeed({ led: [], joined })
         return Effect.matchCauseEffect(restore(work(led)), {
           onFailure: (cause) => {
-            for (const call of led) this.end(call)
+            for (const { flight } of led) this.end(flight)
             return Effect.failCause(cause)
           },
           onSuccess: (results) => {
-            for (const [at, call] of led.entries()) this.end(call, results[at])
-            // There is a result for each call.
+            for (const [at, { flight }] of led.entries()) this.end(flight, results[at])
+            // There is a result for each flight.
             return Effect.succeed({ led: led.map(({ key }, at) => ({ key, result: results[at] as A })), joined })
           }
         })
@@ -273,74 +246,73 @@ export class Calls implements Guest {
   }
 
   /**
-   * Runs `work` in the background, unless such a call is already in flight. If it is interrupted, or reaches its limit,
-   * it ends without a result. The call ends with the last caller that waits for it, unless it is a refresh.
+   * Runs `work` in the background, unless such a flight is already in flight. If it is interrupted, or reaches its limit,
+   * it ends without a result. The flight ends with the last caller that waits for it, unless it is a refresh.
    */
   background<A, R>(
     asker: Asker,
-    key: string,
+    target: Located,
     { joinableFor, kind, limit, onLimit }: BackgroundOptions,
-    work: (call: Call) => Effect.Effect<A, never, R>
+    work: (flight: Flight) => Effect.Effect<A, never, R>
   ): Effect.Effect<Joined, never, R> {
     return Effect.flatMap(ofFiber.get, (own) => {
-      const other = this.#joinable(asker, key, "load", withWaiting(own))
+      const other = this.#joinable(asker, target, "load", withWaiting(own))
       if (other !== undefined) {
-        if (kind === "refresh") audienceOf(other.call).isKept = true
+        if (kind === "refresh") audienceOf(other.flight).isKept = true
         return Effect.succeed(other)
       }
-      const state = CallState.loading(Fibers.now(asker.clock) + joinableFor)
-      const call = this.#add(new OwnedCall(key, kind, asker, state))
-      const audience = audienceOf(call)
+      const flight = this.#load(asker, target, kind, Fibers.now(asker.clock) + joinableFor)
+      const audience = audienceOf(flight)
       audience.isKept = kind === "refresh"
-      return work(call).pipe(
+      return work(flight).pipe(
         // Uninterruptible effects must not delay the waiting callers.
         Effect.disconnect,
         Effect.timeoutOption(limit),
         Effect.tap((result) => {
           if (Option.isSome(result)) return Effect.void
-          call.state = CallState.detach(call.state)
+          flight.state = FlightState.detach(flight.state)
           return onLimit
         }),
         (limited) =>
-          PerClient.fork(this, limited, (exit) =>
-            this.end(call, Exit.isSuccess(exit) ? Option.getOrUndefined(exit.value) : undefined)
+          ClientContext.fork(this.context, limited, (exit) =>
+            this.end(flight, Exit.isSuccess(exit) ? Option.getOrUndefined(exit.value) : undefined)
           ),
         Effect.map((fiber) => {
           audience.fiber = fiber
-          return { call, since: "start" as const }
+          return { flight, since: "start" as const }
         })
       )
     }).pipe(Effect.uninterruptible)
   }
 
   /**
-   * Waits for calls, for each until a time of the monotonic clock. A call that did not end by then, or that waits for
+   * Waits for flights, for each until a time of the monotonic clock. A flight that did not end by then, or that waits for
    * this caller, is still in another state than `ended`.
    */
   join(
     clock: Clock.Clock,
-    joined: ReadonlyArray<{ readonly call: Call; readonly until: number }>
+    joined: ReadonlyArray<{ readonly flight: Flight; readonly until: number }>
   ): Effect.Effect<void> {
     if (joined.length === 0) return Effect.void
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(ofFiber.get, (own) => {
         const waiting = withWaiting(own)
         const waiter: Waiter = { own }
-        // From the start, although it waits for one after the other: some would end if nobody seemed to need them.
-        const wanted = joined.filter(({ call }) => !waiting.has(call))
-        for (const { call } of wanted) audienceOf(call).waiters.add(waiter)
+        // The caller joins all at once, although it waits for one after the other: a flight that nobody needs is ended.
+        const wanted = joined.filter(({ flight }) => !waiting.has(flight))
+        for (const { flight } of wanted) audienceOf(flight).waiters.add(waiter)
         const wait = (from: number): Effect.Effect<void> => {
-          // Those that ended together are passed without a step of the fiber for each.
-          for (const [at, { call, until }] of wanted.entries()) {
-            if (at < from || call.state._tag === "ended") continue
-            return Effect.flatMap(this.#ended(clock, call, until), () => wait(at + 1))
+          // Flights that ended together are passed without a step of the fiber for each.
+          for (const [at, { flight, until }] of wanted.entries()) {
+            if (at < from || flight.state._tag === "ended") continue
+            return Effect.flatMap(this.#ended(clock, flight, until), () => wait(at + 1))
           }
           return Effect.void
         }
         return Effect.onExit(restore(wait(0)), (exit) =>
           Effect.forEach(
-            wanted.filter(({ call }) => call.state._tag !== "ended"),
-            ({ call }) => this.#leave(call, waiter, Exit.isSuccess(exit)),
+            wanted.filter(({ flight }) => flight.state._tag !== "ended"),
+            ({ flight }) => this.#leave(flight, waiter, Exit.isSuccess(exit)),
             { discard: true }
           )
         )
@@ -348,138 +320,60 @@ export class Calls implements Guest {
     )
   }
 
-  /** Ends a call, unless it has already ended. Without a result, those that wait look for themselves. */
-  end(ending: Call, result?: unknown): void {
-    const call = owned(ending)
-    if (call.state._tag === "ended") return
-    call.state = CallState.end(call.state, result)
-    if (call.audience !== undefined) {
-      Deferred.unsafeDone(call.audience.ended, Exit.void)
-      for (const onEnd of call.audience.followers) onEnd()
-    }
-    let before = this.#calls.get(call.key)
-    if (before === call) {
-      if (call.next === undefined) this.#calls.delete(call.key)
-      else this.#calls.set(call.key, call.next)
+  /** Ends a flight, unless it has already ended. Without a result, the waiting callers read for themselves. */
+  end(ending: Flight, result?: unknown): void {
+    const flight = owned(ending)
+    if (flight.state._tag === "ended") return
+    flight.state = FlightState.end(flight.state, result)
+    if (flight.audience !== undefined) Deferred.unsafeDone(flight.audience.ended, Exit.void)
+    let before = this.#flights.get(flight.key)
+    if (before === flight) {
+      if (flight.next === undefined) this.#flights.delete(flight.key)
+      else this.#flights.set(flight.key, flight.next)
     } else {
-      while (before !== undefined && before.next !== call) before = before.next
-      if (before !== undefined) before.next = call.next
+      while (before !== undefined && before.next !== flight) before = before.next
+      if (before !== undefined) before.next = flight.next
     }
-    call.next = undefined
+    flight.next = undefined
   }
 
-  /** Runs the effect that loads the values of calls. */
-  run<A, E, R>(loading: ReadonlyArray<Stored>, load: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    const calls = loading.map(({ call }) => owned(call))
-    for (const call of calls) call.state = CallState.begin(call.state)
-    return within(calls, Effect.suspend(load))
+  /** Runs the effect that loads the values of these flights. */
+  run<A, E, R>(flights: ReadonlyArray<Flight>, load: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    for (const flight of flights) owned(flight).state = FlightState.begin(flight.state)
+    return within(flights, Effect.suspend(load))
   }
 
-  /** Calls have loaded their values: nobody joins them any more. */
-  loaded(loaded: ReadonlyArray<Stored>): void {
-    for (const { call } of loaded) owned(call).state = CallState.store(call.state)
+  /** The flight has loaded its value, so no caller joins it any more. */
+  loaded(flight: Flight): void {
+    owned(flight).state = FlightState.store(flight.state)
   }
 
-  /** The value of a call is out of date: it is only for callers that began before it was loaded. */
-  refuse(call: Call): void {
-    owned(call).state = CallState.refuse(call.state)
+  /** The flight's value may be out of date, so it is only for callers that began before it was loaded. */
+  refuse(flight: Flight): void {
+    owned(flight).state = FlightState.refuse(flight.state)
   }
 
-  /** Stores the entries of calls together, unless their keys were written meanwhile. The answers are by key. */
-  put(
-    db: GhostDBService,
-    results: ReadonlyArray<Stored & { readonly entry: ManyKeys.Entry }>
-  ): Effect.Effect<ReadonlyMap<string, ManyKeys.KeyResult<StoreResult>>> {
-    const { put, putLoaded } = ManyKeys.of(db)
-    const write = (wanted: typeof results) => {
-      const entries = wanted.map(({ entry, fence }) => ({ ...entry, fence }))
-      const keys = entries.map(({ key }) => key)
-      return Effect.map((putLoaded ?? put)(entries), (answers) => ManyKeys.zip(keys, answers))
-    }
-    return putLoaded === undefined ? this.store(results, write) : this.#whileStoring(results, write)
+  /** A write detaches the flights of its keys. It waits for those that are storing, which could otherwise overtake it. */
+  beforeWrite(keys: ReadonlyArray<string>): Effect.Effect<void> | undefined {
+    const storing = this.#flights.size === 0 ? [] : keys.flatMap((key) => this.#detach(key))
+    if (storing.length === 0) return undefined
+    const stored = Effect.forEach(storing, (flight) =>
+      isOpen(flight) ? this.#await(audienceOf(flight).ended) : Effect.void
+    )
+    // Other loads may have begun to store while the write waited.
+    return Effect.flatMap(stored, () => this.beforeWrite(keys) ?? Effect.void)
   }
 
-  /** {@link put} by any commands, through any decorators: the client learns from their intent what they are. */
-  store<C extends Stored, A, E, R>(
-    results: ReadonlyArray<C>,
-    store: (wanted: ReadonlyArray<C>) => Effect.Effect<A, E, R>
-  ): Effect.Effect<A, E, R> {
-    return this.#whileStoring(results, (wanted) => {
-      const fences = new Map(wanted.map(({ call, fence }) => [call.key, fence]))
-      const storing = { client: this.shared, fences, isOver: false }
-      return Effect.ensuring(
-        Intent.run({ storing }, store(wanted)),
-        Effect.sync(() => {
-          // A wrapper of the client may leave fibers behind that write later.
-          storing.isOver = true
-        })
-      )
-    })
+  beforeFlush(): void {
+    for (const key of this.#flights.keys()) this.#detach(key)
   }
 
-  #whileStoring<C extends Stored, A, E, R>(
-    results: ReadonlyArray<C>,
-    store: (wanted: ReadonlyArray<C>) => Effect.Effect<A, E, R>
-  ): Effect.Effect<A, E, R> {
-    return Effect.suspend(() => {
-      const wanted = results.filter(({ call }) => CallState.isWanted(call.state))
-      this.loaded(wanted)
-      return Effect.ensuring(
-        store(wanted),
-        Effect.sync(() => {
-          for (const { call, fence } of wanted) if (fence?.isOutdated === true) this.refuse(call)
-        })
-      )
-    })
-  }
-
-  /**
-   * Runs a write after detaching the work in flight for its keys. If a value is being stored for one of them, the write
-   * waits for that first, within its deadline. What stores loaded values detaches nothing.
-   */
-  writing<A, E, R>(keys: ReadonlyArray<string>, write: Write<A, E, R>, how?: WriteOptions): Effect.Effect<A, E, R> {
-    if (this.#calls.size === 0) return write(how)
-    return Effect.flatMap(Intent.current, ({ storing }) => {
-      const fences = storing?.client === this.shared && !storing.isOver ? storing.fences : undefined
-      const written = keys.filter((key) => fences?.has(key) !== true)
-      const detach = () => written.flatMap((key) => this.#detach(key))
-      const before = detach()
-      if (before.length === 0) return write(fences === undefined ? how : { ...how, fences })
-      // Other values may be stored while it waits.
-      const settle = (before: ReadonlyArray<Call>): Effect.Effect<void> =>
-        before.length === 0
-          ? Effect.void
-          : Effect.flatMap(
-              Effect.forEach(before, (call) => (isOpen(call) ? this.#await(audienceOf(call).ended) : Effect.void)),
-              () => settle(detach())
-            )
-      return Effect.flatMap(Effect.clock, (clock) => {
-        const startedAt = how?.startedAt ?? Fibers.now(clock)
-        const stored = Fibers.timeoutOption(settle(before), this.shared.deadline)
-        return Effect.flatMap(stored, () => write({ startedAt, fences }))
-      })
-    })
-  }
-
-  flushing(): void {
-    for (const key of this.#calls.keys()) this.#detach(key)
-  }
-
-  follow(key: string, onEnd: () => void): boolean {
-    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      if (call.state._tag !== "loading" || call.state.joinableUntil !== Infinity) continue
-      audienceOf(call).followers.push(onEnd)
-      return true
-    }
-    return false
-  }
-
-  /** Detaches the calls of a key. Returns those whose older value is being stored at this moment. */
-  #detach(key: string): ReadonlyArray<Call> {
-    const storing: Array<Call> = []
-    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      call.state = CallState.detach(call.state)
-      if (CallState.isStoring(call.state)) storing.push(call)
+  /** Detaches the flights of a key. Returns those whose older value is being stored at this moment. */
+  #detach(key: string): ReadonlyArray<Flight> {
+    const storing: Array<Flight> = []
+    for (let flight = this.#flights.get(key); flight !== undefined; flight = flight.next) {
+      flight.state = FlightState.detach(flight.state)
+      if (FlightState.isStoring(flight.state)) storing.push(flight)
     }
     return storing
   }
@@ -488,57 +382,51 @@ export class Calls implements Guest {
    * Stops callers from joining the work in flight. If another caller then runs its own, the older value is not stored.
    */
   retire(): void {
-    for (const key of this.#calls.keys()) this.#retire(key)
+    for (const key of this.#flights.keys()) this.#retire(key)
   }
 
   #retire(key: string): void {
-    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      call.state = CallState.retire(call.state)
+    for (let flight = this.#flights.get(key); flight !== undefined; flight = flight.next) {
+      flight.state = FlightState.retire(flight.state)
     }
   }
 
   /**
-   * The call that a caller joins: one that loads the value, or for a lookup one that has just begun to read the entry.
-   * Whoever comes when a value is being stored waits for that, and looks again.
+   * Finds the flight that a caller joins: a load, or for a lookup also another lookup of this moment. A caller who comes
+   * while a value is being stored waits for that, and reads again.
    */
-  #joinable(
-    { began, clock, door, shape }: Asker,
-    key: string,
-    kind: "lookup" | "load",
-    waiting: ReadonlySet<object>
-  ): Joined | undefined {
-    const joining = (call: OwnedCall, since: Joined["since"]): Joined => {
-      if (call.number > began) return { call, since: "earlier" }
-      call.isShared ||= since === "during"
-      return { call, since }
+  #joinable(asker: Asker, target: Located, kind: "lookup" | "load", waiting: ReadonlySet<object>): Joined | undefined {
+    const { backend, began, clock, shape } = asker
+    const origin = originOf(asker, kind, target)
+    if (origin === undefined) return undefined
+    const joining = (flight: OwnedFlight, since: Joined["since"]): Joined => {
+      if (flight.number > began) return { flight, since: "earlier" }
+      flight.hasLateCallers ||= since === "during"
+      return { flight, since }
     }
-    let lookup: OwnedCall | undefined
-    for (let call = this.#calls.get(key); call !== undefined; call = call.next) {
-      const { state } = call
-      if (call.asker?.door !== door || call.asker.shape !== shape || waiting.has(call)) continue
+    let lookup: OwnedFlight | undefined
+    for (let flight = this.#flights.get(target.key); flight !== undefined; flight = flight.next) {
+      const { state } = flight
+      if (flight.asker?.shape !== shape || flight.origin !== origin || waiting.has(flight)) continue
+      if (!isSameBackend(flight.asker.backend, backend)) continue
       if (state._tag === "looking") {
-        if (kind === "lookup" && state.moment === moment()) lookup = call
+        if (kind === "lookup" && state.moment === moment()) lookup = flight
       } else if (state._tag === "loading") {
         if (state.joinableUntil === Infinity || Fibers.now(clock) < state.joinableUntil) {
-          // Until a refresh ends, there is an old value to look at.
-          if (kind === "load" || call.kind === "load") return joining(call, state.hasBegun ? "during" : "before")
-        } else if (kind === "load") call.state = CallState.detach(state)
-      } else if (state._tag === "storing" && kind === "load") return joining(call, "after")
+          // A lookup does not wait for a refresh, because the old value can be served until that ends.
+          if (kind === "load" || flight.kind === "load") return joining(flight, state.hasBegun ? "during" : "before")
+        } else if (kind === "load") flight.state = FlightState.detach(state)
+      } else if (state._tag === "storing" && kind === "load") return joining(flight, "after")
     }
-    if (kind === "lookup") return lookup && joining(lookup, "during")
-    // Another copy's load may itself wait for this fiber's, or be lost, and nothing here would show it.
-    if (this.shared.guests.length === 1 || waiting.size > 0 || this.shared.isolatesCallers) return undefined
-    const call = new OwnedCall(key, kind, undefined, CallState.loading())
-    const isFollowed = this.shared.guests.some((guest) => guest !== this && guest.follow(key, () => this.end(call)))
-    return isFollowed ? { call, since: "after" } : undefined
+    return lookup && joining(lookup, "during")
   }
 
-  /** Waits for the end of a call, but not for longer than others may join it. */
-  #ended(clock: Clock.Clock, call: Call, until: number): Effect.Effect<void> {
-    const last = Math.min(until, call.state._tag === "loading" ? call.state.joinableUntil : Infinity)
-    const wait = Effect.map(this.#await(audienceOf(call).ended), (ended) => {
+  /** Waits for the end of a flight, but not for longer than others may join it. */
+  #ended(clock: Clock.Clock, flight: Flight, until: number): Effect.Effect<void> {
+    const last = Math.min(until, flight.state._tag === "loading" ? flight.state.joinableUntil : Infinity)
+    const wait = Effect.map(this.#await(audienceOf(flight).ended), (ended) => {
       // The work is lost, and with it all other work that its request started for the key.
-      if (Option.isNone(ended)) this.#retire(call.key)
+      if (Option.isNone(ended)) this.#retire(flight.key)
     })
     return Number.isFinite(last)
       ? Effect.asVoid(Fibers.timeoutOption(wait, Math.max(last - Fibers.now(clock), 0)))
@@ -551,47 +439,51 @@ export class Calls implements Guest {
    */
   #await(ended: Deferred.Deferred<void>): Effect.Effect<Option.Option<void>> {
     const wait = Fibers.stay(Deferred.await(ended))
-    if (!this.shared.isolatesCallers) return Effect.asSome(wait)
+    if (!this.context.isolatesCallers) return Effect.asSome(wait)
     const here = Effect.flatten(Effect.promise((signal) => Effect.runPromiseExit(wait, { signal })))
-    return Fibers.timeoutOption(here, this.shared.deadline)
+    return Fibers.timeoutOption(here, this.context.deadline)
   }
 
   /**
-   * A caller leaves a call in flight. One that did so by choice still wants the result; otherwise the last one ends a
-   * background call.
+   * A caller leaves a flight in flight. One that did so by choice still wants the result; otherwise the last one ends a
+   * background flight.
    */
-  #leave(left: Call, waiter: Waiter, byChoice: boolean): Effect.Effect<void> {
-    const call = owned(left)
-    const audience = audienceOf(call)
+  #leave(left: Flight, waiter: Waiter, byChoice: boolean): Effect.Effect<void> {
+    const flight = owned(left)
+    const audience = audienceOf(flight)
     audience.waiters.delete(waiter)
     audience.isKept ||= byChoice
     if (audience.waiters.size > 0 || audience.isKept || audience.fiber === undefined) return Effect.void
-    call.state = CallState.detach(call.state)
+    flight.state = FlightState.detach(flight.state)
     return Fiber.interruptFork(audience.fiber)
   }
 
-  #add(call: OwnedCall): OwnedCall {
-    call.number = ++this.#count
+  #load(asker: Asker, target: Located, kind: Kind, joinableUntil: number): OwnedFlight {
+    const origin = originOf(asker, kind, target)
+    return this.#add(new OwnedFlight(target.key, kind, asker, origin, FlightState.loading(joinableUntil)))
+  }
+
+  #add(flight: OwnedFlight): OwnedFlight {
+    flight.number = ++this.#count
     // A map whose keys come and go copies its table again and again, and an old table keeps all later ones from being
     // collected.
-    if (this.#count - this.#copiedAt > 1024 + 2 * this.#calls.size) {
-      this.#calls = new Map(this.#calls)
+    if (this.#count - this.#copiedAt > 1024 + 2 * this.#flights.size) {
+      this.#flights = new Map(this.#flights)
       this.#copiedAt = this.#count
     }
-    call.next = this.#calls.get(call.key)
-    this.#calls.set(call.key, call)
-    return call
+    flight.next = this.#flights.get(flight.key)
+    this.#flights.set(flight.key, flight)
+    return flight
   }
 }
 
-/** Every call is made here. */
-const owned = (call: Call): OwnedCall => call as OwnedCall
+/** Only this module makes flights. */
+const owned = (flight: Flight): OwnedFlight => flight as OwnedFlight
 
-const audienceOf = (call: Call): Audience => {
-  const own = owned(call)
+const audienceOf = (flight: Flight): Audience => {
+  const own = owned(flight)
   own.audience ??= {
     ended: Deferred.unsafeMake(FiberId.none),
-    followers: [],
     waiters: new Set(),
     fiber: undefined,
     isKept: false

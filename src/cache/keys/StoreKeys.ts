@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
 import { illegal, shown } from "../../model/shown.js"
 import * as Withheld from "../../telemetry/Withheld.js"
 import * as SafeDecode from "../entry/SafeDecode.js"
@@ -123,28 +122,4 @@ const canonical = (part: unknown): string => {
   const members = Object.entries(part).filter(([, member]) => member !== undefined)
   const texts = members.map(([name, member]) => `${JSON.stringify(name)}:${canonical(member)}`)
   return `{${texts.sort().join(",")}}`
-}
-
-/** Where a store has the function that makes its keys, for the adapters of any copy of the package. */
-const id: unique symbol = Symbol.for("effect-ghostdb/StoreKeys")
-
-const factsId: unique symbol = Symbol.for("effect-ghostdb/StoreKeys/facts")
-
-/** What else an adapter must know to store what it has loaded. */
-export interface Facts {
-  /** The keys of the stamps that can end all entries of the store. */
-  readonly stamps: ReadonlyArray<string>
-  /** The client of a bound store. */
-  readonly client?: GhostDBService | undefined
-}
-
-export const carry = <S extends object, K>(store: S, keyOf: (id: K) => string, facts: Facts): S =>
-  Object.assign(store, { [id]: keyOf, [factsId]: facts })
-
-export const factsOf = (store: object): Facts => Reflect.get(store, factsId) ?? { stamps: [] }
-
-/** The key of an entry in the cluster; a hand-written store has no prefix. */
-export const keyOf = (store: object, key: unknown): string => {
-  const own: unknown = Reflect.get(store, id)
-  return typeof own === "function" ? own(key) : String(key)
 }

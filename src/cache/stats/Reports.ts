@@ -9,9 +9,10 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Intent from "../../backend/Intent.js"
-import * as ManyKeys from "../../backend/ManyKeys.js"
+import type { Backend, Read } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import * as Service from "../../backend/Service.js"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 import * as StoreStats from "./StoreStats.js"
@@ -46,21 +47,27 @@ const listKey = ReservedKeys.report("")
 /** In seconds. A list that has expired is made again. */
 const listTtl = 7 * 86_400
 
-const listed = (db: GhostDBService) =>
-  Effect.map(db.get(listKey), (found) =>
-    Option.getOrElse(Option.flatMap(found, decodeList), (): ReadonlyArray<string> => [])
+const latest = { fresh: true, strict: true }
+
+const valueOf = (read: Read): unknown => (read._tag === "Hit" ? read.value : undefined)
+
+const listed = (backend: Backend) =>
+  Effect.map(backend.get(listKey, latest), (read) =>
+    Option.getOrElse(decodeList(valueOf(read)), (): ReadonlyArray<string> => [])
   )
 
-const reportsOf = Effect.fnUntraced(function* (db: GhostDBService, processes: ReadonlyArray<string>) {
-  const found = yield* ManyKeys.of(db).get([...new Set(processes)].map(ReservedKeys.report))
+const reportsOf = Effect.fnUntraced(function* (backend: Backend, processes: ReadonlyArray<string>) {
+  const found = yield* backend.getMany([...new Set(processes)].map(ReservedKeys.report), latest)
   const now = yield* Clock.currentTimeMillis
-  const reports = found.map((one) => (Either.isRight(one) ? Option.flatMap(one.right, decodeReport) : Option.none()))
+  const reports = found.map((one) => (Either.isRight(one) ? decodeReport(valueOf(one.right)) : Option.none()))
   return Arr.getSomes(reports).filter(({ until }) => now < until)
 })
 
 /** The reports of the processes that run. */
-export const read = (db: GhostDBService): Effect.Effect<ReadonlyArray<Report>, NoMoreServers | KeyError> =>
-  Effect.flatMap(listed(db), (processes) => reportsOf(db, processes))
+export const read = (db: GhostDBService): Effect.Effect<ReadonlyArray<Report>, NoMoreServers | KeyError> => {
+  const backend = Service.backendOf(db)
+  return Effect.flatMap(listed(backend), (processes) => reportsOf(backend, processes))
+}
 
 /** Leaves the client's numbers for `lifetime` milliseconds, if it has any. */
 export const write = (
@@ -69,12 +76,15 @@ export const write = (
   lifetime: number
 ): Effect.Effect<void, NoMoreServers | KeyError> =>
   Effect.gen(function* () {
-    const stores = StoreStats.all(db)
+    const backend = Service.backendOf(db)
+    const put = (key: string, value: unknown, ttl: number) =>
+      Batch.only(backend.put([{ key, value, ttl }], { strict: true }))
+    const stores = StoreStats.all(backend.context)
     if (stores.length === 0) return
     const until = (yield* Clock.currentTimeMillis) + lifetime
-    yield* db.put(ReservedKeys.report(process), { process, until, stores }, Math.ceil(lifetime / 1000))
-    const processes = yield* listed(db)
+    yield* put(ReservedKeys.report(process), { process, until, stores }, Math.ceil(lifetime / 1000))
+    const processes = yield* listed(backend)
     if (processes.includes(process)) return
-    const others = yield* reportsOf(db, processes)
-    yield* db.put(listKey, [...others.map((other) => other.process), process], listTtl)
-  }).pipe((commands) => Intent.run({ strict: true, fresh: true }, commands))
+    const others = yield* reportsOf(backend, processes)
+    yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
+  })

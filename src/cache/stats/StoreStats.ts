@@ -1,8 +1,6 @@
 /** What the lookups of each store come to: as numbers of the client, as metrics, and as events. */
 import type * as Clock from "effect/Clock"
-import type { Door, Shared } from "../../backend/Door.js"
-import * as PerClient from "../../backend/PerClient.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
+import * as ClientContext from "../../backend/ClientContext.js"
 import type { CacheEvent } from "../../telemetry/CacheEvents.js"
 import * as ClientMetrics from "../../telemetry/ClientMetrics.js"
 
@@ -40,7 +38,7 @@ export class Recorder {
 
   constructor(
     private readonly store: string,
-    private readonly shared: Shared
+    private readonly context: ClientContext.ClientContext
   ) {
     this.#metrics = ClientMetrics.store(store)
   }
@@ -51,18 +49,18 @@ export class Recorder {
     clock: Clock.Clock,
     of?: Pick<CacheEvent, "took" | "isUnchanged">
   ): void {
-    const { listeners, registry } = this.shared
+    const { eventListeners, registry } = this.context
     sumOf(type)?.unsafeUpdate(1, registry)
     const isHit = type === "Hit" || type === "Stale" || type === "NegativeHit"
     if (isHit || type === "Miss") this.looked(isHit)
-    if (listeners.size === 0) return
+    if (eventListeners.size === 0) return
     const details = isHit ? { saved: this.#saving } : of
     const event = { type, key, store: this.store, at: clock.unsafeCurrentTimeMillis(), ...details }
-    for (const listener of listeners) listener(event)
+    for (const listener of eventListeners) listener(event)
   }
 
   looked(isHit: boolean): void {
-    const { registry } = this.shared
+    const { registry } = this.context
     if (isHit) {
       this.numbers.hits++
       this.numbers.savedMillis += this.#saving
@@ -78,15 +76,15 @@ export class Recorder {
     this.numbers.loads += keys
     this.numbers.loadMillis += millis
     this.#saving = this.numbers.loadMillis / this.numbers.loads
-    this.#metrics.loads.unsafeUpdate(keys, this.shared.registry)
-    this.#metrics.loadTime.unsafeUpdate(millis / 1000, this.shared.registry)
+    this.#metrics.loads.unsafeUpdate(keys, this.context.registry)
+    this.#metrics.loadTime.unsafeUpdate(millis / 1000, this.context.registry)
   }
 
   reloaded(isUnchanged: boolean): void {
     this.numbers.reloads++
     this.numbers.unchanged += Number(isUnchanged)
-    this.#metrics.reloads.unsafeUpdate(1, this.shared.registry)
-    this.#metrics.unchanged.unsafeUpdate(Number(isUnchanged), this.shared.registry)
+    this.#metrics.reloads.unsafeUpdate(1, this.context.registry)
+    this.#metrics.unchanged.unsafeUpdate(Number(isUnchanged), this.context.registry)
   }
 }
 
@@ -114,18 +112,18 @@ export const nameOf = (name: string | undefined, prefix: string): Name => ({
 /** From this many names on, those that come from a prefix count together: each name is a series of each metric. */
 const mostNames = 100
 
-const recorders = /* @__PURE__ */ PerClient.slot(() => new Map<string, Recorder>())
+const recorders = /* @__PURE__ */ ClientContext.slot(() => new Map<string, Recorder>())
 
-export const of = (door: Door, { isChosen, text }: Name): Recorder => {
-  const all = recorders(door)
+export const of = (context: ClientContext.ClientContext, { isChosen, text }: Name): Recorder => {
+  const all = recorders(context)
   const known = all.get(text)
   if (known !== undefined) return known
-  if (!isChosen && all.size >= mostNames) return of(door, { text: "other", isChosen: true })
-  const recorder = new Recorder(text, door.shared)
+  if (!isChosen && all.size >= mostNames) return of(context, { text: "other", isChosen: true })
+  const recorder = new Recorder(text, context)
   all.set(text, recorder)
   return recorder
 }
 
 /** The numbers of each store that the client has been asked for, in the order of their first lookups. */
-export const all = (db: GhostDBService): ReadonlyArray<StoreStats> =>
-  Array.from(recorders(PerClient.of(db)), ([store, { numbers }]) => ({ store, ...numbers }))
+export const all = (context: ClientContext.ClientContext): ReadonlyArray<StoreStats> =>
+  Array.from(recorders(context), ([store, { numbers }]) => ({ store, ...numbers }))

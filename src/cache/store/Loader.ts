@@ -4,11 +4,11 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
-import * as ManyKeys from "../../backend/ManyKeys.js"
+import * as Batch from "../../backend/Batch.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
-import * as Calls from "../flight/SingleFlight.js"
+import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Source } from "../load/Lookup.js"
 import type { Loader } from "./StoreOf.js"
 
@@ -26,10 +26,10 @@ export const sourceOf = <K, A, E, R>(
     most = Math.max(most, wanted.length)
     return Effect.map(pairsOf(loader, wanted.map(idOf)), (all) => new Map(all.map(([id, value]) => [keyOf(id), value])))
   }
-  // Keys that are loaded alone at the same moment still share one run, which is part of all their calls.
-  const join = SharedBatch.make<Calls.Call, ReadonlyMap<string, A>, E, R>((asked, answer) => {
-    const [keys, calls] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
-    return Effect.map(Calls.within(calls, load(keys)), (values) => {
+  // Keys that are loaded alone at the same moment still share one run, which is part of all their flights.
+  const join = SharedBatch.make<SingleFlight.Flight, ReadonlyMap<string, A>, E, R>((asked, answer) => {
+    const [keys, flights] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
+    return Effect.map(SingleFlight.within(flights, load(keys)), (values) => {
       for (const key of keys) answer(key, Exit.succeed(values))
     })
   }, Exit.succeed(new Map()))
@@ -41,7 +41,9 @@ export const sourceOf = <K, A, E, R>(
     idOf,
     load: (missing, isAlone) => {
       const [one] = missing
-      return isAlone && one !== undefined ? join((ask) => ask(one.key, one.call)) : load(missing.map(({ key }) => key))
+      return isAlone && one !== undefined
+        ? join((ask) => ask(one.key, one.flight))
+        : load(missing.map(({ key }) => key))
     }
   }
 }
@@ -60,7 +62,7 @@ const pairsOf = <K, A, E, R>(
       throw illegal("a loader of rows is { rows: (keys) => effect, key: (row) => key }")
     }
     return Effect.map(misuse.effect(expected, rows(ids)), (all) =>
-      Array.from(ManyKeys.iterable("rows", all), (row) => [key(row), row] as const)
+      Array.from(Batch.iterable("rows", all), (row) => [key(row), row] as const)
     )
   }
   return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
@@ -71,7 +73,7 @@ const pairsOf = <K, A, E, R>(
       )
       return [...Object.entries(values), ...numbers] as Array<[K, A]>
     }
-    const pairs = Arr.fromIterable(ManyKeys.iterable("values [key, value]", values))
+    const pairs = Arr.fromIterable(Batch.iterable("values [key, value]", values))
     for (const pair of pairs) {
       if (Array.isArray(pair)) continue
       throw illegal(

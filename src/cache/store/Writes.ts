@@ -1,47 +1,48 @@
-/** What the user does to entries: write, replace, end and remove them. No load in flight undoes any of it. */
-
+/** A user's writes to a store: put, add, replace, expire and remove. No load in flight can undo any of them. */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
-import * as Intent from "../../backend/Intent.js"
-import * as ManyKeys from "../../backend/ManyKeys.js"
-import * as PerClient from "../../backend/PerClient.js"
+import type { ParseError } from "effect/ParseResult"
+import type { Backend, CommandError, Entry } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
+import { announce } from "../../backend/Middleware.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import * as Fence from "../../model/Fence.js"
+import { toStoreResult } from "../../model/Answer.js"
 import { fromEither } from "../../model/fromEither.js"
-import { KeyError, type NoMoreServers } from "../../model/GhostDBError.js"
-import type { DeleteResult, GhostDBService, StoreResult } from "../../model/GhostDBService.js"
+import { KeyError } from "../../model/GhostDBError.js"
+import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
 import type { Json } from "../../model/Json.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
-import { type Entries, type Errors, examine, type Keyed, type Prepared, prepare } from "../entry/Entries.js"
-import type * as EntryFormat from "../entry/EntryFormat.js"
+import * as Entries from "../entry/Entries.js"
+import type { Found } from "../entry/EntryFormat.js"
 import * as Freshness from "../entry/Freshness.js"
-import * as Versions from "../entry/Versions.js"
-import * as Calls from "../flight/SingleFlight.js"
+import * as Prepare from "../entry/Prepare.js"
+import * as Fill from "../flight/Fill.js"
+import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
-import * as Marks from "../tags/SeenVersions.js"
-import * as Stamps from "../tags/TagVersions.js"
+import * as SeenVersions from "../tags/SeenVersions.js"
+import * as TagVersions from "../tags/TagVersions.js"
 
-/** Of values that were not loaded. */
+type Result = Either.Either<StoreResult, CommandError | ParseError>
+
+/** These values were given by the user, not loaded. */
 const given = { start: undefined, took: 0 }
 
 const write = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
   command: "put" | "add",
-  entries: Entries<A, R>,
-  values: ReadonlyArray<Keyed<A>>,
-  freshness: Freshness.Freshness<A>
-): Effect.Effect<Array<Either.Either<StoreResult, Errors>>, never, R> =>
-  Effect.flatMap(prepare(db, entries, values, freshness, given), (prepared) => {
-    const results: Array<Either.Either<StoreResult, Errors>> = []
-    const writes: Array<Prepared["entry"]> = []
-    const places: Array<number> = []
+  backend: Backend,
+  entries: Entries.Entries<A, R>,
+  values: ReadonlyArray<Prepare.Keyed<A>>,
+  settings: Settings<A>
+): Effect.Effect<Array<Result>, never, R> =>
+  Effect.flatMap(Prepare.values(backend, entries, values, settings, given), (prepared) => {
+    const results: Array<Result> = []
+    const writes: Array<Entry> = []
+    const positions: Array<number> = []
     for (const [at, exit] of prepared.entries()) {
       if (Exit.isFailure(exit)) {
         const error = Cause.failureOrCause(exit.cause)
@@ -51,208 +52,136 @@ const write = <A, R>(
         results.push(Either.right("NOT_STORED"))
         if (exit.value === undefined) continue
         writes.push(exit.value.entry)
-        places.push(at)
+        positions.push(at)
       }
     }
-    const { version } = entries.format
-    const written = reporting(
-      db,
-      writes.map(({ key }) => key),
-      version === undefined
-        ? commands[command](writes)
-        : Effect.flatMap(keepingOthers(db, version, writes, freshness.staleFor), commands[command])
-    )
-    return Effect.map(written, (answers) => {
-      for (const [i, answer] of answers.entries()) results[places[i] ?? 0] = answer
+    return Effect.map(backend[command](writes), (answers) => {
+      for (const [i, answer] of answers.entries()) results[positions[i] ?? 0] = Either.map(answer, toStoreResult)
       return results
     })
   })
 
-/** What a resolver has loaded is written like the user's values, but it replaces no other version. */
-const keepingOthers = (
-  db: GhostDBService,
-  version: string,
-  writes: ReadonlyArray<Prepared["entry"]>,
-  staleFor: number
-) =>
-  Effect.flatMap(Intent.current, ({ storing }) => {
-    if (storing?.isOver !== false || !writes.every(({ key }) => storing.fences.has(key))) return Effect.succeed(writes)
-    const own = writes.map((entry) => ({ key: entry.key, entry }))
-    return Effect.map(Versions.besideOthers(db, version, own, staleFor, false), (all) => all.map(({ entry }) => entry))
-  })
-
 /** Stores values. The results are in the order of the values. */
 export const put = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  entries: Entries<A, R>,
-  values: ReadonlyArray<Keyed<A>>,
-  freshness: Freshness.Freshness<A>
-): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
-  write(db, commands, "put", entries, values, freshness)
+  backend: Backend,
+  entries: Entries.Entries<A, R>,
+  values: ReadonlyArray<Prepare.Keyed<A>>,
+  settings: Settings<A>
+): Effect.Effect<ReadonlyArray<Result>, never, R> => write("put", backend, entries, values, settings)
 
-/** {@link put} of one value, which has no results to sort. */
-export const putOne = <A, R>(
-  db: GhostDBService,
-  entries: Entries<A, R>,
-  one: Keyed<A>,
-  freshness: Freshness.Freshness<A>
-): Effect.Effect<StoreResult, Errors, R> =>
-  Effect.flatMap(prepare(db, entries, [one], freshness, given), ([exit]): Effect.Effect<StoreResult, Errors> => {
-    if (exit !== undefined && Exit.isFailure(exit)) return Effect.failCause(exit.cause)
-    if (exit?.value === undefined) return Effect.succeed("NOT_STORED")
-    const { key, ttl, value } = exit.value.entry
-    return reporting(db, [key], db.put<Json>(key, value, ttl))
-  })
-
-/**
- * {@link put} for keys without an entry. One that has expired or was invalidated, and a cached failure, is replaced.
- */
-export const add = <A, R>(
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  entries: Entries<A, R>,
-  values: ReadonlyArray<Keyed<A>>,
-  freshness: Freshness.Freshness<A>
-): Effect.Effect<ReadonlyArray<Either.Either<StoreResult, Errors>>, never, R> =>
+/** Stores values under keys that have none. It replaces a cached failure, and an entry that is expired or invalid. */
+export const add: typeof put = (backend, entries, values, settings) =>
   Effect.gen(function* () {
-    const results = yield* write(db, commands, "add", entries, values, freshness)
+    const results = yield* write("add", backend, entries, values, settings)
     if (!entries.format.isExact) return results
     const refused = values.flatMap((one, at) => {
       const result = results[at]
       return result?._tag === "Right" && result.right === "NOT_STORED" ? [{ ...one, at }] : []
     })
     if (refused.length === 0) return results
-    const found = yield* examine(db, entries, yield* commands.get(refused.map(({ key }) => key)))
+    const found = yield* Entries.findMany(backend, entries, keysOf(refused))
     const now = yield* Clock.currentTimeMillis
-    const over = refused.filter(({ at }, i) => {
+    const expired = refused.filter(({ at }, i) => {
       const one = found[i]
       if (one?._tag === "Left") results[at] = Either.left(one.left)
-      return one?._tag === "Right" && Option.exists(one.right, (found) => isOver(found, now))
+      return one?._tag === "Right" && one.right._tag === "Found" && countsAsAbsent(one.right, now)
     })
-    const removed = yield* remove(
-      db,
-      commands,
-      over.map(({ key }) => key)
-    )
-    const free = over.filter(({ at }, i) => {
+    const removed = yield* backend.delete(keysOf(expired))
+    const free = expired.filter(({ at }, i) => {
       const one = removed[i]
       if (one?._tag === "Left") results[at] = Either.left(one.left)
       return one?._tag === "Right"
     })
-    const added = yield* write(db, commands, "add", entries, free, freshness)
+    const added = yield* write("add", backend, entries, free, settings)
     for (const [i, { at }] of free.entries()) results[at] = added[i] ?? Either.right("NOT_STORED")
     return results
   })
 
-/** Whether an entry counts as absent although the server still has it. */
-const isOver = (found: EntryFormat.Found, now: number): boolean =>
-  !["Fresh", "Broken"].includes(Freshness.judge(found, now, { refreshAhead: 0, staleFor: 0 }, 1)._tag)
+const keysOf = (values: ReadonlyArray<{ readonly key: string }>) => values.map(({ key }) => key)
 
-/** Removes keys. The results are in their order. */
-export const remove = (
-  db: GhostDBService,
-  commands: ManyKeys.ManyKeys,
-  keys: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<ManyKeys.KeyResult<DeleteResult>>> => reporting(db, keys, commands.delete(keys))
+const countsAsAbsent = (found: Found, now: number): boolean =>
+  !["Fresh", "Broken"].includes(Freshness.of(found, now, { refreshAhead: 0, staleFor: 0 })._tag)
 
-export const removeOne = (db: GhostDBService, key: string): Effect.Effect<DeleteResult, NoMoreServers | KeyError> =>
-  reporting(db, [key], db.delete(key))
+export const remove = (backend: Backend, key: string): Effect.Effect<DeleteResult, CommandError> =>
+  Batch.only(backend.delete([key]))
 
-/** Ends all entries with one of the tags, with one stamp for each tag. A string is one tag. */
+/** Invalidates all entries with one of the tags. A string is one tag. */
 export const expireTags = (
-  db: GhostDBService,
+  backend: Backend,
   tags: Iterable<string>,
   keepStale: boolean
-): Effect.Effect<void, NoMoreServers | KeyError> => {
-  const distinct = new Set(typeof tags === "string" ? [tags] : ManyKeys.iterable("tags", tags))
-  return Stamps.renew(db, Array.from(distinct, ReservedKeys.tag), keepStale)
+): Effect.Effect<void, CommandError> => {
+  const distinct = new Set(typeof tags === "string" ? [tags] : Batch.iterable("tags", tags))
+  return TagVersions.expire(backend, Array.from(distinct, ReservedKeys.tag), keepStale)
 }
 
 /**
- * Writes the entry that `make` gives, unless the key is written while that runs: the entry may be the older one then.
- * Loads that began before it are not stored.
+ * Stores the entry that `compute` gives, unless the key is written while that runs, which may make this entry the older
+ * one. Loads that began earlier are not stored.
  */
-const replace = <M extends { readonly entry: ManyKeys.Entry | undefined }, E, R>(
-  db: GhostDBService,
+const replace = <M extends { readonly entry: Entry | undefined }, E, R>(
+  backend: Backend,
   key: string,
   isExact: boolean,
-  make: Effect.Effect<M, E, R>
-): Effect.Effect<M & { readonly isStored: boolean }, E | NoMoreServers | KeyError, R> => {
-  const door = PerClient.of(db)
-  const calls = Calls.of(door)
-  const write = Effect.fnUntraced(function* (call: Calls.Call) {
-    const [fence] = yield* ManyKeys.fences(db, [{ key }], isExact)
-    const made = yield* make
-    const writes = made.entry === undefined ? [] : [{ call, fence: fence && Fence.forWrite(fence), entry: made.entry }]
-    const answer = (yield* calls.put(db, writes)).get(key)
-    return { ...made, isStored: answer !== undefined && (yield* fromEither(answer)) === "STORED" }
+  compute: Effect.Effect<M, E, R>
+): Effect.Effect<M & { readonly isStored: boolean }, E | CommandError, R> => {
+  const store = Effect.fnUntraced(function* (fill: Fill.Fill) {
+    const computed = yield* compute
+    const answer = (yield* fill.store(computed.entry === undefined ? [] : [computed.entry])).get(key)
+    return { ...computed, isStored: answer !== undefined && (yield* fromEither(answer)) === "STORED" }
   })
-  const watched = Effect.acquireUseRelease(
-    Effect.sync(() => calls.watch(key)),
-    write,
-    (call) => Effect.sync(() => calls.end(call))
+  return announce(backend.context, [key], undefined, () =>
+    Fill.run(backend, [{ key }], { kind: "replace", isExact }, store)
   )
-  return Effect.suspend(() => PerClient.writing(door.shared, [key], () => watched))
 }
 
 /** Runs the effect and stores its value in place of the old one, which is removed if that cannot be done. */
 export const refresh = <A, E, R>(
-  db: GhostDBService,
-  entries: Entries<A, R>,
+  backend: Backend,
+  entries: Entries.Entries<A, R>,
   key: string,
   id: unknown,
   effect: Effect.Effect<A, E, R>,
-  freshness: Freshness.Freshness<A>
-): Effect.Effect<A, E | NoMoreServers | KeyError, R> => {
+  settings: Settings<A>
+): Effect.Effect<A, E | CommandError, R> => {
   if (typeof key !== "string") return Effect.fail(new KeyError({ key, reason: "NotAString" }))
   const load = Effect.gen(function* () {
     const clock = yield* Effect.clock
-    const start = yield* Marks.begin(db, entries.stampKeys(freshness.fixedTags))
+    const start = yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags))
     const startedAt = Fibers.now(clock)
     const value = yield* misuse.effect("refresh takes an effect", effect)
     const took = Fibers.now(clock) - startedAt
-    StoreStats.of(PerClient.of(db), entries.name).loaded(1, took)
-    const [prepared] = yield* prepare(db, entries, [{ key, id, value }], freshness, { start, took })
+    StoreStats.of(backend.context, entries.name).loaded(1, took)
+    const [prepared] = yield* Prepare.values(backend, entries, [{ key, id, value }], settings, { start, took })
     return { value, entry: prepared && (yield* Effect.orDie(prepared))?.entry }
   })
-  return Effect.flatMap(replace(db, key, entries.format.isExact, load), ({ isStored, value }) =>
-    isStored ? Effect.succeed(value) : Effect.as(removeOne(db, key), value)
+  return Effect.flatMap(replace(backend, key, entries.format.isExact, load), ({ isStored, value }) =>
+    isStored ? Effect.succeed(value) : Effect.as(remove(backend, key), value)
   )
 }
 
-/** How often an entry is read and rewritten while others write its key, before it is removed instead. */
+/** An entry is read and rewritten this often while others write its key. After that it is removed instead. */
 const attempts = 3
 
 /** Ends the TTL of a value at once, so that it is served as a stale one. Any other entry is removed. */
 export const makeStale = <A, R>(
-  db: GhostDBService,
-  { format, freshness }: Entries<A, R>,
+  backend: Backend,
+  { format, settings }: Entries.Entries<A, R>,
   key: string
-): Effect.Effect<void, NoMoreServers | KeyError> =>
+): Effect.Effect<void, CommandError> =>
   Effect.gen(function* () {
     if (!format.isExact) throw illegal('keepStale: only a store with expiry: "exact" has this')
-    const expired = Effect.zipWith(Intent.run({ fresh: true }, db.get(key)), Clock.currentTimeMillis, (json, now) => {
-      const old = Option.isSome(json) ? Either.getOrUndefined(format.read(json.value)) : undefined
+    const expired = Effect.zipWith(backend.get(key, { fresh: true }), Clock.currentTimeMillis, (read, now) => {
+      const old = read._tag === "Hit" ? Either.getOrUndefined(format.read(read.value)) : undefined
       if (old?._tag !== "Value") return { entry: undefined }
-      // It was read as JSON. Even an expired one must change: on Redis that is how a load learns of a write.
+      // The value was read as JSON. Even an expired entry must change, since that is how a load on Redis sees a write.
       const value = format.write({ ...old, json: old.json as Json, expiresAt: Math.min(old.expiresAt, now) - 1 })
-      return { entry: { key, value, ttl: format.ttl(Math.max(old.expiresAt - now, 1), freshness.staleFor) } }
+      return { entry: { key, value, ttl: format.ttl(Math.max(old.expiresAt - now, 1), settings.staleFor) } }
     })
     for (let attempt = 0; attempt < attempts && typeof key === "string"; attempt++) {
-      const { entry, isStored } = yield* replace(db, key, true, expired)
+      const { entry, isStored } = yield* replace(backend, key, true, expired)
       if (isStored) return
       if (entry === undefined) break
     }
-    yield* removeOne(db, key)
+    yield* remove(backend, key)
   })
-
-/** Reports writes of the user's, unless the client itself reports its writes. */
-const reporting = <A, E, R>(
-  db: GhostDBService,
-  keys: ReadonlyArray<string>,
-  write: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => {
-  const { shared } = PerClient.of(db)
-  return shared.scope === undefined ? Effect.suspend(() => PerClient.writing(shared, keys, () => write)) : write
-}

@@ -1,165 +1,158 @@
 /**
- * Whether stamps have ended an entry. The entry is marked with the ids that its stamps had before its value was loaded,
- * and ends when one of them has another id: no clocks are compared.
+ * Decides whether tags have invalidated an entry. The entry records the versions that its tags had before its value was
+ * loaded, and is invalid once one of them has changed, so no clocks are compared.
  *
- * Times decide where there are no such ids: for entries of release 0.1.0, and for a tag that only the value has told.
+ * Times decide only where there is no such record: for entries of the first release, and for a tag that is known only
+ * from the loaded value.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import { version } from "../../backend/Door.js"
-import type * as ManyKeys from "../../backend/ManyKeys.js"
-import * as PerClient from "../../backend/PerClient.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
-import * as Fibers from "../../runtime/Fibers.js"
-import * as Stamps from "./TagVersions.js"
+import type { Backend, KeyResult } from "../../backend/Backend.js"
+import * as TagState from "./TagState.js"
+import * as TagVersions from "./TagVersions.js"
 
-/** What an entry says of its stamps. */
-export interface Mark {
-  /** When its load began, and later than the stamps from before; `-Infinity` if the entry has no such time. */
+/** What an entry records of its tags. */
+export interface Seen {
+  /** This is the load's start, raised above the time of every version seen. An entry without one has `-Infinity`. */
   readonly loadedAt: number
-  /**
-   * Their ids, in the order of their keys. While a stamp's node is away, a space and its earlier id follow: if the node
-   * returns with that, nothing was ended meanwhile.
-   */
+  /** Each text is a `TagState.Seen`, in the order of the tags. */
   readonly seen: ReadonlyArray<string>
 }
 
-export const none: Mark = { loadedAt: -Infinity, seen: [] }
+export const none: Seen = { loadedAt: -Infinity, seen: [] }
 
-/** Stamps that were read, by key. */
-export type Known = ReadonlyMap<string, ManyKeys.KeyResult<Stamps.Stamp>>
+/** An entry's record, with the keys of its tags' versions. */
+export interface Tagged extends Seen {
+  readonly tagKeys: ReadonlyArray<string>
+}
 
-/** What was known before something was loaded. */
+/** What its tags have done to an entry. */
+export interface Validity {
+  /** True if one of its tags was expired, or its store was cleared. */
+  readonly isInvalidated: boolean
+  /** This is when a tag was expired with `keepStale`, in milliseconds since 1970, or else `Infinity`. */
+  readonly staleSince: number
+  /** A load that replaces the entry begins with what was compared, and need not read those versions again. */
+  readonly compared?: { readonly entry: Tagged; readonly states: TagVersions.States }
+}
+
+/** What was known of tags when a load began. */
 export interface LoadStart {
   readonly at: number
-  /** How many stamps this process had learned of; `Infinity` for a value that is given, and follows them all. */
+  /** The client had learned of this many versions. A value that is given, not loaded, follows all: `Infinity`. */
   readonly order: number
-  readonly stamps: Map<string, Stamps.Stamp>
-  /** The ids in the entries that are replaced. */
-  readonly earlier: Map<string, string | undefined>
+  readonly states: Map<string, TagState.TagState>
+  /** These are the ids that the replaced entries had seen on the tags' own nodes. */
+  readonly onOwners: Map<string, string>
 }
 
-/** For a stamp that could not be read, or may have come during the load. It equals none. */
-const unknown: Stamps.Stamp = { at: -Infinity, id: "" }
+/** The start of a `put`, whose value is as new as any version that is read afterwards. */
+export const given: Effect.Effect<LoadStart> = /* @__PURE__ */ Effect.map(Clock.currentTimeMillis, (at) => ({
+  at,
+  order: Infinity,
+  states: new Map(),
+  onOwners: new Map()
+}))
 
-const atOnce = /* @__PURE__ */ Effect.map(
-  Clock.currentTimeMillis,
-  (at): LoadStart => ({ at, order: Infinity, stamps: new Map(), earlier: new Map() })
-)
-
-const loading = /* @__PURE__ */ Fibers.inherited<LoadStart | undefined>(`effect-ghostdb/${version}/Marks`, undefined)
-
-/** Runs a `put` of values that were loaded. */
-export const since = <A, E, R>(start: LoadStart, put: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  loading.locallyWith(put, () => start)
-
-/** For the values of a `put`. */
-export const given: Effect.Effect<LoadStart> = /* @__PURE__ */ Effect.suspend(() =>
-  Effect.flatMap(loading.get, (start) => (start === undefined ? atOnce : Effect.succeed(start)))
-)
-
-/** Comes before a load. Reads the stamps with these keys, unless the lookups have done so. */
+/** Runs before a load. It reads the versions with these keys, unless the lookups of the `replaced` entries have. */
 export const begin = (
-  db: GhostDBService,
+  backend: Backend,
   keys: ReadonlyArray<string>,
-  found: ReadonlyArray<Verdict | undefined> = []
+  replaced: ReadonlyArray<Validity | undefined> = []
 ): Effect.Effect<LoadStart> =>
-  Effect.flatMap(atOnce, (start) => {
-    for (const verdict of found) {
-      for (const [place, key] of verdict?.marked?.stamps.entries() ?? []) {
-        const read = verdict?.known?.get(key)
-        if (read?._tag === "Right") start.stamps.set(key, read.right)
-        start.earlier.set(key, verdict?.marked?.seen[place]?.split(" ").at(-1))
+  Effect.flatMap(given, (start) => {
+    for (const { entry, states } of replaced.flatMap((validity) => validity?.compared ?? [])) {
+      for (const [at, key] of entry.tagKeys.entries()) {
+        const [state, text] = [states.get(key), entry.seen[at]]
+        if (state?._tag === "Right") start.states.set(key, state.right)
+        const seen = text === undefined ? undefined : TagState.parseSeen(text)
+        if (seen !== undefined) start.onOwners.set(key, seen.onOwner ?? seen.state.id)
       }
     }
-    return Effect.map(complete(db, start, keys), () => ({ ...start, order: Stamps.memoryOf(db).order }))
+    return Effect.map(complete(backend, start, keys), () => ({
+      ...start,
+      order: TagVersions.memoryOf(backend.context).order
+    }))
   })
 
-/** Reads the stamps that {@link of} needs and that are not known yet. */
-export const complete = (db: GhostDBService, start: LoadStart, keys: Iterable<string>): Effect.Effect<void> => {
-  const { at, order, stamps } = start
-  const missing = [...new Set(keys)].filter((key) => !stamps.has(key))
-  if (missing.length === 0) return Effect.void
-  const isEarlier = (key: string, stamp: Stamps.Stamp) =>
-    order === Infinity || stamp.at < at || (!Stamps.isLack(stamp.id) && Stamps.memoryOf(db).knew(key, order))
-  return Effect.map(Stamps.readMany(db, missing, true), (found) => {
-    for (const [key, read] of found)
-      stamps.set(key, Either.isRight(read) && isEarlier(key, read.right) ? read.right : unknown)
-  })
-}
-
-/** The mark of an entry that the stamps with these keys can end. */
-export const of = ({ at, earlier, stamps }: LoadStart, keys: ReadonlyArray<string>): Mark => {
-  const own = keys.map((key) => stamps.get(key) ?? unknown)
-  const seen = keys.map((key) => {
-    const { id } = stamps.get(key) ?? unknown
-    const before = earlier.get(key) ?? id
-    return Stamps.isInterim(id) && before !== id ? `${id} ${before}` : id
-  })
-  return { loadedAt: own.reduce((time, stamp) => Math.max(time, stamp.at + 1), at), seen }
-}
-
-/** Whether a stamp was unknown before the load. Such an entry is ended, but tells the next load what to read first. */
-export const isPartial = ({ seen }: Mark): boolean => seen.includes(unknown.id)
-
-/** What its stamps have done to an entry. */
-export interface Verdict {
-  /** One of its tags was expired, or its store was cleared. */
-  readonly isEnded: boolean
-  /** When that was done with `keepStale`, in milliseconds since the epoch; otherwise `Infinity`. */
-  readonly staleSince: number
-  /** What was compared. */
-  readonly known?: Known
-  readonly marked?: Marked
-}
-
-/** A mark with the keys of its stamps. */
-export interface Marked extends Mark {
-  readonly stamps: ReadonlyArray<string>
-}
-
-/** A lack without a name may be any other. */
-const isComparable = (one: string, other: string) =>
-  !(Stamps.isLack(one) && Stamps.isLack(other) && [one, other].includes(Stamps.unnamedLack.id))
-
-const verdictOf = (marked: Marked, known: Known, failsOpen: boolean): ManyKeys.KeyResult<Verdict> => {
-  const { loadedAt, seen, stamps } = marked
-  let isEnded = false
-  let staleSince = Infinity
-  for (const [place, key] of stamps.entries()) {
-    const read = known.get(key)
-    if (read?._tag !== "Right") {
-      if (read !== undefined && !(failsOpen && read.left._tag === "NoMoreServers")) return Either.left(read.left)
-      isEnded = true
-      continue
+/** Reads the versions that the start lacks. One that may have been written after the start counts as unknown. */
+export const complete = (backend: Backend, start: LoadStart, keys: Iterable<string>): Effect.Effect<void> => {
+  const { at, order, states } = start
+  const unread = [...new Set(keys)].filter((key) => !states.has(key))
+  if (unread.length === 0) return Effect.void
+  const isEarlier = (key: string, state: TagState.TagState) =>
+    order === Infinity ||
+    state.at < at ||
+    (state._tag !== "Missing" && TagVersions.memoryOf(backend.context).knew(key, order))
+  return Effect.map(TagVersions.read(backend, unread, true), (found) => {
+    for (const [key, state] of found) {
+      states.set(key, Either.isRight(state) && isEarlier(key, state.right) ? state.right : TagState.unknown)
     }
-    const { at, id } = read.right
-    const [before, earlier] = seen[place]?.split(" ") ?? []
-    if (id === before || id === earlier) continue
-    if (before === undefined || !isComparable(before, id)) {
-      // A stamp that may be lost ends no entry without a time.
-      isEnded ||= at >= loadedAt && (Number.isFinite(loadedAt) || !Stamps.isLack(id))
-    } else if (id.startsWith(`${Stamps.hardOf(before)}~`)) staleSince = Math.min(staleSince, at)
-    else isEnded = true
-  }
-  return Either.right({ isEnded, staleSince, known, marked })
+  })
 }
 
-/** Reads each stamp once. If one cannot be read, its entries get the error, or are ended if the client fails open. */
-export const judge = (
-  db: GhostDBService,
-  marks: ReadonlyArray<Marked>
-): Effect.Effect<ReadonlyArray<ManyKeys.KeyResult<Verdict>>> => {
-  const { failsOpen, isNear } = PerClient.of(db)
-  const keys = [...new Set(marks.flatMap(({ stamps }) => stamps))]
-  const read = (fresh: boolean) =>
-    Effect.map(Stamps.readMany(db, keys, fresh), (known) => marks.map((mark) => verdictOf(mark, known, failsOpen)))
-  if (!isNear) return read(false)
-  // The entry may be newer than the stamp that a near cache holds.
-  return Effect.flatMap(read(false), (all) =>
-    all.some((one) => Either.isRight(one) && (one.right.isEnded || Number.isFinite(one.right.staleSince)))
-      ? read(true)
+/** The record of an entry whose tags have these keys. */
+export const of = ({ at, onOwners, states }: LoadStart, keys: ReadonlyArray<string>): Seen => {
+  const seen = keys.map((key) => ({ state: states.get(key) ?? TagState.unknown, onOwner: onOwners.get(key) }))
+  return {
+    loadedAt: seen.reduce((time, { state }) => Math.max(time, state.at + 1), at),
+    seen: seen.map(TagState.formatSeen)
+  }
+}
+
+/** Whether a version was unknown before the load. Such an entry is invalid, but tells the next load its tags. */
+export const isPartial = ({ seen }: Seen): boolean => seen.includes(TagState.unknown.id)
+
+/** Compares what an entry has recorded of one tag with the tag's state now. */
+const compare = (text: string | undefined, loadedAt: number, now: TagState.TagState): "valid" | "stale" | "invalid" => {
+  if (text === now.id) return "valid"
+  const seen = text === undefined ? undefined : TagState.parseSeen(text)
+  if (seen?.state.id === now.id || seen?.onOwner === now.id) return "valid"
+  if (seen !== undefined && isComparable(seen.state, now)) {
+    return now._tag === "KeptStale" && now.base === TagState.baseOf(seen.state) ? "stale" : "invalid"
+  }
+  // A version that only may have been lost does not invalidate an entry without a time.
+  return now.at >= loadedAt && (Number.isFinite(loadedAt) || now._tag !== "Missing") ? "invalid" : "valid"
+}
+
+/** Two missing versions are comparable only if both carry an epoch. */
+const isComparable = (one: TagState.TagState, other: TagState.TagState) =>
+  one._tag !== "Missing" || other._tag !== "Missing" || (one.hasEpoch && other.hasEpoch)
+
+const validityOf = (entry: Tagged, states: TagVersions.States, failsOpen: boolean): KeyResult<Validity> => {
+  let isInvalidated = false
+  let staleSince = Infinity
+  for (const [at, key] of entry.tagKeys.entries()) {
+    const state = states.get(key)
+    if (state?._tag === "Right") {
+      const result = compare(entry.seen[at], entry.loadedAt, state.right)
+      if (result === "stale") staleSince = Math.min(staleSince, state.right.at)
+      isInvalidated ||= result === "invalid"
+    } else if (state === undefined || (failsOpen && state.left._tag === "NoMoreServers")) isInvalidated = true
+    else return Either.left(state.left)
+  }
+  return Either.right({ isInvalidated, staleSince, compared: { entry, states } })
+}
+
+/**
+ * Checks entries against their tags, and reads each version once. If one cannot be read, its entries get the error, or
+ * count as invalid if the back end fails open.
+ */
+export const check = (
+  backend: Backend,
+  entries: ReadonlyArray<Tagged>
+): Effect.Effect<ReadonlyArray<KeyResult<Validity>>> => {
+  const keys = [...new Set(entries.flatMap(({ tagKeys }) => tagKeys))]
+  const checked = (fresh: boolean) =>
+    Effect.map(TagVersions.read(backend, keys, fresh), (states) =>
+      entries.map((entry) => validityOf(entry, states, backend.failsOpen))
+    )
+  if (!backend.isNear) return checked(false)
+  // An entry may be newer than the version that the near cache holds, so a mismatch is checked again on the server.
+  return Effect.flatMap(checked(false), (all) =>
+    all.some((one) => Either.isRight(one) && (one.right.isInvalidated || Number.isFinite(one.right.staleSince)))
+      ? checked(true)
       : Effect.succeed(all)
   )
 }

@@ -1,7 +1,7 @@
 /** Reads a value that a user has typed as JSON. */
 import * as Effect from "effect/Effect"
 import type { Json } from "../../model/Json.js"
-import { isTooDeep } from "../../model/JsonCodec.js"
+import { isTooDeep } from "../../model/Losses.js"
 import { shorten } from "../../model/shown.js"
 import { UsageError } from "../exit.js"
 import { firstInexact } from "./numbers.js"

@@ -12,8 +12,8 @@ export const parts: Readonly<Record<string, Bug>> = {
   refusals: switchedOff(
     "callers share a value that Redis has refused",
     "src/redis/Keys.ts",
-    "this.fence.isOutdated = reply === null",
-    "void 0"
+    '"NOT_STORED" : "REFUSED"',
+    '"NOT_STORED" : "STORED"'
   ),
   tracking: switchedOff("near caches are not told of writes", "src/redis/Tracking.ts", "else told(", "else void (")
 }

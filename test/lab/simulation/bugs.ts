@@ -104,8 +104,8 @@ export const bugs: ReadonlyArray<Bug> = [
     changes: [
       {
         file: "src/cache/flight/SingleFlight.ts",
-        find: "    const storing: Array<Call> = []\n",
-        put: "    const storing: Array<Call> = []\n    if (key !== '') return storing\n"
+        find: "    const storing: Array<Flight> = []\n",
+        put: "    const storing: Array<Flight> = []\n    if (key !== '') return storing\n"
       }
     ]
   },
@@ -170,31 +170,36 @@ export const bugs: ReadonlyArray<Bug> = [
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
-  switchedOff("tags go by the clocks", "src/cache/tags/SeenVersions.ts", "] = seen[place]", "] = seen[-1]"),
+  switchedOff(
+    "tags go by the clocks",
+    "src/cache/tags/SeenVersions.ts",
+    "compare(entry.seen[at],",
+    "compare(undefined,"
+  ),
   switchedOff(
     "callers share a load whose tag has expired",
     "src/cache/load/Load.ts",
-    " || verdicts[at].right.isEnded",
+    " || checked[at].right.isInvalidated",
     ""
   ),
   switchedOff("callers share a value that was refused", "src/cache/load/Read.ts", "state.isOutdated && ", "false && "),
   switchedOff(
     "every caller counts as earlier than a load",
     "src/cache/flight/SingleFlight.ts",
-    "call.number > began",
+    "flight.number > began",
     "true"
   ),
   switchedOff(
     "a resolver looks at the stamps after its load",
     "src/adapters/ResolverBatch.ts",
-    "Marks.since(start, stored)",
-    "stored"
+    "{ start, took: 0 }",
+    "{ start: undefined, took: 0 }"
   ),
   switchedOff(
     "a persisted cache stores without a fence",
     "src/adapters/Namespace.ts",
-    "fence: refill?.fence\n",
-    "fence: undefined\n"
+    "{ ...target, generation:",
+    "{ key: target.key, generation:"
   )
 ]
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option, Stream } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Intent from "../src/backend/Intent.js"
+import * as Interception from "../src/backend/Interception.js"
 import * as Fibers from "../src/runtime/Fibers.js"
 import * as Lacking from "../src/runtime/Lacking.js"
 import * as Clocks from "./support/Clocks.js"
@@ -42,24 +42,13 @@ describe("metrics", () => {
   )
 })
 
-describe("intents", () => {
-  it.effect("a fiber inherits the intent of the one that forked it", () =>
-    Intent.run(
-      { strict: true },
-      Effect.gen(function* () {
-        const own = yield* Intent.current
-        const forked = yield* Fiber.join(yield* Effect.forkChild(Intent.current))
-        const [concurrent] = yield* Effect.all([Intent.current, Intent.current], { concurrency: 2 })
-        expect([own, forked, concurrent]).toEqual([{ strict: true }, { strict: true }, { strict: true }])
-      })
-    )
-  )
-
-  it.effect("a nested intent adds to the outer one, and ends with its commands", () =>
+describe("interceptors", () => {
+  it.effect("a fiber inherits the interceptor of the one that forked it, which ends with its command", () =>
     Effect.gen(function* () {
-      const inner = Intent.run({ fresh: true }, Intent.current)
-      expect(yield* Intent.run({ strict: true }, inner)).toEqual({ strict: true, fresh: true })
-      expect(yield* Intent.current).toEqual({})
+      const { current, direct } = Interception
+      const forked = Effect.flatMap(Effect.forkChild(current), Fiber.join)
+      const seen = yield* Interception.within(direct, Effect.all([current, forked], { concurrency: 2 }))
+      expect([...seen, yield* current]).toEqual([direct, direct, undefined])
     })
   )
 })

@@ -1,0 +1,134 @@
+/**
+ * The interface between the cache layer and whatever stores its entries. Nodes and Redis implement it, middleware such
+ * as the near cache turns one back end into another, and `Service.ts` derives the public service from it.
+ *
+ * A back end and the stores that use it may come from different copies of the package, as in a workspace with two
+ * versions. So members may only be added, as optional ones. Any other change takes the next {@link version}.
+ */
+import type * as Effect from "effect/Effect"
+import type * as Either from "effect/Either"
+import type * as Scope from "effect/Scope"
+import type * as Answer from "../model/Answer.js"
+import type { Fence } from "../model/Fence.js"
+import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.js"
+import type { Ttl } from "../model/Ttl.js"
+import type { Reply } from "../model/Wire.js"
+import type { ClientContext } from "./ClientContext.js"
+
+export const version = "Backend/1"
+
+/** What a back end does with keys. A command on many keys answers in their order, and never fails as a whole. */
+export interface Commands {
+  /** Reads one key. This is the hot path, which is why it does not go through {@link getMany}. */
+  readonly get: (key: string, options?: ReadOptions) => Effect.Effect<Read, CommandError>
+  readonly getMany: (keys: ReadonlyArray<string>, options?: ReadManyOptions) => Results<Read>
+  readonly put: (entries: ReadonlyArray<Entry>, options?: WriteOptions) => Results<Answer.Written>
+  readonly add: (entries: ReadonlyArray<Entry>, options?: WriteOptions) => Results<Answer.Written>
+  readonly delete: (keys: ReadonlyArray<string>, options?: WriteOptions) => Results<DeleteResult>
+  /**
+   * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and one that does
+   * not answer gives a broken fence. With `isExact`, entries carry their own expiry, so the server may keep an old one
+   * until the load is over.
+   */
+  readonly fences: (keys: ReadonlyArray<Located>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
+}
+
+export interface Backend extends Commands {
+  /** All back ends of one client share this, whatever middleware they have. */
+  readonly context: ClientContext
+  readonly admin: Admin
+  /** True if an outage is answered with a miss or a dropped write, unless a command is `strict`. */
+  readonly failsOpen: boolean
+  /** True if a read may be answered from this process, unless it is `fresh`. */
+  readonly isNear: boolean
+  /** This is set if the commands go through a user's service. It has the back end that the service spreads, if any. */
+  readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
+  /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
+  readonly locate?:
+    | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
+    | undefined
+  /** Opens more connections to the nodes for long polls, since commands must not queue behind those. */
+  readonly connect?:
+    | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)
+    | undefined
+}
+
+/** The members of the public service that take no key. */
+export type Admin = Omit<GhostDBService, keyof DataCommands>
+
+export interface Options {
+  /** An outage is an error even if the back end fails open, because the caller has to know of it. */
+  readonly strict?: boolean | undefined
+}
+
+export interface ReadOptions extends Options {
+  /** The caller needs the latest value, so the read bypasses near caches and goes to the leader of a raft cluster. */
+  readonly fresh?: boolean | undefined
+  /** A near cache holds the value for at most this many milliseconds. A store passes its TTL here. */
+  readonly holdFor?: number | undefined
+}
+
+export interface ReadManyOptions extends ReadOptions {
+  /** A back end may call this with results that arrive before the others, so that a slow node holds up only its keys. */
+  readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
+}
+
+export interface WriteOptions extends Options {
+  /** This is set on the writes of a fill. They end a load, so they do not cancel loads in flight as other writes do. */
+  readonly fill?: FillKind | undefined
+  /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
+  readonly startedAt?: number | undefined
+}
+
+/**
+ * A `"load"` stores what a read has missed. A `"replace"` is a write of the user's, such as `refresh`: it can be refused
+ * as a load can, and if it is stored it breaks the fences of other loads.
+ */
+export type FillKind = "load" | "replace"
+
+/** An entry to store. Its value is JSON. */
+export interface Entry {
+  readonly key: string
+  readonly value: unknown
+  readonly ttl: Ttl
+  /** With a fence, a `put` stores the entry only if its key was not written since. */
+  readonly fence?: Fence | undefined
+}
+
+/** A user's wrapper may rename a key or send it to another client. An origin says where a read really went. */
+export interface Origin {
+  /** Two reads of one key are about the same entry if their names are equal. A direct read has the empty name. */
+  readonly name: string
+  readonly places: ReadonlyArray<{ readonly backend: Backend; readonly key: string }>
+}
+
+/** A key, with the origin of its last read if that went through a wrapper. */
+export interface Located {
+  readonly key: string
+  readonly origin?: Origin | undefined
+}
+
+export type Hit = Answer.Hit & Pick<Located, "origin">
+export type Miss = Answer.Miss & Pick<Located, "origin">
+export type Read = Hit | Miss
+
+export type CommandError = NoMoreServers | KeyError
+
+/**
+ * The result for one key.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export type KeyResult<A> = Either.Either<A, NoMoreServers | KeyError>
+
+export type Results<A> = Effect.Effect<ReadonlyArray<KeyResult<A>>>
+
+/** The part of `Transport.Connections` that a long poll needs. */
+export interface Line {
+  readonly post: (node: string, command: string, body: string, deadline: number) => Effect.Effect<Reply, Fault>
+  readonly release: (node: string) => Effect.Effect<void>
+  /** True for the nodes of a test, which cannot fall silent unnoticed, and whose clock may stand still. */
+  readonly isInProcess?: boolean | undefined
+}

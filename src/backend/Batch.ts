@@ -1,0 +1,52 @@
+/** Helpers for the arguments and the results of commands on many keys. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import { fromEither } from "../model/fromEither.js"
+import { illegal, shown } from "../model/shown.js"
+
+/** Returns the iterable. It throws on anything else from untyped code, and on a string, which would be split up. */
+export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
+  if (typeof items !== "string" && Predicate.isIterable(items)) return items
+  throw illegal(`many ${what} are an array or another iterable, not ${shown(items)}`)
+}
+
+export const distinctKeys = <K>(keys: Iterable<K>): ReadonlyArray<K> => [...new Set(iterable("keys", keys))]
+
+/** The last of several entries for a key wins. */
+export const distinctEntries = <K, A>(entries: Iterable<readonly [key: K, value: A]>): ReadonlyMap<K, A> =>
+  new Map(iterable("entries [key, value]", entries))
+
+/** Maps each key to the result in the same position. */
+export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): ReadonlyMap<K, A> => {
+  const map = new Map<K, A>()
+  let index = 0
+  // There is a result for each key.
+  for (const key of keys) map.set(key, results[index++] as A)
+  return map
+}
+
+/** Turns a command on one key back into an effect that succeeds or fails with that key's result. */
+export const only = <A, E, R>(
+  results: Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R>
+): Effect.Effect<A, E, R> =>
+  Effect.flatMap(results, ([result]) =>
+    result === undefined ? Effect.dieMessage("a command has no result") : fromEither(result)
+  )
+
+/** Turns a command on one key into one on many. A back end uses it to send a batch of one by its fast path. */
+export const ofOne = <A, E>(command: Effect.Effect<A, E>): Effect.Effect<ReadonlyArray<Either.Either<A, E>>> =>
+  Effect.match(command, { onFailure: (error) => [Either.left(error)], onSuccess: (answer) => [Either.right(answer)] })
+
+/** Keeps the values that exist, or gives the first error in the order of the keys. */
+export const somes = <K, A, E>(
+  results: ReadonlyMap<K, Either.Either<Option.Option<A>, E>>
+): Either.Either<ReadonlyMap<K, A>, E> => {
+  const values = new Map<K, A>()
+  for (const [key, result] of results) {
+    if (Either.isLeft(result)) return Either.left(result.left)
+    if (result.right._tag === "Some") values.set(key, result.right.value)
+  }
+  return Either.right(values)
+}

@@ -1,0 +1,96 @@
+/** What all back ends of one client share: where background work runs, who listens, and the cache layer's state. */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as Registry from "../runtime/Registry.js"
+import type { CacheEvent } from "../telemetry/CacheEvents.js"
+
+export interface ClientContext {
+  /** Background work runs in this scope. A service that a user has written has none. */
+  readonly scope: Scope.Scope | undefined
+  /** Starts a write in the background. Closing the client waits for it. */
+  readonly forkWrite: BackgroundWrites.ForkWrite
+  /** A command takes at most this many milliseconds. */
+  readonly deadline: number
+  /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */
+  readonly isolatesCallers: boolean
+  readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+  readonly registry: Registry.Registry
+  /** Each copy of the package that loads values through this client adds one listener. */
+  readonly writeListeners: Array<WriteListener>
+  /** Each consumer of `GhostDB.cacheEvents` adds one listener. */
+  readonly eventListeners: Set<(event: CacheEvent) => void>
+}
+
+/** A write listener hears of this process's writes before they are sent, so that it can cancel older loads. */
+export interface WriteListener {
+  /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
+  beforeWrite(keys: ReadonlyArray<string>): Effect.Effect<void> | undefined
+  beforeFlush(): void
+}
+
+export type Background = Pick<ClientContext, "scope" | "forkWrite">
+
+const childScope = Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.close(scope, exit))
+
+/**
+ * Starts a client in scopes of its own, because a scope refuses new fibers as soon as it begins to close, while its
+ * finalizers may still send commands. Background work ends first, then the writes it has left, then the connections.
+ */
+export const open = <A, E, R>(
+  start: (background: Background) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, Exclude<R, Scope.Scope> | Scope.Scope> =>
+  Effect.gen(function* () {
+    const connections = yield* childScope
+    const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections }, write))
+    return yield* Scope.extend(start({ scope: yield* childScope, forkWrite }), connections)
+  })
+
+export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => ({
+  ...settings,
+  writeListeners: [],
+  eventListeners: new Set()
+})
+
+/** A service that a user has written gets this context, which has a client's default deadline. */
+export const standalone = (): ClientContext =>
+  make({
+    scope: undefined,
+    forkWrite: (write) => Effect.asVoid(fork({ scope: undefined }, write)),
+    deadline: 5000,
+    isTraced: Fibers.isTraced,
+    isolatesCallers: false,
+    registry: Registry.global
+  })
+
+/** Keeps one value for each client, made at first use. Other copies of the package keep their own. */
+export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientContext) => A) => {
+  const values = new WeakMap<ClientContext, A>()
+  return (context) => {
+    let value = values.get(context)
+    if (value === undefined) {
+      value = make(context)
+      values.set(context, value)
+    }
+    return value
+  }
+}
+
+/**
+ * Runs the effect in the background until the client's scope closes. If the scope has already closed, the effect never
+ * starts: its own finalizers do not run, but `onEnd` is called.
+ */
+export const fork = <A, E, R>(
+  { scope }: Pick<ClientContext, "scope">,
+  effect: Effect.Effect<A, E, R>,
+  onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
+): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
+  const interruptible = Effect.interruptible(Fibers.interruptible(effect))
+  return Effect.tap(
+    scope === undefined ? Effect.forkDaemon(interruptible) : Effect.forkIn(interruptible, scope),
+    (fiber) => Effect.sync(() => fiber.addObserver(onEnd))
+  )
+}

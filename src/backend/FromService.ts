@@ -1,0 +1,168 @@
+/**
+ * The back end of a service that a user has written, or has wrapped around a client. It calls the service's commands,
+ * one key at a time.
+ *
+ * To keep the guarantee, it notes which clients and keys each read reaches, takes fences there, and adds them to the
+ * puts that arrive at the same places. So a wrapper may rename keys, or forward to any client. If a loaded value is
+ * stored in any other way, the adapter warns once.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { Hit, Miss, type Written } from "../model/Answer.js"
+import * as Fence from "../model/Fence.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
+import type { Json, Storable } from "../model/Json.js"
+import { logWarnings } from "../model/misuse.js"
+import type { Backend, CommandError, Entry, Origin, Read, ReadOptions, Results, WriteOptions } from "./Backend.js"
+import * as ClientContext from "./ClientContext.js"
+import * as Interception from "./Interception.js"
+import { announcingWrites } from "./Middleware.js"
+
+type Place = Origin["places"][number]
+
+/** The fences of all places that one key stands for. Its own text is that of the first. */
+interface Fences extends Fence.Fence {
+  readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
+}
+
+const concurrency = 128
+
+const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect<A, CommandError>): Results<A> =>
+  Effect.forEach(items, (item) => Effect.either(command(item)), { concurrency: items.length > 1 ? concurrency : 1 })
+
+/** `spreads` is the back end of the client that the service has spread, as in `{ ...db, get }`. */
+export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
+  const context = spreads?.context ?? ClientContext.standalone()
+  const get = (key: string, options?: ReadOptions) => read(service, spreads, key, options)
+  return announcingWrites({
+    context,
+    admin: adminOf(service),
+    failsOpen: spreads?.failsOpen ?? false,
+    isNear: spreads?.isNear ?? false,
+    wrapper: { spreads },
+    locate: spreads?.locate,
+    connect: spreads?.connect,
+    get,
+    getMany: (keys, options) => each(keys, (key) => get(key, options)),
+    put: (entries, options) => each(entries, (entry) => store(service, context, "put", entry, options)),
+    add: (entries, options) => each(entries, (entry) => store(service, context, "add", entry, options)),
+    delete: (keys, options) =>
+      each(keys, (key) => {
+        const remove: Interception.Interceptor["delete"] = (backend, to) =>
+          backend.delete([to], to === key ? options : { ...options, fill: undefined })
+        return call({ delete: remove }, () => service.delete(key))
+      }),
+    fences: (keys, isExact) =>
+      Effect.forEach(
+        keys,
+        ({ key, origin }) =>
+          origin === undefined
+            ? Effect.matchEffect(get(key, { fresh: true, strict: true }), {
+                onFailure: () => Effect.succeed(Fence.broken),
+                onSuccess: ({ origin }) => fencesAt(origin, isExact)
+              })
+            : fencesAt(origin, isExact),
+        { concurrency }
+      )
+  })
+}
+
+/** A service may be an instance of a class, whose members a spread would lose. */
+const adminOf = (service: GhostDBService): Backend["admin"] => ({
+  flush: Effect.suspend(() => service.flush),
+  ping: service.ping,
+  nodeSize: (node) => service.nodeSize(node),
+  leader: service.leader,
+  getSnitchMetrics: service.getSnitchMetrics,
+  getWatchdogMetrics: service.getWatchdogMetrics,
+  topology: service.topology
+})
+
+/** Calls a command of the service. A fiber that the command leaves behind is not intercepted afterwards. */
+const call = <A, E>(changes: Partial<Interception.Interceptor>, command: () => Effect.Effect<A, E>) =>
+  Effect.suspend(() => {
+    const interceptor = { ...Interception.direct, ...changes }
+    const end = Effect.sync(() => Object.assign(interceptor, Interception.direct))
+    return Effect.ensuring(Interception.within(interceptor, command()), end)
+  })
+
+const read = Effect.fnUntraced(function* (
+  service: GhostDBService,
+  spreads: Backend | undefined,
+  key: string,
+  { fresh, holdFor, strict }: ReadOptions = {}
+) {
+  const places: Array<Place> = []
+  let answer: Read | undefined
+  const get: Interception.Interceptor["get"] = (backend, key) => {
+    places.push({ backend, key })
+    return Effect.tap(backend.get(key, { fresh, holdFor, strict }), (read) => {
+      answer = read
+    })
+  }
+  const found = yield* call({ get }, () => service.get(key))
+  // A wrapper that reads elsewhere may still write to the client that it has spread.
+  if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
+    places.push({ backend: spreads, key })
+  }
+  const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
+  const origin = { name: isDirect ? "" : JSON.stringify(places.map(nameOf)), places }
+  if (Option.isSome(found)) return Object.assign(new Hit(found.value), { origin })
+  const fence = places.length === 1 && answer?._tag === "Miss" ? answer.fence : undefined
+  return Object.assign(new Miss(fence && combine(places, [fence])), { origin })
+})
+
+const clientId = /* @__PURE__ */ ClientContext.slot(() => crypto.randomUUID())
+
+const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
+
+const combine = (places: ReadonlyArray<Place>, fences: ReadonlyArray<Fence.Fence | undefined>): Fences => ({
+  text: fences[0]?.text ?? "",
+  places: places.map((place, at) => ({ ...place, fence: fences[at] }))
+})
+
+const fencesAt = (origin: Origin | undefined, isExact: boolean): Effect.Effect<Fences> => {
+  const places = origin?.places ?? []
+  const asked = Effect.forEach(places, ({ backend, key }) => backend.fences([{ key }], isExact))
+  return Effect.map(asked, (fences) => combine(places, fences.flat()))
+}
+
+const store = Effect.fnUntraced(function* (
+  service: GhostDBService,
+  context: ClientContext.ClientContext,
+  command: "put" | "add",
+  { fence, key, ttl, value }: Entry & { readonly fence?: Fences | undefined },
+  options: WriteOptions | undefined
+) {
+  const answers: Array<Written> = []
+  let isFenced = false
+  const intercept: Interception.Interceptor["store"] = (backend, command, entry) => {
+    // A fence without places comes from an outage or from a gateway's client, and holds for every put.
+    const place =
+      fence !== undefined && fence.places === undefined
+        ? { fence }
+        : fence?.places?.find((place) => place.key === entry.key && place.backend.context === backend.context)
+    isFenced ||= place !== undefined
+    const isSameEntry = place !== undefined || entry.key === key
+    const own = isSameEntry ? options : { ...options, fill: undefined }
+    return Effect.tap(backend[command]([{ ...entry, fence: place?.fence }], own), ([result]) => {
+      if (isSameEntry && result?._tag === "Right") answers.push(result.right)
+    })
+  }
+  // The caller has checked that the value is JSON.
+  const answer = yield* call({ store: intercept }, () => service[command]<Json>(key, value as Storable<Json>, ttl))
+  if (answers.includes("REFUSED")) return "REFUSED"
+  if (answer === "STORED" && fence !== undefined && !isFenced) yield* warnOnce(context)
+  return answer !== "STORED" && answers.includes("TOO_LARGE") ? "TOO_LARGE" : answer
+})
+
+const warned = new WeakSet<ClientContext.ClientContext>()
+
+const warnOnce = (context: ClientContext.ClientContext): Effect.Effect<void> => {
+  if (warned.has(context)) return Effect.void
+  warned.add(context)
+  return logWarnings([
+    "GhostDB: a service of your own stores loaded values without reaching a client of this package in the same " +
+      "fiber, or under another key than it reads. A slow load may then replace what another process has written."
+  ])
+}

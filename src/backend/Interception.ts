@@ -1,0 +1,36 @@
+/**
+ * A user's wrapper passes on nothing but a key, a value and a TTL. So while `FromService` calls a wrapper, it leaves an
+ * interceptor in the fiber, and each service of this package that the wrapper reaches hands its command to that. No
+ * other part of a back end travels outside its arguments.
+ */
+import type * as Effect from "effect/Effect"
+import type { Written } from "../model/Answer.js"
+import type { DeleteResult } from "../model/GhostDBService.js"
+import * as Fibers from "../runtime/Fibers.js"
+import { type Backend, type CommandError, type Entry, type Read, type Results, version } from "./Backend.js"
+
+export interface Interceptor {
+  get(backend: Backend, key: string): Effect.Effect<Read, CommandError>
+  store(backend: Backend, command: "put" | "add", entry: Entry): Results<Written>
+  delete(backend: Backend, key: string): Results<DeleteResult>
+}
+
+/** This interceptor changes nothing. It is in force unless a wrapper is being called. */
+export const direct: Interceptor = {
+  get: (backend, key) => backend.get(key),
+  store: (backend, command, entry) => backend[command]([entry]),
+  delete: (backend, key) => backend.delete([key])
+}
+
+// Forked fibers inherit it, since a wrapper may run commands concurrently or with a timeout.
+const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
+  `effect-ghostdb/${version}/Interceptor`,
+  undefined
+)
+
+export const current: Effect.Effect<Interceptor | undefined> = local.get
+
+export const within = <A, E, R>(
+  interceptor: Interceptor | undefined,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => local.locallyWith(effect, () => interceptor)

@@ -1,0 +1,61 @@
+/** Middleware turns one back end into another. This file has what several kinds share, and the kind that all have. */
+import * as Effect from "effect/Effect"
+import type { Ttl } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
+import type { Backend, Commands, Results, WriteOptions } from "./Backend.js"
+import type { ClientContext } from "./ClientContext.js"
+
+/** Runs around a write of any kind. `write` sends it, with the options given. */
+export type AroundWrite = <A extends string>(
+  targets: ReadonlyArray<{ readonly key: string; readonly ttl?: Ttl }>,
+  options: WriteOptions | undefined,
+  write: (options: WriteOptions | undefined) => Results<A>
+) => Results<A>
+
+export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Commands, "put" | "add" | "delete"> => ({
+  put: (entries, options) => around(entries, options, (options) => backend.put(entries, options)),
+  add: (entries, options) => around(entries, options, (options) => backend.add(entries, options)),
+  delete: (keys, options) =>
+    around(
+      keys.map((key) => ({ key })),
+      options,
+      (options) => backend.delete(keys, options)
+    )
+})
+
+/** Tells the write listeners of each write and flush. Every client has this middleware, beneath all others. */
+export const announcingWrites = (backend: Backend): Backend => ({
+  ...backend,
+  ...aroundWrites(backend, (targets, options, write) =>
+    options?.fill === undefined
+      ? announce(
+          backend.context,
+          targets.map(({ key }) => key),
+          options,
+          write
+        )
+      : write(options)
+  ),
+  admin: {
+    ...backend.admin,
+    flush: Effect.suspend(() => {
+      for (const listener of backend.context.writeListeners) listener.beforeFlush()
+      return backend.admin.flush
+    })
+  }
+})
+
+/** Runs a write after the listeners have heard of it. If they make it wait, that time counts towards its deadline. */
+export const announce = <A, E, R>(
+  { deadline, writeListeners }: ClientContext,
+  keys: ReadonlyArray<string>,
+  options: WriteOptions | undefined,
+  write: (options: WriteOptions | undefined) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Fibers.withCaller((fiber) => {
+    const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys) ?? [])
+    if (waits.length === 0) return write(options)
+    const startedAt = options?.startedAt ?? Fibers.now(Fibers.clockOf(fiber))
+    const waited = Fibers.timeoutOption(Effect.all(waits, { discard: true }), deadline)
+    return Effect.flatMap(waited, () => write({ ...options, startedAt }))
+  })

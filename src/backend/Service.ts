@@ -1,0 +1,147 @@
+/** Derives the public service from a back end, and finds the back end of any service. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type * as Option from "effect/Option"
+import { toOption, toStoreResult } from "../model/Answer.js"
+import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
+import type { Json } from "../model/Json.js"
+import { Losses } from "../model/Losses.js"
+import { checkTtl, logWarnings } from "../model/misuse.js"
+import { perProcess } from "../model/perProcess.js"
+import { Ttl } from "../model/Ttl.js"
+import { type Backend, type Entry, type KeyResult, type Results, version } from "./Backend.js"
+import * as Batch from "./Batch.js"
+import * as ClientContext from "./ClientContext.js"
+import * as FailOpen from "./FailOpen.js"
+import * as FromService from "./FromService.js"
+import * as Interception from "./Interception.js"
+import { announcingWrites } from "./Middleware.js"
+import * as ReservedKeys from "./ReservedKeys.js"
+
+const id = Symbol.for(`effect-ghostdb/${version}`)
+
+/** A derived service has this member, and so has a wrapper that spreads it. */
+interface Derived {
+  readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
+}
+
+/** The service of a new client, with the middleware that its options ask for. */
+export const ofClient = (
+  parts: Omit<Backend, "failsOpen" | "isNear">,
+  options: { readonly failOpen: boolean }
+): GhostDBService => {
+  const backend = announcingWrites({ ...parts, failsOpen: false, isNear: false })
+  return make(options.failOpen ? FailOpen.failOpen(backend) : backend)
+}
+
+export const make = (backend: Backend): GhostDBService => {
+  const store = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) => {
+    const stored = intercepted((via) =>
+      afterWarnings(backend, command, [{ key, value }], via.store(backend, command, { key, value, ttl }))
+    )
+    const result = Effect.map(Batch.only(stored), toStoreResult)
+    return ttl === Ttl.forever ? result : checkTtl(command, key, ttl, result)
+  }
+  const members: GhostDBService = {
+    ...backend.admin,
+    get: (key) =>
+      Effect.map(
+        intercepted((via) => via.get(backend, key)),
+        toOption
+      ),
+    put: (key, value, ttl = Ttl.forever) => store("put", key, value, ttl),
+    add: (key, value, ttl = Ttl.forever) => store("add", key, value, ttl),
+    delete: (key) => Batch.only(intercepted((via) => via.delete(backend, key)))
+  }
+  const service: GhostDBService & Derived = { ...members, [id]: { backend, members } }
+  return service
+}
+
+/** The interceptor is taken out of the fiber, since middleware may call other services on its own account. */
+const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.flatMap(Interception.current, (via) =>
+    via === undefined ? command(Interception.direct) : Interception.within(undefined, command(via))
+  )
+
+const lossesOf = /* @__PURE__ */ ClientContext.slot(() => new Losses())
+
+/** Warns of values that JSON does not keep as they were given. A store needs no such check: its schema has made one. */
+const afterWarnings = <A>(
+  { context }: Backend,
+  name: string,
+  entries: ReadonlyArray<Pick<Entry, "key" | "value">>,
+  write: Results<A>
+): Results<A> => {
+  const warnings = entries.flatMap(({ key, value }) => lossesOf(context).warnings(name, key, value))
+  return warnings.length === 0 ? write : Effect.zipRight(logWarnings(warnings), write)
+}
+
+const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
+
+/** A service whose members the cache layer would bypass gets an adapter, which calls them. */
+export const backendOf = (service: GhostDBService & Derived): Backend => {
+  const derived = service[id]
+  if (derived !== undefined && isUnchanged(service, derived.members)) return derived.backend
+  const adapter = adapters.get(service) ?? FromService.make(service, derived?.backend)
+  adapters.set(service, adapter)
+  return adapter
+}
+
+const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean =>
+  service.get === members.get &&
+  service.put === members.put &&
+  service.add === members.add &&
+  service.delete === members.delete &&
+  service.flush === members.flush &&
+  service.ping === members.ping &&
+  service.nodeSize === members.nodeSize &&
+  service.leader === members.leader &&
+  service.getSnitchMetrics === members.getSnitchMetrics &&
+  service.getWatchdogMetrics === members.getWatchdogMetrics &&
+  service.topology === members.topology
+
+const failingOpen = /* @__PURE__ */ new WeakMap<GhostDBService, GhostDBService>()
+
+/** The service that fails open. It is made once for each service, because only callers of one back end share loads. */
+export const failOpen = (service: GhostDBService): GhostDBService => {
+  const open = failingOpen.get(service) ?? make(FailOpen.failOpen(backendOf(service)))
+  failingOpen.set(service, open)
+  return open
+}
+
+// The commands on many keys are no members of the service: a wrapper that changes `get` changes `getMany` with it.
+
+type ByKey<A> = Effect.Effect<ReadonlyMap<string, KeyResult<A>>>
+
+export const getMany = (backend: Backend, keys: Iterable<string>): ByKey<Option.Option<Json>> => {
+  const distinct = Batch.distinctKeys(keys)
+  return Effect.map(backend.getMany(distinct.map(ReservedKeys.ofUser)), (results) =>
+    Batch.zip(
+      distinct,
+      results.map((result) => Either.map(result, toOption))
+    )
+  )
+}
+
+export const storeMany = (
+  backend: Backend,
+  command: "put" | "add",
+  pairs: Iterable<readonly [key: string, value: unknown]>,
+  ttl: Ttl = Ttl.forever
+): ByKey<StoreResult> => {
+  const distinct = Batch.distinctEntries(pairs)
+  const entries = Array.from(distinct, ([key, value]) => ({ key: ReservedKeys.ofUser(key), value, ttl }))
+  // A wrapper passes each value to a service, which checks it.
+  const checked = backend.wrapper === undefined ? entries : []
+  return Effect.map(afterWarnings(backend, `${command}Many`, checked, backend[command](entries)), (results) =>
+    Batch.zip(
+      distinct.keys(),
+      results.map((result) => Either.map(result, toStoreResult))
+    )
+  )
+}
+
+export const deleteMany = (backend: Backend, keys: Iterable<string>): ByKey<DeleteResult> => {
+  const distinct = Batch.distinctKeys(keys)
+  return Effect.map(backend.delete(distinct.map(ReservedKeys.ofUser)), (results) => Batch.zip(distinct, results))
+}

@@ -1,0 +1,83 @@
+/** Turns what a read has found into its caller's answer. Every read of a store ends here, however it got its entry. */
+import * as Cause from "effect/Cause"
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import type { ParseError } from "effect/ParseResult"
+import * as Random from "effect/Random"
+import type { Backend } from "../../backend/Backend.js"
+import * as Eager from "../../runtime/Eager.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import type { Settings } from "../options/Settings.js"
+import type { OnDecodeError } from "../options/StoreOptions.js"
+import type { Entries } from "./Entries.js"
+import type { Found, StoredEntry } from "./EntryFormat.js"
+import * as Freshness from "./Freshness.js"
+
+/** One call that reads a store. */
+export interface Reader<A, F, R> {
+  readonly backend: Backend
+  readonly entries: Entries<A, R>
+  readonly settings: Settings<A, F, R>
+  readonly clock: Clock.Clock
+}
+
+/** `previous` is the entry that a load replaces: at once after a miss, and otherwise in the background. */
+export type Served<A, F> =
+  | { readonly _tag: "Hit" | "Stale"; readonly value: A; readonly previous: StoredEntry | undefined }
+  | { readonly _tag: "Failure"; readonly error: F }
+  | { readonly _tag: "Absence" }
+  | { readonly _tag: "Miss"; readonly previous?: StoredEntry | undefined }
+
+const miss = Fibers.succeed({ _tag: "Miss" } as const)
+
+export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Effect<Served<A, F>, ParseError, R> => {
+  const { clock, settings } = reader
+  const chance = settings.refreshAhead > 0 ? Random.next : Fibers.succeed(1)
+  return Eager.flatMap(chance, (random): Effect.Effect<Served<A, F>, ParseError, R> => {
+    const freshness = Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings, random)
+    switch (freshness._tag) {
+      case "Fresh":
+        return hit(reader, "Hit", freshness.entry, freshness.isDue)
+      case "Stale":
+        return hit(reader, "Stale", freshness.entry, true)
+      case "Failure":
+        if (settings.failures === undefined) return miss
+        // A cached failure that does not decode is a miss, since the effect will give a new one.
+        return Eager.map(recover("miss", settings.failures.decode(freshness.entry.json)), (error) =>
+          Option.isNone(error) ? { _tag: "Miss" } : { _tag: "Failure", error: error.value }
+        )
+      case "Absence":
+        return settings.absenceLifetime > 0 ? Fibers.succeed({ _tag: "Absence" }) : miss
+      case "Broken":
+        return settings.onDecodeError === "fail" ? Fibers.fail(freshness.error) : miss
+      case "Expired":
+        return Fibers.succeed({ _tag: "Miss", previous: freshness.entry })
+    }
+  })
+}
+
+/** This is the one step that follows every hit: of `get` and `getOrElse`, of one key or many, shared or not. */
+const hit = <A, F, R>(
+  { entries, settings }: Reader<A, F, R>,
+  _tag: "Hit" | "Stale",
+  entry: StoredEntry,
+  needsRefresh: boolean
+): Effect.Effect<Served<A, F>, ParseError, R> =>
+  Eager.map(recover(settings.onDecodeError, entries.decode(entry.json)), (value) =>
+    Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous: needsRefresh ? entry : undefined }
+  )
+
+/** Gives none if decoding fails or throws, unless `onDecodeError` is `"fail"`. */
+export const recover = <A, R>(
+  onDecodeError: OnDecodeError,
+  decoded: Effect.Effect<A, ParseError, R>
+): Effect.Effect<Option.Option<A>, ParseError, R> => {
+  if (onDecodeError === "fail") return Eager.map(decoded, Option.some)
+  const result = Fibers.resultOf(decoded)
+  if (result !== undefined) return Fibers.succeed(Either.getRight(result))
+  return Effect.catchAllCause(Effect.asSome(decoded), (cause) =>
+    Cause.isInterruptedOnly(cause) ? Effect.failCause(cause) : Effect.succeedNone
+  )
+}

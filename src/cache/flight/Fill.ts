@@ -1,0 +1,147 @@
+/**
+ * A fill takes a fence for each key, lets its caller compute values, and stores them unless their keys were written in
+ * the meantime. Loads, `refresh`, `keepStale`, cached resolvers and `Persistence` all store through it.
+ *
+ * Two things catch a write. The flight of a key hears of this process's writes, on any server. The fence lets the
+ * server refuse the value after a write by anybody.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Backend, Entry, FillKind, KeyResult, Located, WriteOptions } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import type { Written } from "../../model/Answer.js"
+import type { Fence } from "../../model/Fence.js"
+import * as FlightState from "./FlightState.js"
+import * as SingleFlight from "./SingleFlight.js"
+
+/** A key to fill. A miss may have brought its fence, and a load that other callers can join has a flight already. */
+export interface Target extends Located {
+  readonly fence?: Fence | undefined
+  readonly flight?: SingleFlight.Flight | undefined
+}
+
+/** Takes the fences that the keys lack, in one operation, and then runs `compute`, which stores through the fill. */
+export const run = <A, E, R>(
+  backend: Backend,
+  targets: ReadonlyArray<Target>,
+  { isExact, kind }: { readonly kind: FillKind; readonly isExact: boolean },
+  compute: (fill: Fill) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  watching(backend, targets, (watched) =>
+    Effect.flatMap(withFences(backend, watched, isExact), (fenced) => compute(new Fill(backend, kind, fenced)))
+  )
+
+/** The first half of {@link run}, for a program that computes its values outside this package. */
+export const withFences = <T extends Target>(
+  backend: Backend,
+  targets: ReadonlyArray<T>,
+  isExact: boolean
+): Effect.Effect<ReadonlyArray<T>> => {
+  const unfenced = targets.filter(({ fence }) => fence === undefined)
+  if (unfenced.length === 0) return Effect.succeed(targets)
+  return Effect.map(backend.fences(unfenced, isExact), (fences) => {
+    const taken = Batch.zip(unfenced, fences)
+    return targets.map((target) => ({ ...target, fence: target.fence ?? taken.get(target) }))
+  })
+}
+
+/** The second half of {@link run}: it goes on with the fences that the keys have. */
+export const resume = <A, E, R>(
+  backend: Backend,
+  targets: ReadonlyArray<Target>,
+  kind: FillKind,
+  compute: (fill: Fill) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => watching(backend, targets, (watched) => compute(new Fill(backend, kind, watched)))
+
+interface Watched extends Target {
+  readonly flight: SingleFlight.Flight
+}
+
+/** Gives each key that has no flight one of its own, for as long as `use` runs. */
+const watching = <A, E, R>(
+  { context }: Backend,
+  targets: ReadonlyArray<Target>,
+  use: (watched: ReadonlyArray<Watched>) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  if (targets.every((target): target is Watched => target.flight !== undefined)) return use(targets)
+  const flights = SingleFlight.of(context)
+  return Effect.acquireUseRelease(
+    Effect.sync(() => targets.map((target) => ({ ...target, flight: flights.watch(target.key) }))),
+    use,
+    (watched) => Effect.sync(() => watched.forEach(({ flight }) => flights.end(flight)))
+  )
+}
+
+/** The keys of a fill, with their fences. It is valid until `compute` has ended. */
+export class Fill {
+  readonly #targets: ReadonlyMap<string, Watched>
+  readonly #flights: SingleFlight.SingleFlight
+
+  constructor(
+    private readonly backend: Backend,
+    private readonly kind: FillKind,
+    targets: ReadonlyArray<Watched>
+  ) {
+    this.#targets = new Map(targets.map((target) => [target.key, target]))
+    this.#flights = SingleFlight.of(backend.context)
+  }
+
+  /** Stores entries in one operation, and answers by key. An entry whose key was written meanwhile is `REFUSED`. */
+  store(entries: ReadonlyArray<Entry>, options?: WriteOptions): Effect.Effect<ReadonlyMap<string, KeyResult<Written>>> {
+    return Effect.suspend(() => {
+      const wanted = entries.filter(({ key }) => this.#beginWrite(key))
+      const fenced = wanted.map((entry) => ({ ...entry, fence: this.#targets.get(entry.key)?.fence }))
+      return Effect.map(this.backend.put(fenced, { ...options, fill: this.kind }), (results) => {
+        const answers = new Map<string, KeyResult<Written>>(entries.map(({ key }) => [key, Either.right("REFUSED")]))
+        for (const [{ key }, result] of Batch.zip(wanted, results)) {
+          answers.set(key, result)
+          // After an error, no server has said whether the key was written.
+          if (Either.isLeft(result) || result.right === "REFUSED") this.refuse(key)
+        }
+        return answers
+      })
+    })
+  }
+
+  /** Removes the entries of keys that got no new one, unless they were written meanwhile. */
+  remove(keys: ReadonlyArray<string>): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const wanted = keys.filter((key) => this.#beginWrite(key))
+      return Effect.asVoid(this.backend.delete(wanted, { fill: this.kind }))
+    })
+  }
+
+  /** Keeps the key's value from callers that joined its load late, because they may have begun after a write. */
+  refuse(key: string): void {
+    const target = this.#targets.get(key)
+    if (target !== undefined) this.#flights.refuse(target.flight)
+  }
+
+  /** Whether this process has left the key alone since the fill began. */
+  isWanted(key: string): boolean {
+    const target = this.#targets.get(key)
+    return target !== undefined && FlightState.isWanted(target.flight.state)
+  }
+
+  /** Hands the rest of the fill to a background fiber, for a caller who should not wait for the server. */
+  inBackground<A, R>(rest: (fill: Fill) => Effect.Effect<A, never, R>): Effect.Effect<void, never, R> {
+    return Effect.suspend(() => {
+      const wanted = [...this.#targets.values()].filter(({ key }) => this.isWanted(key))
+      // The present flights end with their caller, and a write must not slip in before new ones watch the keys.
+      const watched = wanted.map((target) => ({ ...target, flight: this.#flights.watch(target.key) }))
+      for (const { key } of wanted) this.refuse(key)
+      const end = () => watched.forEach(({ flight }) => this.#flights.end(flight))
+      return Effect.asVoid(
+        ClientContext.fork(this.backend.context, rest(new Fill(this.backend, this.kind, watched)), end)
+      )
+    }).pipe(Effect.uninterruptible)
+  }
+
+  /** From here on, a write of the key by this process waits for the fill's own, so that it cannot be overtaken. */
+  #beginWrite(key: string): boolean {
+    const target = this.#targets.get(key)
+    if (target !== undefined) this.#flights.loaded(target.flight)
+    return this.isWanted(key)
+  }
+}

@@ -1,0 +1,166 @@
+/** Resolves the options of a store, or of one call, into the settings that are in force. */
+
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type * as Option from "effect/Option"
+import type * as ParseResult from "effect/ParseResult"
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
+import type { Json } from "../../model/Json.js"
+import { named } from "../../model/misuse.js"
+import { illegal, shown } from "../../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText, Ttl } from "../../model/Ttl.js"
+import * as SafeDecode from "../entry/SafeDecode.js"
+import * as Lock from "../flight/Lock.js"
+import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, PutOptions } from "./StoreOptions.js"
+
+/** The options in force. Times are in milliseconds. */
+export interface Settings<A, F = unknown, R = unknown> {
+  /** Gives the TTL of a value: `Infinity` for never, 0 for "do not store". It throws if the user's function does. */
+  readonly lifetimeOf: (value: A, key: unknown) => number
+  /** No value lives longer than this. It is `Infinity` if `ttl` is a function. */
+  readonly longest: number
+  readonly jitter: number
+  readonly staleFor: number
+  /** This is the beta of XFetch, and 0 disables refreshing ahead. */
+  readonly refreshAhead: number
+  readonly soft: number
+  readonly hard: number
+  readonly failures: Failures<F, R> | undefined
+  /** The absence of a value is remembered for this long, which may be 0. */
+  readonly absenceLifetime: number
+  readonly lock: Lock.LockSettings | undefined
+  readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
+  /** These tags do not depend on a value, so cached failures and absences have them too. */
+  readonly fixedTags: ReadonlyArray<string>
+  readonly onDecodeError: OnDecodeError
+  readonly onOutage: OnOutage
+}
+
+/** How failures of the effect are cached. */
+export interface Failures<F, R> {
+  readonly lifetime: number
+  readonly decode: (json: unknown) => Effect.Effect<F, ParseResult.ParseError, R>
+  /** The JSON of a failure; none if it is not cached. */
+  readonly encode: (error: unknown) => Effect.Effect<Option.Option<Json>, ParseResult.ParseError, R>
+}
+
+/** All options, for callers whose types have already been checked. */
+export interface AnyOptions<A, F, R>
+  extends FreshnessOptions<A, OnDecodeError | undefined, OnOutage | undefined, DurationLike | undefined, unknown>,
+    Omit<ExactFreshnessOptions<A, never, never, never, unknown>, "failure"> {
+  readonly failure?: { readonly schema: Schema.Schema<F, Json, R>; readonly ttl: Ttl | ShortText } | undefined
+}
+
+/** A TTL, or 0 for "do not store". */
+const lifetime = (ttl: Ttl | ShortText): number => {
+  if (ttl === 0 || (Duration.isDuration(ttl) && Duration.toMillis(ttl) === 0)) return 0
+  if (typeof ttl === "string" && Number.parseFloat(ttl) === 0) return 0
+  return Ttl.toMillis(ttl)
+}
+
+const millis = (name: string, duration: DurationLike | ShortText | undefined, otherwise: number): number =>
+  duration === undefined ? otherwise : durationMillis(name, duration)
+
+/** Refuses what untyped code may give in place of an object: it would be ignored, or fail without naming the option. */
+const checkObject = (expected: string, given: unknown): void => {
+  if (given !== undefined && !Predicate.isRecord(given)) throw illegal(`${expected}: not ${shown(given)}`)
+}
+
+const checkedTags = (name: string, tags: ReadonlyArray<string>): ReadonlyArray<string> => {
+  if (Array.isArray(tags)) return tags
+  throw illegal(`${name} must be an array, not ${shown(tags)}`)
+}
+
+type Tags<A> = Pick<Settings<A>, "tagsOf" | "fixedTags">
+
+const fixed = (tags: ReadonlyArray<string>): Tags<unknown> => ({ tagsOf: () => tags, fixedTags: tags })
+
+const noTags = fixed([])
+
+/** The tags of options: `tags` take the place of the `usual` ones, and `extraTags` join them. */
+const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exact", unknown>, "ttl">): Tags<A> => {
+  const of = (name: string, tags: NonNullable<typeof extraTags>): Tags<A> =>
+    typeof tags === "function"
+      ? { tagsOf: (value, key) => checkedTags(`the ${name} of a value`, tags(value, key)), fixedTags: [] }
+      : fixed(checkedTags(name, tags))
+  const own = tags === undefined ? usual : of("tags", tags)
+  if (extraTags === undefined) return own
+  const extra = of("extraTags", extraTags)
+  return {
+    tagsOf: (value, key) => [...new Set([own, extra].flatMap((some) => some.tagsOf(value, key)))],
+    fixedTags: [...new Set([...own.fixedTags, ...extra.fixedTags])]
+  }
+}
+
+/** Creating a decoder costs as much as a command, so it is created when needed. */
+const failuresOf = <F, R>({
+  schema,
+  ttl
+}: NonNullable<AnyOptions<never, F, R>["failure"]>): Failures<F, R> | undefined =>
+  lifetime(ttl) === 0
+    ? undefined
+    : {
+        lifetime: lifetime(ttl),
+        decode: (json) => SafeDecode.decoder(schema)(json),
+        encode: (error) => (Schema.is(schema)(error) ? Effect.asSome(Schema.encode(schema)(error)) : Effect.succeedNone)
+      }
+
+/** Throws on invalid options (a defect inside an Effect), before anything is looked up. */
+export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R> => {
+  const { absenceTtl = 0, failure, jitter = 0, lock, refreshAhead = false, timeout, ttl = Ttl.forever } = options
+  if (!(jitter >= 0 && jitter <= 1)) throw illegal(`jitter is a share from 0 to 1, as 0.1: not ${shown(jitter)}`)
+  // In untyped code, null is none, too.
+  if (timeout !== null) checkObject('timeout is { hard, soft }, as { hard: "5s" }', timeout)
+  checkObject("failure is { schema, ttl }", failure)
+  if (failure !== undefined && !Predicate.hasProperty(failure, "schema")) {
+    throw illegal("failure is { schema, ttl }: its schema is undefined")
+  }
+  if (lock === null) throw illegal("lock is true, or { lease, wait }: not null")
+  const beta = refreshAhead === true ? 1 : refreshAhead === false ? 0 : refreshAhead
+  if (!(beta >= 0 && Number.isFinite(beta))) {
+    throw illegal(`refreshAhead is true, or a number, 0 or more, as 1.5, and not a time: not ${shown(beta)}`)
+  }
+  const longest = typeof ttl === "function" ? Infinity : lifetime(ttl)
+  const { fixedTags, tagsOf } = tagsIn<A>(noTags, options)
+  return {
+    lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : () => longest,
+    longest,
+    jitter,
+    staleFor: millis("staleFor", options.staleFor, 0),
+    refreshAhead: beta,
+    soft: millis("timeout.soft", timeout?.soft, 0),
+    hard: millis("timeout.hard", timeout?.hard, Infinity),
+    failures: failure && failuresOf(failure),
+    absenceLifetime: absenceTtl === 0 ? 0 : named("absenceTtl", undefined, () => lifetime(absenceTtl)),
+    lock: lock === undefined || lock === false ? undefined : Lock.resolve(lock === true ? {} : lock),
+    tagsOf,
+    fixedTags,
+    onDecodeError: options.onDecodeError ?? "fail",
+    onOutage: options.onOutage ?? "run"
+  }
+}
+
+/** The options of a call, with the store's as defaults, also for undefined ones. The extra tags of both count. */
+export const ofCall = <A, F, R>(store: AnyOptions<A, F, R>, call: AnyOptions<A, F, R>): Settings<A, F, R> => {
+  const given = Object.entries(call).filter(([name, option]) => option !== undefined && name !== "extraTags")
+  const own = resolve<A, F, R>({ ...store, ...Object.fromEntries(given) })
+  return call.extraTags === undefined ? own : { ...own, ...tagsIn(own, { extraTags: call.extraTags }) }
+}
+
+/** The options of a write, whose `ttl` cannot be 0. */
+export const ofWrite = <A, F, R>(
+  store: AnyOptions<A, F, R>,
+  usual: Settings<A>,
+  { extraTags, tags, ttl }: PutOptions<A, "exact", unknown>
+): Settings<A> => {
+  const own = tags === undefined && extraTags === undefined ? usual : ofCall(store, { extraTags, tags })
+  return withTtl(own, ttl)
+}
+
+/** The settings with one TTL for all values, if one is given. */
+export const withTtl = <A>(settings: Settings<A>, ttl: Ttl | ShortText | undefined): Settings<A> => {
+  if (ttl === undefined) return settings
+  const longest = Ttl.toMillis(ttl)
+  return { ...settings, lifetimeOf: () => longest, longest }
+}

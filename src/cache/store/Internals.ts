@@ -1,0 +1,29 @@
+/** What an adapter such as a cached resolver needs of a store besides its methods. The store may be of another copy. */
+import { version } from "../../backend/Backend.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { Entries } from "../entry/Entries.js"
+import type { Fixed } from "../keys/StoreKeys.js"
+
+export interface Internals<A, R, K> {
+  readonly entries: Entries<A, R>
+  readonly fix: (id: K) => Fixed<K>
+  /** A bound store has its own client. */
+  readonly client?: GhostDBService | undefined
+}
+
+/** An adapter that uses the internals stands in for these methods. */
+interface Bypassed {
+  readonly getMany: unknown
+  readonly putMany: unknown
+}
+
+const id = Symbol.for(`effect-ghostdb/${version}/Store`)
+
+export const attach = <S extends Bypassed, A, R, K>(store: S, internals: Internals<A, R, K>): S =>
+  Object.assign(store, { [id]: { internals, getMany: store.getMany, putMany: store.putMany } })
+
+/** A store that a user has written has no internals. `isChanged` is true if a user has replaced one of those methods. */
+export const of = <A, R, K>(store: Bypassed): (Internals<A, R, K> & { readonly isChanged: boolean }) | undefined => {
+  const own: (Bypassed & { readonly internals: Internals<A, R, K> }) | undefined = Reflect.get(store, id)
+  return own && { ...own.internals, isChanged: own.getMany !== store.getMany || own.putMany !== store.putMany }
+}

@@ -1,0 +1,130 @@
+/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Many` run it. */
+import * as Effect from "effect/Effect"
+import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
+import { request } from "../cluster/request.js"
+import type { Written } from "../model/Answer.js"
+import * as Fence from "../model/Fence.js"
+import { stringify } from "../model/JsonCodec.js"
+import { Ttl } from "../model/Ttl.js"
+import * as Dialects from "../protocol/Dialects.js"
+import { fencesOf, type OwnRequest } from "../protocol/Handover.js"
+import * as AsyncContext from "../runtime/AsyncContext.js"
+import * as Telemetry from "../telemetry/Telemetry.js"
+import { type Environment, now } from "./Command.js"
+import { routeKey, runKeyed } from "./Execute.js"
+import { type ManyCommand, runMany } from "./Many.js"
+
+export const commands = (env: Environment): Commands => {
+  const recorders = {
+    get: Telemetry.recorder("get", env.registry),
+    put: Telemetry.recorder("put", env.registry),
+    add: Telemetry.recorder("add", env.registry),
+    delete: Telemetry.recorder("delete", env.registry)
+  }
+  // A follower may not have a lock yet, so a fresh read goes to the leader even if `readFrom` is "any".
+  const onLeader: Environment =
+    env.settings.readFrom === "any" ? { ...env, settings: { ...env.settings, readFrom: "leader" } } : env
+  const toRead = (options: ReadOptions | undefined) => (options?.fresh === true ? onLeader : env)
+  const toWrite = (options: WriteOptions | undefined) =>
+    options?.startedAt === undefined ? env : { ...env, startedAt: options.startedAt }
+
+  /** One key is a single command, in metrics and spans too. */
+  const run = <A>(env: Environment, command: ManyCommand<A>): Results<A> => {
+    const { access, keys, operation, toRequest } = command
+    if (keys.length > 1) return runMany(env, command)
+    if (keys.length === 0) return Effect.succeed([])
+    // The key may be anything from untyped code, and is checked later.
+    const key = keys[0] as string
+    return Batch.ofOne(runKeyed(env, recorders[operation], key, access, (protocol) => toRequest(protocol, 0)))
+  }
+
+  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
+    Effect.suspend(() => {
+      const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
+      // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
+      const text = AsyncContext.bind(({ key, value }: Entry) => stringify(key, value))
+      return run<Written>(toWrite(options), {
+        operation,
+        access: "write",
+        keys: entries.map(({ key }) => key),
+        toRequest: (protocol, index) => {
+          // Every index belongs to an entry.
+          const entry = entries[index] as Entry
+          const fence = options?.fill === "replace" ? entry.fence && Fence.forWrite(entry.fence) : entry.fence
+          return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
+        }
+      })
+    })
+
+  return {
+    get: (key, options) => runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key)),
+    getMany: (keys, options) =>
+      run<Read>(toRead(options), {
+        operation: "get",
+        access: "read",
+        keys,
+        onResult: options?.onResult,
+        toRequest: (protocol, index) => protocol.get(keys[index] ?? "")
+      }),
+    put: (entries, options) => store("put", entries, options),
+    add: (entries, options) => store("add", entries, options),
+    delete: (keys, options) =>
+      run(toWrite(options), {
+        operation: "delete",
+        access: "write",
+        keys,
+        toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
+      }),
+    fences: fences(env)
+  }
+}
+
+/** Asks each node once for the fences of its keys. */
+const fences = (env: Environment): Commands["fences"] => {
+  const { cluster, settings } = env
+  const ask = <A>(node: string, own: OwnRequest<A>) => request(env, node, own, now(env) + settings.attemptTimeout)
+  const textsOn = Effect.fnUntraced(function* (
+    to: ClusterState.NodeState,
+    keys: ReadonlyArray<string>,
+    isExact: boolean
+  ) {
+    if (to.fences === false) return []
+    if (to.fencesByKey !== true) {
+      const greeting = yield* ask(to.node, Dialects.greet)
+      // With a configured dialect, the node may never have been greeted.
+      yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
+      if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
+    }
+    return yield* ask(to.node, fencesOf(keys, isExact))
+  })
+  return (located, isExact) =>
+    Effect.suspend(() => {
+      const keys = located.map(({ key }) => key)
+      const [state, time] = [cluster.state.current, now(env)]
+      const groups = new Map<ClusterState.NodeState, Array<string>>()
+      for (const key of keys) {
+        // The members of a raft cluster share their fences.
+        const leader = routeKey(env, state, key, "write", time)
+        const to = leader === "no leader" ? Routing.route(state, key, false) : leader
+        if (typeof to !== "string" && groups.get(to)?.push(key) === undefined) groups.set(to, [key])
+      }
+      const found = new Map<string, Fence.Fence | undefined>()
+      const asked = Effect.forEach(
+        groups,
+        ([to, keys]) =>
+          Effect.ignore(
+            Effect.map(textsOn(to, keys, isExact), (texts: ReadonlyArray<unknown>) => {
+              for (const [at, key] of keys.entries()) {
+                const text = texts[at]
+                found.set(key, typeof text === "string" ? { text } : undefined)
+              }
+            })
+          ),
+        { concurrency: "unbounded", discard: true }
+      )
+      return Effect.map(asked, () => keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken)))
+    })
+}

@@ -1,0 +1,39 @@
+/** A server's answers to the commands on keys. They say more than the public service passes on. */
+import * as Option from "effect/Option"
+import type { Fence } from "./Fence.js"
+import type { StoreResult } from "./GhostDBService.js"
+import type { Json } from "./Json.js"
+
+/** The server has an entry for the key. */
+export class Hit {
+  readonly _tag = "Hit"
+
+  constructor(readonly value: Json) {}
+}
+
+/** The server has no entry for the key. */
+export class Miss {
+  readonly _tag = "Miss"
+
+  /** A node of this package sends a fence with each miss, which saves the load a request. */
+  constructor(readonly fence?: Fence | undefined) {}
+}
+
+export type Read = Hit | Miss
+
+/** This miss has no fence. */
+export const miss: Miss = /* @__PURE__ */ new Miss()
+
+/**
+ * The answer to a `put` or an `add`.
+ *
+ * - `REFUSED`: the entry had a fence, and its key may have been written since that was handed out.
+ * - `TOO_LARGE`: the request exceeds `maxRequestBytes` or the server's own limit.
+ * - `NOT_STORED`: an `add` found an entry, or a client that fails open dropped the write.
+ */
+export type Written = "STORED" | "REFUSED" | "TOO_LARGE" | "NOT_STORED"
+
+export const toOption = (read: Read): Option.Option<Json> =>
+  read._tag === "Hit" ? Option.some(read.value) : Option.none()
+
+export const toStoreResult = (written: Written): StoreResult => (written === "STORED" ? written : "NOT_STORED")

@@ -1,0 +1,23 @@
+/** Operations on JSON that has been parsed. */
+import type { Json } from "./Json.js"
+
+/** Freezes JSON that several callers share. Not recursive, because the JSON may be deeply nested. */
+export const freeze = (json: Json): void => {
+  const open: Array<unknown> = [json]
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue
+    Object.freeze(next)
+    for (const member of Object.values(next)) if (typeof member === "object") open.push(member)
+  }
+}
+
+/** Whether JSON that was read equals an encoded value. Servers keep no order of members, nor undefined ones. */
+export const isSame = (stored: unknown, json: unknown): boolean => {
+  if (typeof stored !== "object" || typeof json !== "object" || stored === null || json === null) return stored === json
+  const members = Object.entries(json).filter(([, member]) => member !== undefined)
+  return (
+    Array.isArray(stored) === Array.isArray(json) &&
+    members.length === Object.keys(stored).length &&
+    members.every(([name, member]) => isSame(Reflect.get(stored, name), member))
+  )
+}

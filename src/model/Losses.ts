@@ -1,0 +1,167 @@
+/**
+ * What JSON cannot hold. `JSON.stringify` replaces it or leaves it out, without an error. A store refuses such a value.
+ * A plain `put` stores it, and a warning names the place.
+ */
+import { notJson } from "./JsonCodec.js"
+import { quoted, shown } from "./shown.js"
+
+/** Go reads no more levels, of which a request has two around the value. */
+const maxLevels = 9_998
+
+/**
+ * Whether a value is nested too deeply for published servers, which would carry out something else. `JSON.stringify`
+ * writes half as many levels, or any number: that depends on the release of Node.js.
+ */
+export const isTooDeep = (value: unknown): boolean => {
+  try {
+    JSON.stringify(value)
+  } catch (error) {
+    // Not for a cycle.
+    return error instanceof RangeError
+  }
+  let level = [value]
+  for (let depth = 0; level.length > 0; depth++) {
+    if (depth > maxLevels) return true
+    level = level.flatMap((part) => (typeof part === "object" && part !== null ? Object.values(part) : []))
+  }
+  return false
+}
+
+/** A part of a value that would be read back as something else. */
+export interface Flaw {
+  readonly path: Array<string | number>
+  readonly found: string
+  /** What a plain `put` does to it. */
+  readonly fate: string
+}
+
+const identifier = /^[A-Za-z_$][\w$]*$/
+
+/** Formats a path as in code: `$.prices[0]`. */
+export const showPath = (path: ReadonlyArray<string | number>): string =>
+  `$${path.map((at) => (typeof at === "number" ? `[${at}]` : identifier.test(at) ? `.${at}` : `[${quoted(at)}]`)).join("")}`
+
+/** Objects that keep what they hold where JSON does not look. */
+const opaque = /^\[object (Map|Set|WeakMap|WeakSet|Error|RegExp|Promise|ArrayBuffer|DataView|\w+Array)\]$/
+
+/** The maximum depth of values that a store reads back. */
+export const maxDepth = 512
+
+/** The most flaws of one value, and the most places of which a client warns. */
+const most = 1000
+
+/** From this number of objects on, each is visited once: cycles end, and small values need no memory for that. */
+const few = 1000
+
+/** In a loop over members, V8 answers this form without a lookup. */
+const hasOwn = Object.prototype.hasOwnProperty
+
+/** One walk through a value. It runs for each that is stored, so paths are made on the way back from a flaw. */
+class Walk {
+  readonly flaws: Array<Flaw> = []
+  /** Whether parts were left out, because they are too far down. */
+  isDeep = false
+  #objects = 0
+  #seen: Set<object> | undefined = undefined
+
+  /** `isStrict`: the value must be read back as it is, and the first flaw ends the walk. */
+  constructor(private readonly isStrict: boolean) {}
+
+  visit(part: unknown, depth: number): void {
+    if (typeof part === "string") {
+      if (part.isWellFormed()) return
+      this.#add(
+        this.isStrict ? "a string with a lone surrogate" : "half of a character (a lone surrogate)",
+        "is stored as U+FFFD"
+      )
+    } else if (typeof part === "number" || part === undefined) {
+      if (!Number.isFinite(part)) this.#add(String(part))
+    } else if (typeof part !== "object") {
+      if (typeof part !== "boolean" && (this.isStrict || typeof part !== "bigint"))
+        this.#add(`a ${typeof part}`, "is not stored")
+    } else if (Array.isArray(part)) {
+      if (this.#enters(part, depth)) for (let at = 0; at < part.length; at++) this.#member(at, part[at], depth)
+    } else if (part !== null && this.#hasMembers(part) && this.#enters(part, depth)) {
+      for (const name in part) {
+        const member: unknown = part[name as keyof typeof part]
+        // An undefined member is left out, and is read back as undefined.
+        if (member !== undefined && hasOwn.call(part, name)) this.#member(name, member, depth)
+      }
+    }
+  }
+
+  #member(name: string | number, member: unknown, depth: number): void {
+    const { flaws, isStrict } = this
+    const before = flaws.length
+    if (before >= (isStrict ? 1 : most)) return
+    if (isStrict && typeof name === "string" && !name.isWellFormed()) this.#add("a member name with a lone surrogate")
+    else this.visit(member, depth + 1)
+    for (let at = before; at < flaws.length; at++) flaws[at]?.path.unshift(name)
+  }
+
+  /** Whether an object is stored as its members. */
+  #hasMembers(part: object): boolean {
+    if ("toJSON" in part && typeof part.toJSON === "function") {
+      if (this.isStrict) this.#add("an object with a toJSON method")
+      else if (part instanceof Date && Number.isNaN(part.getTime())) this.#add("an invalid Date")
+      return false
+    }
+    if (this.isStrict || Object.getPrototypeOf(part) === Object.prototype) return true
+    const [, kind] = opaque.exec(Object.prototype.toString.call(part)) ?? []
+    if (kind !== undefined) this.#add(`a value of type ${kind}`, "is stored without its content")
+    return kind === undefined
+  }
+
+  #enters(part: object, depth: number): boolean {
+    if (depth > maxDepth) {
+      this.isDeep = true
+      if (this.isStrict) this.#add(`nesting of more than ${maxDepth} levels`)
+      return false
+    }
+    if (this.isStrict || ++this.#objects <= few) return true
+    this.#seen ??= new Set()
+    return this.#seen.size < this.#seen.add(part).size
+  }
+
+  #add(found: string, fate = "is stored as null"): void {
+    this.flaws.push({ path: [], found, fate })
+  }
+}
+
+/** The first part of a value that JSON cannot represent exactly; undefined if there is none. */
+export const unstorable = (json: unknown): Flaw | undefined => {
+  const walk = new Walk(true)
+  walk.visit(json, 0)
+  const [flaw] = walk.flaws
+  return flaw !== undefined && walk.isDeep ? { ...flaw, path: flaw.path.slice(0, 3) } : flaw
+}
+
+const none: ReadonlyArray<string> = []
+
+/** What the values of one client lose, once for each place. */
+export class Losses {
+  readonly #reported = new Set<string>()
+
+  /** A warning for each new place at which JSON cannot hold the value. Throws if it is nested too deeply. */
+  warnings(command: string, key: string, value: unknown): ReadonlyArray<string> {
+    // These are not stored at all.
+    if (typeof value === "function" || typeof value === "symbol" || value === undefined) return none
+    const walk = new Walk(false)
+    try {
+      walk.visit(value, 0)
+    } catch {
+      // A getter that throws is left to `JSON.stringify`.
+      return none
+    }
+    if (walk.isDeep && isTooDeep(value)) throw notJson(key, "it is nested too deeply")
+    if (walk.flaws.length === 0) return none
+    return walk.flaws.flatMap(({ fate, found, path }) => {
+      // The items of an array are one place; of a value without parts, the key is the place.
+      const place = path.length === 0 ? [key] : path.map((at) => (typeof at === "number" ? 0 : at))
+      const id = JSON.stringify([command, found, path.length, ...place])
+      if (this.#reported.has(id) || this.#reported.size >= most) return []
+      this.#reported.add(id)
+      return [`GhostDB ${command}: of the value for the key ${shown(key)}, ${found} at ${showPath(path)} ${fate}`]
+    })
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Most schemas decode without suspending, and return an effect that already is its result. These combinators keep it
+ * so, which saves the fiber a step for each key on the hot path. Any other effect is combined as usual.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Fibers from "./Fibers.js"
+
+/** The value of an effect that has already succeeded; otherwise undefined. */
+export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined => {
+  const result = Fibers.resultOf(effect)
+  return result !== undefined && Either.isRight(result) ? result.right : undefined
+}
+
+export const flatMap = <A, E, R, B, F, S>(
+  effect: Effect.Effect<A, E, R>,
+  f: (value: A) => Effect.Effect<B, F, S>
+): Effect.Effect<B, E | F, R | S> => {
+  const result = Fibers.resultOf(effect)
+  if (result === undefined) return Effect.flatMap(effect, f)
+  return Either.isRight(result) ? f(result.right) : Fibers.fail(result.left)
+}
+
+export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> =>
+  flatMap(effect, (value) => Fibers.succeed(f(value)))
+
+const concurrency = 128
+
+/** The result of each effect, in their order. Only those that have none yet are run. */
+export const results = <A, E, R>(
+  effects: ReadonlyArray<Effect.Effect<A, E, R>>
+): Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R> => {
+  const known = effects.map(Fibers.resultOf)
+  if (known.every((result) => result !== undefined)) return Fibers.succeed(known)
+  const open = effects.filter((_, at) => known[at] === undefined)
+  return Effect.map(
+    Effect.forEach(open, (effect) => Effect.either(effect), { concurrency }),
+    (later) => {
+      let next = 0
+      // There is a later result for each effect that had none.
+      return known.map((result) => result ?? (later[next++] as Either.Either<A, E>))
+    }
+  )
+}
