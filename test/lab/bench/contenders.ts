@@ -10,7 +10,7 @@ import { NearCache } from "effect-ghostdb/NearCache"
 import type { Transport } from "effect-ghostdb/Transport"
 import { stringOf } from "../../../src/model/JsonCodec.js"
 import { protocols } from "../../../src/protocol/Dialects.js"
-import { keys, type Load, Person, textOf, valueOf } from "./load.js"
+import { keys, type Load, Person, valueOf } from "./load.js"
 import type { Contestant, Meter } from "./meter.js"
 import { countingGets, overCodec, type Post, plainPost, plainSend } from "./socketClients.js"
 import * as UndiciTransport from "./UndiciTransport.js"
@@ -224,12 +224,6 @@ const onRedis = ({ peerPort }: Load): Layer.Layer<GhostDB> =>
 
 const ioredis = { server: "redis", package: "ioredis" } as const
 
-/** The loader of a cache that must only have hits. */
-const missed = () => Promise.reject(new Error("a miss"))
-
-/** Entries that end after an hour, as those of the other caches. */
-const expiring = GhostDB.forSchema(Schema.String, { prefix: "expiring:", ttl: "1 hour" })
-
 /** One contender. */
 export interface Contender {
   /** Its name in the table. */
@@ -424,49 +418,10 @@ export const contenders = {
       ),
     ioredis
   ),
-  "hit-on-redis": contender(
-    "effect-ghostdb, getOrElse with a TTL, on Redis",
-    (load) =>
-      ofEffect(load, onRedis(load), ({ bytes, command }) =>
-        command === "get"
-          ? () => expiring.getOrElse(nextKey(), Effect.never)
-          : () => expiring.put(nextKey(), textOf(bytes))
-      ),
-    ioredis
-  ),
   "many-on-redis": contender(
     "effect-ghostdb, many keys, on Redis",
     (load) => many(load, GhostDB.getMany, onRedis(load)),
     ioredis
-  ),
-  bentocache: contender(
-    "bentocache, getOrSet, on Redis",
-    async (load) => {
-      const { BentoCache, bentostore } = await import("bentocache")
-      const { redisDriver } = await import("bentocache/drivers/redis")
-      const connection = { host: "127.0.0.1", port: load.peerPort, enableAutoPipelining: true }
-      const stores = { redis: bentostore().useL2Layer(redisDriver({ connection })) }
-      const cache = new BentoCache({ default: "redis", stores, ttl: "1h" })
-      return ofPromises(load, {
-        get: (key) => cache.getOrSet({ key, factory: missed }),
-        put: async (key, value) => ((await cache.set({ key, value })) ? "STORED" : "NOT_STORED")
-      })
-    },
-    { server: "redis", package: "bentocache" }
-  ),
-  "cache-manager": contender(
-    "cache-manager, wrap, on Redis",
-    async (load) => {
-      const { createCache } = await import("cache-manager")
-      const { createKeyv } = await import("@keyv/redis")
-      const stores = [createKeyv(`redis://127.0.0.1:${load.peerPort}`, { namespace: "cache-manager" })]
-      const cache = createCache({ stores, ttl: 3_600_000 })
-      return ofPromises(load, {
-        get: (key) => cache.wrap(key, missed),
-        put: (key, value) => cache.set(key, value).then(() => "STORED")
-      })
-    },
-    { server: "redis", package: "cache-manager" }
   ),
   "node-redis": contender(
     "node-redis, on Redis",

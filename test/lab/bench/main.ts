@@ -1,15 +1,17 @@
 /**
- * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them.
+ * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them. Without `--all` or `--only`, it
+ * prints the table of the project's README.
  *
- *   --quick       one short round of everything, to see that it runs
+ *   --all         all scenarios of the client and the nodes
+ *   --quick       one short round, to see that it runs
  *   --only NAME   one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`,
  *                 `records`, `stalled`; can be given several times
- *   --rounds N    rounds of each generation of processes, default 5
- *   --millis N    length of a round, default 300
+ *   --rounds N    rounds of each generation of processes, default 5, and 9 for the table
+ *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
- *   --page        writes the results into README.md beside this file, and the headline figures into the project's
+ *   --page        writes the table into the project's README, or the scenarios' results into the one beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
  * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
@@ -22,6 +24,7 @@ import { pathToFileURL } from "node:url"
 import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Array as Arr, Console, Duration, Effect, Option, Schema, Scope } from "effect"
+import * as Calls from "./calls/table.js"
 import { built, compiled, root, scriptIn } from "./compile.js"
 import { type Contender, type ContenderName, contenders } from "./contenders.js"
 import { type Load, Round, Sample } from "./load.js"
@@ -34,6 +37,7 @@ import * as Servers from "./servers.js"
 
 const { values: args } = parseArgs({
   options: {
+    all: { type: "boolean", default: false },
     quick: { type: "boolean", default: false },
     only: { type: "string", multiple: true, default: [] },
     rounds: { type: "string" },
@@ -44,8 +48,9 @@ const { values: args } = parseArgs({
     page: { type: "boolean", default: false }
   }
 })
-const rounds = Number(args.rounds ?? (args.quick ? 1 : 5))
-const millis = Number(args.millis ?? (args.quick ? 100 : 300))
+const isTable = !args.all && args.only.length === 0
+const rounds = Number(args.rounds ?? (args.quick ? 1 : isTable ? 9 : 5))
+const millis = Number(args.millis ?? (isTable ? 80 : args.quick ? 100 : 300))
 const generations = (usual = 1) => Number(args.generations ?? (args.quick ? 1 : args.against === undefined ? usual : 6))
 /** CPU time that each contender uses to warm up before its rounds. */
 const warmUpMillis = args.quick ? 50 : 1000
@@ -65,7 +70,7 @@ const names = [
   "records",
   "stalled"
 ]
-const wanted = (name: string) => args.only.length === 0 || args.only.includes(name)
+const wanted = (name: string) => args.all || args.only.includes(name)
 
 /** With `--json`, standard output has only the report. */
 const log = args.json ? Console.error : Console.log
@@ -96,12 +101,31 @@ interface Row extends Report.Row {
   readonly samples: Array<Sample>
 }
 
-const program = Effect.gen(function* () {
-  const unknown = args.only.find((name) => !names.includes(name))
-  if (unknown !== undefined) {
-    process.exitCode = 1
-    return yield* Console.error(`no scenario ${unknown}; there are ${names.join(", ")}`)
+const cpu = `${cpus().length} × ${cpus()[0]?.model.trim()}`
+
+const fail = (message: string) => {
+  process.exitCode = 1
+  return Console.error(message)
+}
+
+const runTable = Effect.gen(function* () {
+  if (args.json || args.against !== undefined || args.generations !== undefined) {
+    return yield* fail("--json, --against and --generations need --all or --only")
   }
+  const found = yield* version("redis-server", "--version")
+  if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
+  const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
+  const caller = scriptIn(yield* compiled(root), "calls/caller")
+  const table = yield* Calls.make({ caller, rounds, millis, warmUpMillis: 1.5 * warmUpMillis })
+  const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}.`
+  const text = [Calls.legend, table, `${machine} The method is in \`test/lab/bench/README.md\`.`].join("\n\n")
+  yield* Console.log(text)
+  if (args.page) yield* Effect.sync(() => Page.writeCalls(text))
+}).pipe(Effect.scoped)
+
+const runScenarios = Effect.gen(function* () {
+  const unknown = args.only.find((name) => !names.includes(name))
+  if (unknown !== undefined) return yield* fail(`no scenario ${unknown}; there are ${names.join(", ")}`)
 
   const scope = yield* Effect.scope
   const directory = yield* compiled(root)
@@ -356,7 +380,7 @@ const program = Effect.gen(function* () {
 
   const machine = {
     date: new Date().toISOString().slice(0, 10),
-    cpu: `${cpus().length} × ${cpus()[0]?.model.trim()}`,
+    cpu,
     system: type(),
     node: process.version,
     servers: Object.values(versions).flatMap(Option.toArray),
@@ -410,18 +434,15 @@ const program = Effect.gen(function* () {
     ...(records === undefined ? {} : { records }),
     ...(stalled === undefined ? {} : { stalled })
   }
-  const checks = Report.checks(report)
-  // A complete run names what could not be measured.
-  const shown = args.only.length === 0 ? checks : checks.filter(({ measured }) => measured !== undefined)
-  yield* print(`\n${Report.checkTable(shown)}\n\nload average after ${(loadavg()[0] ?? 0).toFixed(2)}`)
-  if (args.page) yield* Effect.sync(() => Page.write(printed, results))
+  yield* print(`\nload average after ${(loadavg()[0] ?? 0).toFixed(2)}`)
+  if (args.page) yield* Effect.sync(() => Page.writeResults(printed.join("\n")))
   if (args.json) {
     const rows = report.results.map((result) => ({
       ...result,
       rows: result.rows.map((row) => ({ ...row, median: Report.summary(row) }))
     }))
-    yield* Console.log(JSON.stringify({ ...machine, rounds, millis, ...report, results: rows, checks }, undefined, 2))
+    yield* Console.log(JSON.stringify({ ...machine, rounds, millis, ...report, results: rows }, undefined, 2))
   }
 }).pipe(Effect.scoped)
 
-NodeRuntime.runMain(program)
+NodeRuntime.runMain(isTable ? runTable : runScenarios)

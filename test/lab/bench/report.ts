@@ -1,4 +1,4 @@
-/** Turns samples into tables, and into the ratios that must hold. */
+/** Turns samples into tables. */
 
 import { Array as Arr, Number as Num } from "effect"
 import type { Sample } from "./load.js"
@@ -71,29 +71,12 @@ export const summary = ({ samples }: Row): Sample => {
   return { opsPerSecond: of("opsPerSecond"), cpuMicros: of("cpuMicros"), p50: of("p50"), p99: of("p99") }
 }
 
-const between = (
-  result: Result | undefined,
-  contender: string,
-  other: string,
-  measure: keyof Sample,
-  compare: (a: number, b: number) => number
-): number | undefined => {
-  const [a, b] = [contender, other].map((name) => result?.rows.find((row) => row.contender === name)?.samples ?? [])
-  if (a === undefined || b === undefined || a.length === 0 || b.length === 0) return undefined
-  return median(a.map((sample, round) => compare(sample[measure], b[round]?.[measure] ?? Number.NaN)))
-}
-
 /** The median of the rounds' ratios, or undefined if either has no rounds. */
-export const ratio = (
-  result: Result | undefined,
-  contender: string,
-  to: string,
-  measure: keyof Sample
-): number | undefined => between(result, contender, to, measure, (a, b) => a / b)
-
-/** The median of the rounds' differences, likewise. */
-const difference = (result: Result | undefined, contender: string, from: string, measure: keyof Sample) =>
-  between(result, contender, from, measure, (a, b) => a - b)
+const ratio = ({ rows }: Result, contender: string, to: string, measure: keyof Sample): number | undefined => {
+  const [own = [], other = []] = [contender, to].map((name) => rows.find((row) => row.contender === name)?.samples)
+  const ratios = Arr.zipWith(own, other, (a, b) => a[measure] / b[measure])
+  return ratios.length === 0 ? undefined : median(ratios)
+}
 
 const megabytes = (bytes: number | undefined) => (bytes === undefined ? undefined : bytes / 1e6)
 
@@ -101,7 +84,7 @@ const grouped = (value: number) => Math.round(value).toLocaleString("en-US")
 const shown = (value: number | undefined, digits: number) => (value === undefined ? "" : value.toFixed(digits))
 
 /** A table with aligned columns: the first to the left, the others to the right. */
-const table = (lines: ReadonlyArray<ReadonlyArray<string>>): string => {
+export const table = (lines: ReadonlyArray<ReadonlyArray<string>>): string => {
   const widths = (lines[0] ?? []).map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)))
   const cells = lines.map((line) =>
     widths.map((width, column) => (column === 0 ? (line[0] ?? "").padEnd(width) : (line[column] ?? "").padStart(width)))
@@ -160,143 +143,6 @@ export const comparisonTable = ({ rows }: Result, rounds: number): string =>
       const micros = [own, other].map((row) => shown(summary(row).cpuMicros, 2))
       return [own.label, ...micros, compared("cpuMicros"), compared("opsPerSecond")]
     })
-  ])
-
-/** A ratio or a number that must meet its target. */
-export interface Check {
-  readonly what: string
-  readonly target: string
-  /** Undefined if it was not measured. */
-  readonly measured: number | undefined
-  readonly met: boolean | undefined
-}
-
-/** The project's performance targets. */
-export const checks = ({ bursts = [], memory, million, results, ring, startup }: Report): ReadonlyArray<Check> => {
-  const find = (name: string) => results.find((result) => result.name === name)
-  const atLeast = (what: string, target: number, measured: number | undefined): Check => ({
-    what,
-    target: `≥ ${target}`,
-    measured,
-    met: measured === undefined ? undefined : measured >= target
-  })
-  const atMost = (what: string, target: number, measured: number | undefined): Check => ({
-    what,
-    target: `≤ ${target}`,
-    measured,
-    met: measured === undefined ? undefined : measured <= target
-  })
-  const speed = (scenario: string, to: string) => ratio(find(scenario), "full", to, "opsPerSecond")
-  const cpu = (scenario: string, to: string) => ratio(find(scenario), "full", to, "cpuMicros")
-  const p50 = (scenario: string) => ratio(find(scenario), "full", "undici", "p50")
-  const many = (scenario: string, measure: keyof Sample, to = "ioredis-pipeline") =>
-    ratio(find(scenario), "get-many", to, measure)
-  const server = (scenario: string, to: string, measure: keyof Sample) =>
-    ratio(find(scenario), "standalone", to, measure)
-  const largest = ring?.find(({ nodes, replicas }) => nodes === 1000 && replicas === 40)
-  const manyOf = { get: "many", put: "put-many" } as const
-  return [
-    atLeast("get: throughput, of undici", 1.8, speed("get", "undici")),
-    atLeast("get: throughput, of undici (goal)", 2.2, speed("get", "undici")),
-    atMost("get: CPU per command, of undici", 0.55, cpu("get", "undici")),
-    atLeast("get: throughput, of its codec by bare promises", 0.75, speed("get", "codec")),
-    atLeast("get: throughput, of memjs", 0.9, speed("get", "memjs")),
-    atLeast("get: throughput, of ioredis (goal)", 1, speed("get", "ioredis")),
-    atLeast("get, 256 in flight: throughput, of undici", 1.9, speed("get-256-in-flight", "undici")),
-    atLeast("put: throughput, of undici", 1.15, speed("put", "undici")),
-    ...["get-10k", "get-100k", "put-10k", "put-100k"].map((name) =>
-      atLeast(`${name}: throughput, of undici`, 1.1, speed(name, "undici"))
-    ),
-    atMost("get, 1 in flight: p50, of undici", 1, p50("get-1-in-flight")),
-    atMost("get, 64 in flight: p50, of undici", 0.6, p50("get")),
-    atMost("get: CPU per command, of the same without metrics", 1.05, cpu("telemetry", "full-no-metrics")),
-    atMost("get: CPU per command, of the same without tracing support", 1.02, cpu("telemetry", "full-no-spans")),
-    atMost("a hit of getOrElse: CPU, of a get", 1.5, ratio(find("cache-aside"), "get-or-else", "full", "cpuMicros")),
-    atMost("a hit of Store.get: CPU, of a get", 1.3, ratio(find("cache-aside"), "store", "full", "cpuMicros")),
-    atLeast("get, canned: throughput, of the plain socket client (goal)", 0.6, speed("canned", "plain")),
-    atLeast("get, canned: throughput, of ioredis (goal)", 1.1, speed("canned", "ioredis")),
-    atLeast(
-      "get, canned, 256 in flight: throughput, of the plain socket client (goal)",
-      0.6,
-      speed("canned-256", "plain")
-    ),
-    atLeast("get, canned, 256 in flight: throughput, of ioredis (goal)", 0.8, speed("canned-256", "ioredis")),
-    ...(["get", "put"] as const).flatMap((command) => [
-      atLeast(`${command}Many of 1,000: throughput, of ioredis' pipeline`, 1, many(manyOf[command], "opsPerSecond")),
-      atMost(`${command}Many of 1,000: CPU per key, of ioredis' pipeline`, 1.2, many(manyOf[command], "cpuMicros")),
-      atLeast(
-        `${command}Many of 1,000, real server: throughput, of ioredis' pipeline`,
-        0.55,
-        many(`${manyOf[command]}-on-v2`, "opsPerSecond")
-      )
-    ]),
-    atMost("getMany of 10: p50, of one get", 1.5, many("many-of-10", "p50", "get-alone")),
-    atLeast(
-      "getMany on 5 nodes: throughput, of one node",
-      0.9,
-      many("many-on-5-nodes", "opsPerSecond", "get-many-on-one")
-    ),
-    atMost(
-      "Store.getMany of five fields: CPU µs per key above getMany",
-      2,
-      difference(find("store-get-many"), "store-get-many", "get-many", "cpuMicros")
-    ),
-    atMost("getMany of 100,000 keys: MB above the values", 100, megabytes(memory?.manyKeysBytes)),
-    ...[
-      ["get", "redis-get", "on-redis", "ioredis"],
-      ["getOrElse", "redis-get", "get-or-else-on-redis", "ioredis"],
-      ["put", "redis-put", "on-redis", "ioredis"],
-      ["getMany of 1,000", "redis-get-many", "many-on-redis", "ioredis-pipeline"],
-      ["putMany of 1,000", "redis-put-many", "many-on-redis", "ioredis-pipeline"]
-    ].map(([command, scenario = "", contender = "", to = ""]) =>
-      atLeast(`${command} on Redis: throughput, of ioredis`, 0.8, ratio(find(scenario), contender, to, "opsPerSecond"))
-    ),
-    ...["bentocache", "cache-manager"].map((to) =>
-      atMost(`a cached hit on Redis: CPU, of ${to}`, 1, ratio(find("redis-hit"), "hit-on-redis", to, "cpuMicros"))
-    ),
-    ...bursts.map(({ nodes, ratio }) => atMost(`20,000 puts at once, ${nodes}: time, of 64 at a time`, 1.5, ratio)),
-    atMost("lookup in a ring of 1,000 nodes, 40 replicas, ns", 1000, largest?.lookupNanos),
-    atMost("import of effect-ghostdb, after effect, ms", 80, startup?.importMillis),
-    atLeast(
-      "the embedded node, 32 deep: throughput, of node:http",
-      1,
-      ratio(find("server-32-deep"), "embedded", "http", "opsPerSecond")
-    ),
-    atLeast(
-      "node for production, 32 deep: throughput, of node:http",
-      8,
-      server("server-32-deep", "http", "opsPerSecond")
-    ),
-    atLeast("the same: throughput, of a real server", 1.5, server("server-32-deep", "v2", "opsPerSecond")),
-    atLeast("the same, 1 deep: throughput, of node:http", 1.5, server("server-1-deep", "http", "opsPerSecond")),
-    atMost("the same, 1 deep: CPU per get, of a real server", 1, server("server-1-deep", "v2", "cpuMicros")),
-    atLeast(
-      "the same, 64 gets of this client: throughput, of node:http",
-      3.5,
-      server("server-64-gets", "http", "opsPerSecond")
-    ),
-    atLeast(
-      "the same, getMany of this client: throughput, of node:http",
-      7,
-      server("server-get-many", "http", "opsPerSecond")
-    ),
-    atMost("a million entries of 1 KB: memory, of the data", 1.25, million?.memoryRatio),
-    atMost("the same, while snapshots are written: p99, ms", 25, million?.p99Millis),
-    atMost("the same: the longest request, ms", 50, million?.longestMillis),
-    atMost("the same: writing the snapshot, s", 5, million?.writeSeconds),
-    atMost("the same: starting from the snapshot, s", 10, million?.readSeconds)
-  ]
-}
-
-export const checkTable = (checks: ReadonlyArray<Check>): string =>
-  table([
-    ["must show", "target", "measured", "met"],
-    ...checks.map(({ measured, met, target, what }) => [
-      what,
-      target,
-      shown(measured, measured !== undefined && measured >= 100 ? 0 : 2),
-      met === undefined ? "not measured" : met ? "yes" : "NO"
-    ])
   ])
 
 export const ringTable = (rows: ReadonlyArray<RingRow>): string =>

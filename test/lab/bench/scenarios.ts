@@ -4,7 +4,7 @@ import { type Load, personBytes } from "./load.js"
 
 /** One comparison: the contenders take turns, round by round. */
 export interface Scenario {
-  /** Used by `--only`, and by the ratios that must hold. */
+  /** Used by `--only`. */
   readonly name: string
   readonly title: string
   readonly contenders: ReadonlyArray<ContenderName>
@@ -34,7 +34,7 @@ const replying = {
   v2: "on a real server of version 2"
 }
 
-/** The scenario that most ratios use. */
+/** The scenario with the most contenders. */
 export const headline: Scenario = {
   ...get40,
   name: "get",
@@ -211,14 +211,6 @@ export const scenarios: ReadonlyArray<Scenario> = [
     name: "cache-aside",
     title: "40 B, 64 in flight, all hits",
     contenders: ["full", "store", "get-or-else", "near-cache"]
-  },
-  {
-    ...get40,
-    name: "redis-hit",
-    title: "a cached hit, 40 B, 64 in flight, on Redis",
-    contenders: ["hit-on-redis", "bentocache", "cache-manager"],
-    on: "redis",
-    generations: 3
   },
   ...(["get", "put"] as const).flatMap(
     (command): ReadonlyArray<Scenario> => [

@@ -1,0 +1,150 @@
+/** How each library makes the call of a row. A process loads only the library that it measures. */
+import { setTimeout } from "node:timers/promises"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import type { Library, Row } from "./rows.js"
+import { type Shape, shapes } from "./values.js"
+
+/** One call. `load` stands for the database. */
+export interface Call {
+  readonly key: string
+  readonly tags: Array<string>
+  readonly load: () => unknown
+}
+
+/** Makes the calls that `next` gives until it gives none, so many at a time, and passes on each result. */
+export type Caller = (
+  inFlight: number,
+  next: () => Call | undefined,
+  onResult: (result: unknown) => void
+) => Promise<unknown>
+
+export interface Setup {
+  readonly row: Row
+  /** The port of Redis. */
+  readonly port: number
+  /** All tags of the calls. Each is expired once beforehand, as in an application that has run for a while. */
+  readonly tags: Array<string>
+}
+
+const host = "127.0.0.1"
+const ttl = 600_000
+const capacity = 10_000
+
+const withPromises =
+  (call: (call: Call) => Promise<unknown>): Caller =>
+  (inFlight, next, onResult) => {
+    const worker = async () => {
+      for (let one = next(); one !== undefined; one = next()) onResult(await call(one))
+    }
+    return Promise.all(Array.from({ length: inFlight }, worker))
+  }
+
+/** The calls are made inside fibers, as in a program that is written with Effect. */
+const withEffect = async <R>(
+  layer: Layer.Layer<R>,
+  make: Effect.Effect<(call: Call) => Effect.Effect<unknown, unknown, R>, unknown, R>
+): Promise<Caller> => {
+  const runtime = ManagedRuntime.make(layer)
+  const call = await runtime.runPromise(make)
+  return (inFlight, next, onResult) => {
+    const worker = () => {
+      let one = next()
+      return Effect.whileLoop({
+        while: () => one !== undefined,
+        body: () => call(one!),
+        step: (result) => {
+          onResult(result)
+          one = next()
+        }
+      })
+    }
+    const workers = Array.from({ length: inFlight }, () => Effect.suspend(worker))
+    return runtime.runPromise(Effect.all(workers, { concurrency: "unbounded", discard: true }))
+  }
+}
+
+/** No call reaches the limit, and no count ends during the run. */
+const limiting = async () => {
+  const { RateLimiter } = await import("@effect/experimental/RateLimiter")
+  return Effect.map(
+    RateLimiter,
+    ({ consume }) =>
+      ({ key }: Call) =>
+        consume({ key, limit: 1_000_000, window: "100000 hours" })
+  )
+}
+
+const ghostdb = async ({ port, row, tags }: Setup): Promise<Caller> => {
+  const { GhostDB, NearCache } = await import("effect-ghostdb")
+  const Redis = await import("effect-ghostdb/Redis")
+  // Its attempts may take longer than by default, in case the machine is busy.
+  const client = Redis.layer({ url: `redis://${host}:${port}`, attemptTimeout: "10 seconds", deadline: "20 seconds" })
+  if (row.call === "limit") {
+    const { layer } = await import("effect-ghostdb/RateLimiter")
+    return withEffect(Layer.provide(layer(), client), await limiting())
+  }
+  const { schema }: Shape = shapes[row.shape]
+  const store = GhostDB.forSchema(schema, { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact" })
+  const layer =
+    row.call === "near" ? Layer.provide(NearCache.layer({ capacity, ttl: `${ttl} millis` }), client) : client
+  return withEffect(
+    layer,
+    row.hasTags
+      ? Effect.as(store.expireTags(tags), ({ key, load, tags }: Call) =>
+          store.getOrElse(key, Effect.sync(load), { tags })
+        )
+      : Effect.succeed(({ key, load }: Call) => store.getOrElse(key, Effect.sync(load)))
+  )
+}
+
+const cacheManager = async ({ port, row }: Setup): Promise<Caller> => {
+  const { createCache } = await import("cache-manager")
+  const { createKeyv, Keyv } = await import("@keyv/redis")
+  const redis = createKeyv(`redis://${host}:${port}`, { namespace: "cache-manager" })
+  const cache = createCache({ stores: row.call === "near" ? [new Keyv(), redis] : [redis], ttl })
+  const { revive }: Shape = shapes[row.shape]
+  return withPromises(async ({ key, load }) => revive(await cache.wrap(key, load)))
+}
+
+const bentocache = async ({ port, row, tags }: Setup): Promise<Caller> => {
+  const { BentoCache, bentostore } = await import("bentocache")
+  const { memoryDriver } = await import("bentocache/drivers/memory")
+  const { redisDriver } = await import("bentocache/drivers/redis")
+  const first = row.call === "near" ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
+  const store = first.useL2Layer(redisDriver({ connection: { host, port, enableAutoPipelining: true } }))
+  const cache = new BentoCache({ default: "store", stores: { store }, ttl })
+  const { revive }: Shape = shapes[row.shape]
+  if (!row.hasTags) return withPromises(async ({ key, load }) => revive(await cache.getOrSet({ key, factory: load })))
+  await cache.deleteByTag({ tags })
+  // It takes an entry of the same millisecond for an invalidated one.
+  await setTimeout(5)
+  return withPromises(async ({ key, load, tags }) => revive(await cache.getOrSet({ key, factory: load, tags })))
+}
+
+/** Effect's own store on Redis for a rate limit, and otherwise its `Cache`, which is for one process only. */
+const effect = async ({ port, row }: Setup): Promise<Caller> => {
+  if (row.call === "limit") {
+    const { layer } = await import("@effect/experimental/RateLimiter")
+    const { layerStore } = await import("@effect/experimental/RateLimiter/Redis")
+    return withEffect(Layer.provide(layer, layerStore({ host, port, enableAutoPipelining: true })), await limiting())
+  }
+  const Cache = await import("effect/Cache")
+  let current: Call
+  const lookup = (_: string) => Effect.sync(current.load)
+  return withEffect(
+    Layer.empty,
+    Effect.map(Cache.make({ capacity, timeToLive: ttl, lookup }), (cache) => (call: Call) => {
+      current = call
+      return cache.get(call.key)
+    })
+  )
+}
+
+export const libraries: Readonly<Record<Library, (setup: Setup) => Promise<Caller>>> = {
+  "effect-ghostdb": ghostdb,
+  "cache-manager": cacheManager,
+  bentocache,
+  Effect: effect
+}

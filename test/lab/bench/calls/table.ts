@@ -1,0 +1,67 @@
+/** Measures the calls that applications make, beside other libraries, and makes README's table of them. */
+import { Array as Arr, Effect } from "effect"
+import { type Script, script } from "../processes.js"
+import { median, table } from "../report.js"
+import * as Servers from "../servers.js"
+import { type Library, others, type Row, rows } from "./rows.js"
+
+export interface Options {
+  /** The compiled `caller.ts`. */
+  readonly caller: string
+  readonly rounds: number
+  /** The CPU time of a round, and that of a warm-up, in milliseconds. */
+  readonly millis: number
+  readonly warmUpMillis: number
+}
+
+/** A miss runs much more code than a hit, which V8 takes longer to optimize. */
+const warmUpFactor = ({ call }: Row) => (call === "miss" ? 3 : 1)
+
+const ask = (from: Script, message: number | "trips") => Effect.map(from.ask(message), Number)
+
+/** Measures one row on a server of its own. The result of this package comes first. */
+const measure = Effect.fnUntraced(function* (row: Row, { caller, millis, rounds, warmUpMillis }: Options) {
+  const args = [rows.indexOf(row), yield* Servers.redis, warmUpMillis * warmUpFactor(row)].map(String)
+  const libraries: ReadonlyArray<Library> = ["effect-ghostdb", ...row.beside]
+  const running = yield* Effect.forEach(libraries, (library) =>
+    Effect.map(script(caller, [library, ...args]), (process) => ({ library, process, micros: Arr.empty<number>() }))
+  )
+  yield* Effect.forEach(running, ({ process }) => process.receive)
+  for (let round = 0; round < rounds; round++) {
+    // The order alternates, so that no library always runs after the same other one.
+    for (const { micros, process } of round % 2 === 0 ? running : Arr.reverse(running)) {
+      micros.push(yield* ask(process, millis))
+    }
+  }
+  return yield* Effect.forEach(running, ({ library, micros, process }) =>
+    Effect.map(ask(process, "trips"), (trips) => ({ library, micros, trips }))
+  )
+}, Effect.scoped)
+
+const shown = (value: number) =>
+  value >= 100 ? Math.round(value).toLocaleString("en-US") : value.toFixed(value >= 10 ? 0 : value >= 2 ? 1 : 2)
+
+/** What a reader needs to know above the table. */
+export const legend = [
+  "The CPU time that a call takes in your process, and that time divided by another library's, so below 1 is faster (`npm run bench`).",
+  "A record has 1 KB and 15 fields, and a list has 100 records. Only this package checks them against a schema.",
+  "Calls that reach the server run 64 at a time.",
+  "The last column is Effect's `Cache` for near hits, and its Redis store for the rate limit.",
+  "Another library's round trips are named where they differ."
+].join(" ")
+
+/** The table, in Markdown. */
+export const make = Effect.fnUntraced(function* (options: Options) {
+  const lines = [["call", "round trips", "CPU µs", ...others.map((library) => `÷ ${library}`)]]
+  for (const row of rows) {
+    const [own, ...results] = yield* measure(row, options)
+    const compared = others.map((name) => {
+      const other = results.find(({ library }) => library === name)
+      if (other === undefined) return ""
+      const ratio = shown(median(Arr.zipWith(own!.micros, other.micros, (a, b) => a / b)))
+      return other.trips === own!.trips ? ratio : `${ratio} (${other.trips} trips)`
+    })
+    lines.push([row.label, String(own!.trips), shown(median(own!.micros)), ...compared])
+  }
+  return table(lines)
+})
