@@ -23,6 +23,8 @@ import * as CachedFunction from "./cache/store/CachedFunction.js"
 import * as Stores from "./cache/store/Store.js"
 import type { StoreOf } from "./cache/store/StoreOf.js"
 import * as Writes from "./cache/store/Writes.js"
+import * as TagVersions from "./cache/tags/TagVersions.js"
+import * as Rule from "./cache/transactions/Rule.js"
 import { fromEither } from "./model/fromEither.js"
 import { type KeyError, NoMoreServers } from "./model/GhostDBError.js"
 import type { DeleteResult, FlushResult, GhostDBService, StoreResult } from "./model/GhostDBService.js"
@@ -98,7 +100,11 @@ export const add: typeof GhostDB.add = (key, value, ttl) => {
  * @category commands
  * @since 0.1.0
  */
-const remove: typeof GhostDB.delete = (key) => Fibers.withService(tag, (db) => db.delete(ReservedKeys.ofUser(key)))
+const remove: typeof GhostDB.delete = (key) =>
+  Fibers.withService(tag, (db, fiber) => {
+    const own = ReservedKeys.ofUser(key)
+    return Rule.deleting(Fibers.contextOf(fiber), Service.backendOf(db), [own], db.delete(own))
+  })
 
 export { remove as delete }
 
@@ -220,7 +226,10 @@ export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(
  * @since 0.1.0
  */
 export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, options?: StoreOptions.ExpireOptions) =>
-  Effect.flatMap(tag, (db) => Writes.expireTags(Service.backendOf(db), tags, keepsStale(options)))
+  Fibers.withService(tag, (db, fiber) => {
+    const [backend, keys] = [Service.backendOf(db), Writes.keysOfTags(tags)]
+    return Rule.expiring(Fibers.contextOf(fiber), backend, keys, TagVersions.expire(backend, keys, keepsStale(options)))
+  })
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -301,7 +310,11 @@ export const addMany: typeof GhostDB.addMany = (entries, options) => {
  * @since 0.1.0
  */
 export const deleteMany: typeof GhostDB.deleteMany = (keys) =>
-  Fibers.withService(tag, (db) => Service.deleteMany(Service.backendOf(db), keys))
+  Fibers.withService(tag, (db, fiber) => {
+    const [backend, distinct] = [Service.backendOf(db), Batch.distinctKeys(keys)]
+    const command = Service.deleteMany(backend, distinct)
+    return Rule.deleting(Fibers.contextOf(fiber), backend, distinct.map(ReservedKeys.ofUser), command)
+  })
 
 /** A ping shows that no node answers; a command that runs on each node shows why. */
 const failUnlessLive = /* @__PURE__ */ Effect.fnUntraced(function* (db: GhostDBService) {

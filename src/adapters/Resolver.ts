@@ -84,18 +84,30 @@ export const cached: {
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
     const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
+    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
+
+    /** The requests of a transaction share no batch with others. */
+    const batchIn = (context: Context.Context<GhostDB>) => {
+      const db = Context.get(context, GhostDB)
+      if (transactionOf(context) !== undefined) return batched(db, self, options)
+      const join = batches.get(db) ?? batched(db, self, options)
+      batches.set(db, join)
+      return join
+    }
 
     const resolver = RequestResolver.makeBatched((requests: Arr.NonEmptyArray<Req>) =>
-      Effect.flatMap(GhostDB, (db) => {
-        const join = batches.get(db) ?? batched(db, self, options)
-        batches.set(db, join)
+      Effect.flatMap(Effect.context<GhostDB>(), (context) => {
+        const join = batchIn(context)
         return join((ask) => complete(requests, (request) => ask(options.key(request), request)))
       })
     )
     return Effect.contextWith((context: Context.Context<GhostDB | R>) =>
-      RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
+      // A resolver that was made earlier must still run in the transaction of its caller.
+      RequestResolver.mapInputContext(resolver, (caller: Context.Context<never>) =>
+        transactionOf(caller) === undefined ? context : Context.merge(caller, context)
+      )
         // Equal for all requests of one traversal, so that they form a batch.
-        .identified("effect-ghostdb/cached", resolver, Context.get(context, GhostDB))
+        .identified("effect-ghostdb/cached", resolver, Context.get(context, GhostDB), transactionOf(context))
     )
   }
 )

@@ -1,5 +1,6 @@
 /** Resolves a batch of requests, identified by their keys, with a store in front. */
 import * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
@@ -18,6 +19,8 @@ import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
 import * as Reads from "../cache/store/Reads.js"
 import * as SeenVersions from "../cache/tags/SeenVersions.js"
+import * as Transaction from "../cache/transactions/Transaction.js"
+import * as Warnings from "../cache/transactions/Warnings.js"
 import type { GhostDB, Store } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
@@ -51,12 +54,21 @@ interface Access<A, R, K> {
   ) => Effect.Effect<(values: ReadonlyArray<readonly [K, A]>) => Effect.Effect<unknown, never, R>>
 }
 
-/** Looks the batch up, resolves the requests that are missing or could not be read, and stores the successes. */
+/** The transaction of a caller with this context, unless the store has opted out of the rule. */
+export const transactionOf = (context: Context.Context<never>, store: Parameters<typeof Internals.of>[0]) =>
+  Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)
+
+/**
+ * Looks the batch up, resolves the requests that are missing or could not be read, and stores the successes. In a
+ * transaction nothing is stored, and in a tracked one the store is empty.
+ */
 export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
   batch: ResolverBatch<A, F, E, R, X, G, K>
 ): Effect.Effect<void, never, GhostDB | R> =>
   Effect.gen(function* () {
-    const { ask, finish, store, ttl } = batch
+    const { ask, finish, store } = batch
+    const transaction = transactionOf(yield* Effect.context<never>(), store)
+    const ttl = transaction === undefined ? batch.ttl : 0
     const internals = Internals.of<A, R, K>(store)
     const backend = Service.backendOf(internals?.client ?? batch.db)
     const access: Access<A, GhostDB | R, K> =
@@ -66,7 +78,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
 
     const requests = [...batch.keys]
     const lookups = yield* Effect.catchAllDefect(
-      Effect.suspend(() => access.lookUp(requests)),
+      Effect.suspend(() => (transaction?._tag === "Tracked" ? Effect.succeed([]) : access.lookUp(requests))),
       (defect) => Effect.as(Outage.recordNotRead(backend.context, defect), [])
     )
     const missing: Array<K> = []
@@ -82,6 +94,8 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       } else if (ttl !== 0)
         targets.set(request, { key: access.keyOf(request), fence: looked?.fence, origin: looked?.origin })
     }
+
+    if (transaction?._tag === "Untracked" && missing.length > 0) yield* Warnings.untracked(backend)
 
     const load = Effect.fnUntraced(function* (fill: Fill.Fill) {
       const store = yield* access.begin(fill)

@@ -32,7 +32,12 @@ const warnings = /* @__PURE__ */ ClientContext.slot(() => new Map<string, Logged
  * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
  * last.
  */
-const warn = (context: ClientContext.ClientContext, message: string, reason: string): Effect.Effect<void> =>
+export const warn = (
+  context: ClientContext.ClientContext,
+  message: string,
+  reason: string,
+  log = Effect.logWarning
+): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
     const now = Fibers.now(clock)
     const known = warnings(context)
@@ -42,9 +47,7 @@ const warn = (context: ClientContext.ClientContext, message: string, reason: str
       return Effect.void
     }
     known.set(message, { loggedAt: now, suppressed: 0 })
-    return Effect.logWarning(message).pipe(
-      Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 })
-    )
+    return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
   })
 
 /** No node served `count` commands, and the callers continue without the cache. */

@@ -9,7 +9,7 @@ import type * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
 import type { Dialect } from "../model/Dialect.js"
 import type * as GhostDBConfig from "../model/GhostDBConfig.js"
-import { type Fault, KeyError, type NodeFailure, NoMoreServers } from "../model/GhostDBError.js"
+import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../model/GhostDBError.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
 import { escaped, shorten } from "../model/shown.js"
 import { type JsonText, type Reply, withheld } from "../model/Wire.js"
@@ -77,12 +77,6 @@ export const attemptFailed = (env: Environment, node: string, { reason }: Fault,
 }
 
 // Keys
-
-/** What is wrong with a key on any server. */
-export const keyError = (key: string): KeyError | undefined => {
-  if (typeof key !== "string") return new KeyError({ key, reason: "NotAString" })
-  return key.isWellFormed() ? undefined : new KeyError({ key, reason: "NotWellFormed" })
-}
 
 /**
  * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses

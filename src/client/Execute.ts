@@ -4,6 +4,7 @@ import type * as Tracer from "effect/Tracer"
 import type * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
+import { keyError } from "../model/keyError.js"
 import type { Reply } from "../model/Wire.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -18,7 +19,6 @@ import {
   earlierOn,
   elapsed,
   type FirstAttempt,
-  keyError,
   now,
   Outgoing,
   prepare,

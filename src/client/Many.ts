@@ -12,6 +12,7 @@ import * as ClusterState from "../cluster/ClusterState.js"
 import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { DataCommands } from "../model/GhostDBService.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
+import { keyError } from "../model/keyError.js"
 import type { Reply } from "../model/Wire.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -25,7 +26,6 @@ import {
   earlierOn,
   elapsed,
   type FirstAttempt,
-  keyError,
   noMoreServers,
   now,
   prepare,

@@ -28,6 +28,9 @@ const defaultTracer = Context.get(DefaultServices.liveServices, Tracer.Tracer)
 /** Whether the fiber's spans are recorded by an installed tracer. */
 export const isTraced = (fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean => fiber.currentTracer !== defaultTracer
 
+/** The fiber's services. */
+export const contextOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Context.Context<never> => fiber.currentContext
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Clock =>
   Context.get(fiber.currentDefaultServices, Clock.Clock)

@@ -14,6 +14,7 @@ const wrong: Record<Exclude<keyof StoreOptions<never, "fail", "exact">, "onOutag
   key: "number",
   expiry: "never",
   clearable: true,
+  transactional: "no",
   version: true,
   ttl: "soon",
   jitter: 2,

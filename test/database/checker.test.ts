@@ -7,10 +7,10 @@ import * as Redis from "../redis/programs.js"
 import * as Postgres from "../support/postgres.js"
 import { program } from "../support/program.js"
 
-type Run = Pick<Checker.Settings, "postgres" | "cache" | "mode">
+type Run = Pick<Checker.Settings, "postgres" | "cache" | "isTracked">
 
 const runUntil = (run: Run, isEnough: (verdict: Verdict) => boolean) =>
-  Checker.start({ ...run, seed: 1, processes: 2, worker: program("database-worker") }).pipe(
+  Checker.start({ ...run, mode: "mixed", seed: 1, processes: 2, worker: program("database-worker") }).pipe(
     Effect.flatMap(({ verdict }) => Effect.repeat(Effect.delay(verdict, 100), { until: isEnough })),
     Effect.scoped
   )
@@ -18,19 +18,27 @@ const runUntil = (run: Run, isEnough: (verdict: Verdict) => boolean) =>
 const check = (cache: Run["cache"]) =>
   Effect.gen(function* () {
     const postgres = yield* Postgres.start()
-    const control = yield* runUntil(
-      { postgres, cache, mode: "control" },
-      ({ commits, reads }) => commits >= 100 && reads >= 1000
+    // A cache that stored nothing would also be right, so the run needs hits.
+    const tracked = yield* runUntil(
+      { postgres, cache, isTracked: true },
+      ({ commits, hits }) => commits >= 100 && hits >= 200
     )
-    expect(control).toMatchObject({ wrong: 0 })
-    expect(control.troubles).toEqual({})
-    expect(control.loads).toBeLessThan(control.reads)
+    expect(tracked).toMatchObject({ wrong: 0 })
+
+    const untracked = yield* runUntil(
+      { postgres, cache, isTracked: false },
+      ({ commits, wrong }) => wrong > 0 || commits >= 3000
+    )
+    expect(untracked.wrong).toBeGreaterThan(0)
   })
 
-describe.skipIf(!Postgres.isInstalled)("two processes in front of PostgreSQL", () => {
-  it.scopedLive("read nothing wrong on nodes", () => check("nodes"))
-  it.scopedLive.skipIf(!Redis.isInstalled)("read nothing wrong on Redis", () => check("redis"))
-})
+describe.skipIf(!Postgres.isInstalled)(
+  "two processes with transactions of all kinds read wrong rows only without track",
+  () => {
+    it.scopedLive("on nodes", () => check("nodes"))
+    it.scopedLive.skipIf(!Redis.isInstalled)("on Redis", () => check("redis"))
+  }
+)
 
 describe("the checker's judge", () => {
   const [first, second, third] = ["a", "b", "c"].map((token, version) => ({ id: 0, version, token }))

@@ -4,7 +4,7 @@ import type * as Option from "effect/Option"
 import * as misuse from "../../model/misuse.js"
 import type { Entries } from "../entry/Entries.js"
 import * as Serve from "../entry/Serve.js"
-import type { Loading, Source } from "./Lookup.js"
+import type { Missing, Source } from "./Lookup.js"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
   readonly isMany = false
@@ -21,7 +21,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return this.id
   }
 
-  load([one]: ReadonlyArray<Loading>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
+  load([one]: ReadonlyArray<Missing>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
     const { effect, entries, id, key } = this
     const value = Effect.isEffect(effect)
       ? effect

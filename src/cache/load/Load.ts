@@ -171,7 +171,7 @@ const run = <A, E, R>(
     const isRefresh = own[0]?.kind === "refresh"
     const isAlone = isRefresh || settings.lock !== undefined || Number.isFinite(settings.hard)
     const startedAt = Fibers.now(clock)
-    const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone)))
+    const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone ? led[0] : undefined)))
     const took = Fibers.now(clock) - startedAt
     // An interruption is no outcome, because the waiting callers were not interrupted.
     if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt

@@ -27,8 +27,8 @@ export interface Source<A, E, R> {
   readonly isOwnFailure: boolean
   /** Gives a key as the user gave it. */
   idOf(key: string): unknown
-  /** Gives the values by key. With `isAlone`, a lock, a timeout or a refresh has made this a load of one key. */
-  load(missing: ReadonlyArray<Loading>, isAlone: boolean): Effect.Effect<ReadonlyMap<string, A>, E, R>
+  /** Gives the values by key. `alone` is set if a lock, a timeout or a refresh has made this a load of one key. */
+  load(missing: ReadonlyArray<Missing>, alone?: Loading): Effect.Effect<ReadonlyMap<string, A>, E, R>
 }
 
 /** These errors can occur besides the effect's own. The options decide which of them do. */

@@ -276,6 +276,14 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
    * reads the store's stamp. Needs exact expiry and a prefix. Default `false`.
    */
   readonly clearable?: boolean | undefined
+  /**
+   * Whether the values come from your database, so that the rule of `Transactions` applies: in a transaction the store
+   * is empty, and each write becomes a removal. Set `false` for values that live only in the cache, such as sessions.
+   * Without the option the rule applies, and the first `put` or `add` that it turns into a removal logs a warning.
+   *
+   * @since 0.2.0
+   */
+  readonly transactional?: boolean | undefined
 }
 
 /**
@@ -441,6 +449,8 @@ export type CachedOptions<
     readonly name?: string | undefined
     /** See {@link StoreKeyOptions.version}. */
     readonly version?: StoreKeyOptions<X>["version"] | undefined
+    /** See {@link StoreKeyOptions.transactional}. */
+    readonly transactional?: boolean | undefined
   }
 
 /**

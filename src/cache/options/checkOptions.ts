@@ -13,6 +13,7 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   key: { ofCall: false, isExact: false },
   expiry: { ofCall: false, isExact: false },
   clearable: { ofCall: false, isExact: false },
+  transactional: { ofCall: false, isExact: false },
   version: { ofCall: false, isExact: true },
   ttl: { ofCall: true, isExact: false },
   jitter: { ofCall: true, isExact: false },
@@ -35,7 +36,7 @@ const needExact = (names: ReadonlyArray<string>) => `${names.join(", ")}: only a
 const isText = (value: unknown) => typeof value === "string" && value !== "" && value.isWellFormed()
 
 const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>): string | undefined => {
-  const { clearable, expiry = "server", key, name, prefix = "", tags = [], version = 1 } = options
+  const { clearable, expiry = "server", key, name, prefix = "", tags = [], transactional = true, version = 1 } = options
   const given = Object.keys(options).filter((name) => options[name] !== undefined)
   if (!Schema.isSchema(schema)) return `a store is made of a Schema, not of ${shown(schema)}`
   if (expiry !== "server" && expiry !== "exact") return `expiry must be one of server, exact, not ${shown(expiry)}`
@@ -46,6 +47,7 @@ const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>):
     return `version is "auto", a number or a text: not ${shown(version)}`
   if (!Array.isArray(tags) && typeof tags !== "function")
     return `tags must be an array or a function, not ${shown(tags)}`
+  if (typeof transactional !== "boolean") return `transactional is true or false, not ${shown(transactional)}`
   const inexact = given.filter((name) => expiry !== "exact" && known.get(name)?.isExact === true)
   if (inexact.length > 0) return needExact(inexact)
   const unknown = given.filter((name) => !known.has(name))

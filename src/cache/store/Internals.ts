@@ -7,6 +7,8 @@ import type { Fixed } from "../keys/StoreKeys.js"
 export interface Internals<A, R, K> {
   readonly entries: Entries<A, R>
   readonly fix: (id: K) => Fixed<K>
+  /** This is the store's option of that name. */
+  readonly transactional?: boolean | undefined
   /** A bound store has its own client. */
   readonly client?: GhostDBService | undefined
 }

@@ -39,12 +39,8 @@ export const sourceOf = <K, A, E, R>(
       return most === 1
     },
     idOf,
-    load: (missing, isAlone) => {
-      const [one] = missing
-      return isAlone && one !== undefined
-        ? join((ask) => ask(one.key, one.flight))
-        : load(missing.map(({ key }) => key))
-    }
+    load: (missing, alone) =>
+      alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone.flight))
   }
 }
 

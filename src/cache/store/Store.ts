@@ -1,6 +1,5 @@
 /** Makes a store: each method checks its arguments, finds the client, and passes on keys with the store's prefix. */
 
-import type * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -17,6 +16,7 @@ import { escaped, illegal } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
 import * as EntryFormat from "../entry/EntryFormat.js"
+import type { Keyed } from "../entry/Prepare.js"
 import * as SchemaKey from "../entry/SchemaKey.js"
 import * as Versions from "../entry/Versions.js"
 import * as StoreKeys from "../keys/StoreKeys.js"
@@ -26,10 +26,10 @@ import { checkOptions, ignoredIn, keepsStale, ofWrite } from "../options/checkOp
 import * as Settings from "../options/Settings.js"
 import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.js"
 import * as StoreStats from "../stats/StoreStats.js"
-import * as TagVersions from "../tags/TagVersions.js"
+import * as Rule from "../transactions/Rule.js"
 import * as Internals from "./Internals.js"
 import { sourceOf } from "./Loader.js"
-import * as Reads from "./Reads.js"
+import * as Operations from "./Operations.js"
 import type { Loader, StoreOf } from "./StoreOf.js"
 import * as StoreRequests from "./StoreRequests.js"
 import * as Writes from "./Writes.js"
@@ -49,6 +49,8 @@ interface Parts<Self, A, E, R, K> {
   readonly given: Options<A, E, R, K>
   readonly settings: Settings.Settings<A, E, R>
   readonly entries: Entries.Entries<A, R>
+  /** These apply outside transactions. */
+  readonly operations: Operations.Operations<A, R>
   readonly fix: (id: K) => StoreKeys.Fixed<K>
   readonly keyOf: (id: K) => string
   /** A store that can be cleared has a version of its own under this key. */
@@ -80,85 +82,91 @@ export const make = <Self, A, I, E, R, K>(
   const asText = (id: K) => (typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string))
   const fix = key === undefined ? (id: K) => ({ key: asText(id), id }) : StoreKeys.make(prefix, key)
   const keyOf = (id: K) => fix(id).key
-  return methods({ tag, given, settings, entries, fix, keyOf, clearKey, reported: new Set() })
+  const operations = Operations.make(entries)
+  return methods({ tag, given, settings, entries, operations, fix, keyOf, clearKey, reported: new Set() })
 }
 
 /** The compiler asks for each method that {@link StoreOf} declares. */
 type Methods = Readonly<Record<keyof StoreOf<never, never>, unknown>>
 
 const methods = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>): Methods => {
-  const { client, entries, fix, tag } = parts
+  const { client, entries, fix, given, tag } = parts
   const bound = Effect.map(client === undefined ? tag : Effect.succeed(client), (client) =>
     methods({ ...parts, client })
   )
   const all = { ...reads(parts), ...writes(parts), ...loads(parts), ...ends(parts), bound }
-  return Internals.attach(all, { client, entries, fix })
+  return Internals.attach(all, { client, entries, fix, transactional: given.transactional })
 }
 
-const withBackend = <Self, B, E, R>(
-  { client, tag }: Pick<Parts<Self, never, never, never, never>, "client" | "tag">,
-  f: (backend: Backend, fiber: Fiber.RuntimeFiber<unknown, unknown>) => Effect.Effect<B, E, R>
-): Effect.Effect<B, E, R | Self> =>
-  client === undefined
-    ? Fibers.withService(tag, (service, fiber) => f(Service.backendOf(service), fiber))
-    : Fibers.withCaller((fiber) => f(Service.backendOf(client), fiber))
+type Caller = Fiber.RuntimeFiber<unknown, unknown>
 
-/** A command on many keys whose results are a map by key, as the user gave it. */
-const onKeys =
-  <Self, A, E, R, K, B>(
-    parts: Parts<Self, A, E, R, K>,
-    run: (
-      backend: Backend,
-      keys: ReadonlyArray<string>,
-      clock: Clock.Clock
-    ) => Effect.Effect<ReadonlyArray<B>, never, R>
-  ) =>
-  (keys: Iterable<K>) =>
-    withBackend(parts, (backend, fiber) => {
-      const ids = Batch.distinctKeys(keys)
-      return Effect.map(run(backend, ids.map(parts.keyOf), Fibers.clockOf(fiber)), (results) => Batch.zip(ids, results))
-    })
+/** Each method begins here, so this is where a caller in a transaction gets other operations. */
+const withBackend = <Self, A, E, R, K, B, F, S>(
+  { client, given, operations, tag }: Parts<Self, A, E, R, K>,
+  f: (backend: Backend, operations: Operations.Operations<A, R>, fiber: Caller) => Effect.Effect<B, F, S>
+): Effect.Effect<B, F, S | Self> => {
+  const run = (service: GhostDBService, fiber: Caller) =>
+    f(Service.backendOf(service), Rule.operationsIn(Fibers.contextOf(fiber), operations, given.transactional), fiber)
+  return client === undefined ? Fibers.withService(tag, run) : Fibers.withCaller((fiber) => run(client, fiber))
+}
+
+/** Runs a command on many keys, and gives its results by the keys as the user gave them. */
+const byKey = <K, B, R>(
+  given: Iterable<K>,
+  keyOf: (id: K) => string,
+  run: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>, never, R>
+) => {
+  const ids = Batch.distinctKeys(given)
+  return Effect.map(run(ids.map(keyOf)), (results) => Batch.zip(ids, results))
+}
 
 const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
-  const { client, entries, keyOf, tag } = parts
-  const values = Reads.make(entries)
-  const getMany = onKeys(parts, values.getMany)
+  const { client, keyOf, tag } = parts
+  const getMany = (ids: Iterable<K>) =>
+    withBackend(parts, (backend, operations, fiber) =>
+      byKey(ids, keyOf, (keys) => operations.getMany(backend, keys, Fibers.clockOf(fiber)))
+    )
   const request = StoreRequests.make(tag, getMany)
+  const inBatch = client === undefined ? request : (id: K) => Effect.provideService(request(id), tag, client)
   return {
-    get: (id: K) => withBackend(parts, (backend, fiber) => values.get(backend, keyOf(id), Fibers.clockOf(fiber))),
+    get: (id: K) =>
+      withBackend(parts, (backend, operations, fiber) => operations.get(backend, keyOf(id), Fibers.clockOf(fiber))),
     getMany,
     getSomes: (ids: Iterable<K>) => Effect.flatMap(getMany(ids), (results) => fromEither(Batch.somes(results))),
-    request: client === undefined ? request : (id: K) => Effect.provideService(request(id), tag, client)
+    request: (id: K) =>
+      withBackend(
+        parts,
+        (backend, operations, fiber) => operations.request?.(backend, keyOf(id), Fibers.clockOf(fiber)) ?? inBatch(id)
+      )
   }
 }
 
 const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { entries, fix, settings, given, keyOf } = parts
+  type Command = "put" | "add"
+  type Write = (values: ReadonlyArray<Keyed<A>>) => ReturnType<typeof Writes.put<A, R>>
   const withOptions = <B, E2>(
     name: string,
+    command: Command,
     id: K | undefined,
     options: unknown,
-    run: (backend: Backend, settings: Settings.Settings<A>) => Effect.Effect<B, E2, R>
+    run: (write: Write) => Effect.Effect<B, E2, R>
   ) =>
     misuse.checked(name, options !== undefined && typeof id === "string" ? keyOf(id) : undefined, () => {
       const own = options === undefined ? settings : Settings.ofWrite(given, settings, ofWrite<A>(given, options, name))
-      return withBackend(parts, (backend) => run(backend, own))
+      return withBackend(parts, (backend, operations) =>
+        run((values) => operations[command](backend, entries, values, own))
+      )
     })
-  const one = (name: string, write: typeof Writes.put) => (id: K, value: A, options?: unknown) =>
-    withOptions(name, id, options, (backend, own) => Batch.only(write(backend, entries, [{ ...fix(id), value }], own)))
-  const many = (name: string, write: typeof Writes.put) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
-    withOptions(name, undefined, { ...options }, (backend, own) => {
+  const one = (command: Command) => (id: K, value: A, options?: unknown) =>
+    withOptions(command, command, id, options, (write) => Batch.only(write([{ ...fix(id), value }])))
+  const many = (command: Command) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
+    withOptions(`${command}Many`, command, undefined, { ...options }, (write) => {
       const distinct = Batch.distinctEntries(pairs)
-      const values = Array.from(distinct, ([id, value]) => ({ ...fix(id), value }))
-      const results = write(backend, entries, values, own)
+      const results = write(Array.from(distinct, ([id, value]) => ({ ...fix(id), value })))
       return Effect.map(results, (results) => Batch.zip(distinct.keys(), results))
     })
-  return {
-    put: one("put", Writes.put),
-    add: one("add", Writes.add),
-    putMany: many("putMany", Writes.put),
-    addMany: many("addMany", Writes.add)
-  }
+  return { put: one("put"), add: one("add"), putMany: many("put"), addMany: many("add") }
 }
 
 const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
@@ -189,15 +197,15 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       call?: Call
     ) =>
       withOptions("getOrElse", id, call, (own) =>
-        withBackend(parts, (backend, fiber) => {
+        withBackend(parts, (backend, operations, fiber) => {
           const { id: copy, key } = fix(id)
           const source = new EffectSource(key, copy, entries, effect)
-          return Read.getOrElse(new Read.Caller(backend, entries, own, source, fiber), key)
+          return operations.getOrElse(new Read.Caller(backend, entries, own, source, fiber), key)
         })
       ),
     getOrElseMany: (ids: Iterable<K>, loader: Loader<K, A, E, R>, call?: Call) =>
       withOptions("getOrElseMany", undefined, call, (own) =>
-        withBackend(parts, (backend, fiber) => {
+        withBackend(parts, (backend, operations, fiber) => {
           const keys = new Map<K, string>()
           const copies = new Map<string, K>()
           for (const id of Batch.iterable("keys", ids)) {
@@ -206,14 +214,14 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
             copies.set(key, copy)
           }
           const source = sourceOf(copies, keyOf, loader)
-          return Read.getOrElseMany(new Read.Caller(backend, entries, own, source, fiber), keys)
+          return operations.getOrElseMany(new Read.Caller(backend, entries, own, source, fiber), keys)
         })
       ),
     refresh: (id: K, effect: Effect.Effect<A, E, R>, call?: Call) =>
       withOptions("refresh", id, call, (own) =>
-        withBackend(parts, (backend) => {
+        withBackend(parts, (backend, operations) => {
           const { id: copy, key } = fix(id)
-          return Writes.refresh(backend, entries, key, copy, effect, own)
+          return operations.refresh(backend, entries, key, copy, effect, own)
         })
       )
   }
@@ -221,21 +229,25 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
 
 const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { entries, keyOf, clearKey } = parts
-  const remove = (id: K) => withBackend(parts, (backend) => Writes.remove(backend, keyOf(id)))
+  const remove = (id: K) =>
+    withBackend(parts, (backend, operations) => Batch.only(operations.delete(backend, [keyOf(id)])))
   const expireAll = (options?: ExpireOptions) =>
-    withBackend(parts, (backend) => {
-      if (clearKey !== undefined) return TagVersions.expire(backend, [clearKey], keepsStale(options))
+    withBackend(parts, (backend, operations) => {
+      if (clearKey !== undefined) return operations.expire(backend, [clearKey], keepsStale(options))
       throw illegal("the store cannot be cleared: it is not made with clearable: true")
     })
   return {
     delete: remove,
-    deleteMany: onKeys(parts, (backend, keys) => backend.delete(keys)),
+    deleteMany: (ids: Iterable<K>) =>
+      withBackend(parts, (backend, operations) => byKey(ids, keyOf, (keys) => operations.delete(backend, keys))),
     expire: (id: K, options?: ExpireOptions) =>
-      withBackend(parts, (backend) =>
-        keepsStale(options) ? Writes.makeStale(backend, entries, keyOf(id)) : Effect.asVoid(remove(id))
+      withBackend(parts, (backend, operations) =>
+        keepsStale(options) ? operations.makeStale(backend, entries, keyOf(id)) : Effect.asVoid(remove(id))
       ),
     expireTags: (tags: Iterable<string>, options?: ExpireOptions) =>
-      withBackend(parts, (backend) => Writes.expireTags(backend, tags, keepsStale(options))),
+      withBackend(parts, (backend, operations) =>
+        operations.expire(backend, Writes.keysOfTags(tags), keepsStale(options))
+      ),
     expireAll,
     clear: expireAll()
   }

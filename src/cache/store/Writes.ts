@@ -25,7 +25,6 @@ import * as Fill from "../flight/Fill.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
-import * as TagVersions from "../tags/TagVersions.js"
 
 type Result = Either.Either<StoreResult, CommandError | ParseError>
 
@@ -102,18 +101,12 @@ const keysOf = (values: ReadonlyArray<{ readonly key: string }>) => values.map((
 const countsAsAbsent = (found: Found, now: number): boolean =>
   !["Fresh", "Broken"].includes(Freshness.of(found, now, { refreshAhead: 0, staleFor: 0 })._tag)
 
-export const remove = (backend: Backend, key: string): Effect.Effect<DeleteResult, CommandError> =>
+const remove = (backend: Backend, key: string): Effect.Effect<DeleteResult, CommandError> =>
   Batch.only(backend.delete([key]))
 
-/** Invalidates all entries with one of the tags. A string is one tag. */
-export const expireTags = (
-  backend: Backend,
-  tags: Iterable<string>,
-  keepStale: boolean
-): Effect.Effect<void, CommandError> => {
-  const distinct = new Set(typeof tags === "string" ? [tags] : Batch.iterable("tags", tags))
-  return TagVersions.expire(backend, Array.from(distinct, ReservedKeys.tag), keepStale)
-}
+/** The keys of the versions of these tags. A string is one tag. */
+export const keysOfTags = (tags: Iterable<string>): ReadonlyArray<string> =>
+  Array.from(new Set(typeof tags === "string" ? [tags] : Batch.iterable("tags", tags)), ReservedKeys.tag)
 
 /**
  * Stores the entry that `compute` gives, unless the key is written while that runs, which may make this entry the older

@@ -159,15 +159,22 @@ export const expire = (
 ): Effect.Effect<void, CommandError> =>
   Effect.gen(function* () {
     const startedAt = Fibers.now(yield* Effect.clock)
-    if (!keepStale || attempts === 0) return yield* Effect.asVoid(writeVersions(backend, keys, startedAt, undefined))
+    if (!keepStale || attempts === 0)
+      return yield* Effect.asVoid(writeVersions(backend, keys, { startedAt }, undefined))
     const refused = yield* Fill.run(
       backend,
       keys.map((key) => ({ key })),
       { kind: "replace", isExact: false },
-      (fill) => writeVersions(backend, keys, startedAt, fill)
+      (fill) => writeVersions(backend, keys, { startedAt }, fill)
     )
     if (refused.length > 0) yield* expire(backend, refused, true, attempts - 1)
   })
+
+/** Expires tags, and fails in an outage even if the back end fails open. */
+export const expireStrictly = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> =>
+  Effect.flatMap(Effect.clock, (clock) =>
+    Effect.asVoid(writeVersions(backend, keys, { startedAt: Fibers.now(clock), strict: true }, undefined))
+  )
 
 /**
  * Writes versions that are later than the stored ones, which it reads first because clocks may differ. With a fill, they
@@ -176,7 +183,7 @@ export const expire = (
 const writeVersions = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,
-  startedAt: number,
+  { startedAt, strict }: { readonly startedAt: number; readonly strict?: true },
   fill: Fill.Fill | undefined
 ) {
   const { context, failsOpen } = backend
@@ -194,8 +201,8 @@ const writeVersions = Effect.fnUntraced(function* (
   yield* watchNodes(backend)
   // Reading and writing share one deadline. If reading has used it up, its error is the one to report.
   const isLate = Fibers.now(yield* Effect.clock) >= startedAt + context.deadline
-  if (isLate && !failsOpen) yield* fromEither(Either.all([...states.values()]))
-  const written = yield* backend.put(hard, { startedAt })
+  if (isLate && (strict || !failsOpen)) yield* fromEither(Either.all([...states.values()]))
+  const written = yield* backend.put(hard, { startedAt, strict })
   const answers = fill === undefined ? [] : [...(yield* fill.store(soft, { startedAt }))]
   yield* fromEither(Either.all([...written, ...answers.map(([, answer]) => answer)]))
   return answers.flatMap(([key, answer]) => (Either.isRight(answer) && answer.right === "REFUSED" ? key : []))

@@ -13,6 +13,7 @@ import { modes, rowsOf } from "./modes.js"
 export interface Settings {
   readonly mode: string
   readonly cache: "nodes" | "redis"
+  readonly isTracked: boolean
   readonly seed: number
   readonly processes: number
   /** The checker replaces the schema `public` of this server. */
@@ -75,7 +76,7 @@ export const start = (settings: Settings) =>
     const startWorker = (changes: Partial<Assignment>) =>
       Effect.gen(function* () {
         const seed = settings.seed * 1000 + started++
-        const usual = { mode: settings.mode, seed, databaseUrl, cache }
+        const usual = { mode: settings.mode, seed, databaseUrl, cache, isTracked: settings.isTracked }
         const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }
         const child = yield* Effect.acquireRelease(
           Effect.sync(() => fork(settings.worker, [JSON.stringify(assignment)])),

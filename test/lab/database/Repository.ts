@@ -19,6 +19,7 @@ export const make = (options: Options, below: (limit: number) => number, note: (
       prefix: "row:",
       key: Schema.Number,
       expiry: "exact",
+      transactional: true,
       ...(options.reloads ? { ttl: "100 millis", staleFor: "1 hour" } : { ttl: "1 hour" }),
       ...(options.hasTags && { tags: (_: Row, id: number) => [`row:${id}`] })
     }).bound

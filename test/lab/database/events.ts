@@ -11,6 +11,8 @@ export interface Assignment {
   readonly seed: number
   readonly databaseUrl: string
   readonly cache: { readonly nodes: ReadonlyArray<string> } | { readonly redis: string }
+  /** Whether the database's layer has `Transactions.track`. */
+  readonly isTracked: boolean
   /** How many fibers read, and how many write. */
   readonly readers: number
   readonly writers: number
@@ -24,6 +26,8 @@ export type Event =
   /** The write with this token is over, and may or may not have committed. */
   | { readonly kind: "ended"; readonly at: number; readonly token: string }
   | { readonly kind: "load" }
+  /** A lookup has found a value, fresh or stale. */
+  | { readonly kind: "hit" }
   /** An operation has failed, or the package has logged something. */
   | { readonly kind: "trouble"; readonly what: string }
 

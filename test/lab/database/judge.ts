@@ -16,6 +16,7 @@ export interface Verdict {
   readonly late: number
   /** How long after a write the last old or late read began, in milliseconds. */
   readonly latest: number
+  readonly hits: number
   readonly loads: number
   readonly commits: number
   /** How often each failure or warning occurred. */
@@ -42,10 +43,11 @@ const timesOfReplacement = (events: ReadonlyArray<Event>, commits: ReadonlyMap<s
 export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row>, grace = 0): Verdict => {
   const commits = new Map(committed.map((row) => [row.token, row]))
   const replacedAt = timesOfReplacement(events, commits)
-  const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, late: 0, latest: 0, loads: 0 }
+  const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, late: 0, latest: 0, hits: 0, loads: 0 }
   const troubles: Record<string, number> = {}
   for (const event of events) {
     if (event.kind === "load") counts.loads++
+    else if (event.kind === "hit") counts.hits++
     else if (event.kind === "trouble") troubles[event.what] = (troubles[event.what] ?? 0) + 1
     else if (event.kind === "inside") {
       counts.reads++

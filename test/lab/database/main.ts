@@ -6,6 +6,7 @@
  *   --seconds N          for each mode, default 10
  *   --processes N        default 3
  *   --seed N             of what the processes do, default 1
+ *   --without track      without `Transactions.track`, which must give wrong reads
  *
  * Exits with 1 if a read was wrong, and with 2 if the run says nothing.
  */
@@ -23,7 +24,8 @@ const { positionals, values } = parseArgs({
     cache: { type: "string", default: "nodes" },
     seconds: { type: "string", default: "10" },
     processes: { type: "string", default: "3" },
-    seed: { type: "string", default: "1" }
+    seed: { type: "string", default: "1" },
+    without: { type: "string" }
   }
 })
 
@@ -40,11 +42,13 @@ if (chosen.length === 0 || !chosen.every((name) => Object.hasOwn(modes, name))) 
   const lines = Object.entries(modes).map(([name, { about }]) => `${name.padEnd(11)} ${about}`)
   refuse(lines.join("\n"))
 }
+if (values.without !== undefined && values.without !== "track") refuse("--without takes track")
 if (!Postgres.isInstalled) refuse("the checker needs PostgreSQL's server")
 
 const seconds = count("seconds")
 const settings = {
   cache: values.cache === "nodes" || values.cache === "redis" ? values.cache : refuse("--cache is nodes or redis"),
+  isTracked: values.without !== "track",
   seed: count("seed"),
   processes: count("processes"),
   worker: fileURLToPath(new URL("worker.ts", import.meta.url))
@@ -54,8 +58,8 @@ const check = (postgres: Postgres.Server, mode: string) =>
   Effect.gen(function* () {
     const { verdict } = yield* Checker.start({ ...settings, postgres, mode })
     const { reads, troubles, wrong, ...counts } = yield* Effect.delay(verdict, seconds * 1000)
-    const isTooFew = reads < 100 || counts.commits < 10
-    const word = wrong > 0 ? "WRONG" : isTooFew ? "TOO FEW READS OR COMMITS" : "right"
+    const isTooFew = counts.hits < 100 || counts.commits < 10
+    const word = wrong > 0 ? "WRONG" : isTooFew ? "TOO FEW HITS OR COMMITS" : "right"
     const details = Object.entries(counts).map(([name, value]) => `${name}=${value}`)
     console.log(`${word} ${mode} on ${settings.cache}: ${wrong} of ${reads};`, ...details)
     for (const [what, times] of Object.entries(troubles)) console.log(`  ${times} times: ${what}`)

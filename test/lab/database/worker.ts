@@ -1,8 +1,9 @@
 /** One process of the service. It reads and writes rows at random, and reports what it sees to the checker. */
 import { randomUUID } from "node:crypto"
+import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Cause, Effect, Layer, Logger, Redacted } from "effect"
-import { Client, SocketTransport } from "effect-ghostdb"
+import { Cause, Effect, Layer, Logger, Redacted, Stream } from "effect"
+import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { type Assignment, type Event, now } from "./events.js"
 import { modes, rowsOf } from "./modes.js"
@@ -28,11 +29,17 @@ const cache =
     ? Redis.layer({ url: assignment.cache.redis, ...timeouts })
     : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts }), SocketTransport.layer)
 
-const database = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
+const untracked = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
+const database = assignment.isTracked ? untracked.pipe(Transactions.track(SqlClient.SqlClient)) : untracked
 
 const work = Effect.gen(function* () {
   const repository = yield* Repository.make(mode, below, note)
   const writeRow = mode.write(repository)
+
+  yield* GhostDB.cacheEvents.pipe(
+    Stream.runForEach(({ type }) => (type === "Hit" || type === "Stale" ? note({ kind: "hit" }) : Effect.void)),
+    Effect.forkScoped
+  )
 
   const read = Effect.suspend(() => {
     const began = now()

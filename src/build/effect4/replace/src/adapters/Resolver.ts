@@ -6,6 +6,7 @@
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
 import { dual } from "effect/Function"
 import type * as Request from "effect/Request"
@@ -66,16 +67,28 @@ export const cached: {
     const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
     // One resolver for all requests of a traversal, so that they form a batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
+    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
 
-    const make = (context: Context.Context<GhostDB | R>) => {
+    /** The requests of a transaction share no batch with others. */
+    const batchIn = (context: Context.Context<GhostDB>) => {
       const db = Context.get(context, GhostDB)
+      if (transactionOf(context) !== undefined) return batched(db, self, options)
       const join = batches.get(db) ?? batched(db, self, options)
       batches.set(db, join)
-      const resolver = RequestResolver.make<Req>((entries) =>
-        join((ask) => complete(entries, (entry) => ask(options.key(entry.request), entry))).pipe(
-          Effect.provideContext(context)
-        )
-      )
+      return join
+    }
+
+    const make = (context: Context.Context<GhostDB | R>) => {
+      const resolver = RequestResolver.makeGrouped<Req, object>({
+        // Each transaction has a group of its own, and all other requests form one.
+        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? batches),
+        resolver: (entries) => {
+          const own = Context.merge(entries[0].context as Context.Context<never>, context)
+          return batchIn(own)((ask) => complete(entries, (entry) => ask(options.key(entry.request), entry))).pipe(
+            Effect.provideContext(own)
+          )
+        }
+      })
       resolvers.set(context, resolver)
       return resolver
     }

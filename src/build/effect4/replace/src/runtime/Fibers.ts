@@ -25,6 +25,9 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   return tracer !== undefined && tracer !== Tracer.nativeTracer
 }
 
+/** The fiber's services. */
+export const contextOf = (fiber: Fiber.Fiber<unknown, unknown>): Context.Context<never> => fiber.context
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
 

@@ -1,0 +1,33 @@
+/** Warnings about a program's use of transactions. Each names its remedy, and is logged once for a client. */
+import * as Effect from "effect/Effect"
+import type { Backend } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import { shown } from "../../model/shown.js"
+
+const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+
+/** A program may have a store for each of its users, so the messages that name a store need a bound. */
+const mostMessages = 100
+
+const once = ({ context }: Backend, message: string): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const messages = logged(context)
+    if (messages.has(message) || messages.size === mostMessages) return Effect.void
+    messages.add(message)
+    return Effect.logWarning(message)
+  })
+
+export const untracked = (backend: Backend): Effect.Effect<void> =>
+  once(
+    backend,
+    "GhostDB transactions: a store is used in a transaction that is not tracked, so it may keep old values. " +
+      "Add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client"
+  )
+
+export const notStored = (backend: Backend, store: string): Effect.Effect<void> =>
+  once(
+    backend,
+    `GhostDB transactions: the store ${shown(store)} does not keep values that are put or added in a transaction, ` +
+      "but removes their keys. If they are not in your database, as sessions are not, give the store the option " +
+      "transactional: false. If they are, transactional: true ends this warning"
+  )
