@@ -1,11 +1,20 @@
+/** An entry, with its neighbours in the order of use. */
+interface Link<K, V> {
+  readonly key: K
+  readonly value: V
+  older: Link<K, V> | undefined
+  newer: Link<K, V> | undefined
+}
+
 /**
  * A map with room for a limited number of entries, and for a limited sum of their sizes. The least recently used leave
  * first.
  */
 export class Lru<K, V> {
-  // A Map keeps the order of insertion: the first entry is the least recently used.
-  readonly #entries = new Map<K, V>()
-  #newest: K | undefined
+  // The order is a list of its own, because V8 finds a Map's first entry by stepping over all that were deleted before.
+  readonly #entries = new Map<K, Link<K, V>>()
+  #oldest: Link<K, V> | undefined
+  #newest: Link<K, V> | undefined
   #total = 0
 
   /** `sizeOf` must always give the same size for an entry. */
@@ -29,14 +38,17 @@ export class Lru<K, V> {
 
   /** Does not count as a use. */
   get(key: K): V | undefined {
-    return this.#entries.get(key)
+    return this.#entries.get(key)?.value
   }
 
   /** The value of a key, which becomes the most recently used. */
   use(key: K): V | undefined {
-    const value = this.#entries.get(key)
-    if (value !== undefined && key !== this.#newest) this.#append(key, value)
-    return value
+    const link = this.#entries.get(key)
+    if (link !== undefined && link !== this.#newest) {
+      this.#unlink(link)
+      this.#append(link)
+    }
+    return link?.value
   }
 
   /**
@@ -46,15 +58,20 @@ export class Lru<K, V> {
   set(key: K, value: V): boolean {
     const size = this.sizeOf(key, value)
     const old = this.#entries.get(key)
-    if (old !== undefined) this.#total -= this.sizeOf(key, old)
+    if (old !== undefined) {
+      this.#total -= this.sizeOf(key, old.value)
+      this.#unlink(old)
+    }
     if (size > this.maxTotal) {
       this.#entries.delete(key)
       return false
     }
     this.#total += size
-    this.#append(key, value)
-    for (const [oldest, value] of this.#entries) {
-      if (this.#entries.size <= this.capacity && this.#total <= this.maxTotal) break
+    const link = { key, value, older: undefined, newer: undefined }
+    this.#entries.set(key, link)
+    this.#append(link)
+    while (this.#oldest !== undefined && (this.#entries.size > this.capacity || this.#total > this.maxTotal)) {
+      const { key: oldest, value } = this.#oldest
       this.delete(oldest)
       this.onEvict(oldest, value)
     }
@@ -62,27 +79,37 @@ export class Lru<K, V> {
   }
 
   delete(key: K): boolean {
-    const value = this.#entries.get(key)
-    if (value === undefined) return false
-    this.#total -= this.sizeOf(key, value)
+    const link = this.#entries.get(key)
+    if (link === undefined) return false
+    this.#total -= this.sizeOf(key, link.value)
+    this.#unlink(link)
     return this.#entries.delete(key)
   }
 
   clear(): void {
     this.#entries.clear()
+    this.#oldest = undefined
     this.#newest = undefined
     this.#total = 0
   }
 
-  /** All entries, the least recently used first. */
-  [Symbol.iterator](): IterableIterator<[K, V]> {
-    return this.#entries[Symbol.iterator]()
+  /** All entries, the least recently used first. The one that was just given may be deleted. */
+  *[Symbol.iterator](): IterableIterator<[K, V]> {
+    for (let link = this.#oldest; link !== undefined; link = link.newer) yield [link.key, link.value]
   }
 
-  #append(key: K, value: V): void {
-    // `set` alone would leave an existing key in its old position. The newest need not move.
-    if (key !== this.#newest) this.#entries.delete(key)
-    this.#entries.set(key, value)
-    this.#newest = key
+  #append(link: Link<K, V>): void {
+    link.older = this.#newest
+    link.newer = undefined
+    if (this.#newest === undefined) this.#oldest = link
+    else this.#newest.newer = link
+    this.#newest = link
+  }
+
+  #unlink({ newer, older }: Link<K, V>): void {
+    if (older === undefined) this.#oldest = newer
+    else older.newer = newer
+    if (newer === undefined) this.#newest = older
+    else newer.older = older
   }
 }
