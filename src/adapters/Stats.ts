@@ -28,8 +28,7 @@ const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOpt
     const problem = `interval must be longer than 0, and a day at most, not ${shown(interval)}`
     return yield* Effect.die(illegal(problem))
   }
-  const process = crypto.randomUUID().slice(-12)
-  const report = Effect.ignore(Reports.write(yield* tag, process, Math.max(3 * millis, minute)))
+  const report = Effect.ignore(yield* Reports.writer(yield* tag, Math.max(3 * millis, minute)))
   yield* Effect.addFinalizer(() => Effect.exit(Fibers.timeoutOption(report, 1000)))
   // Processes that start together must not write the list together again and again.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
@@ -39,7 +38,8 @@ const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOpt
 /**
  * Leaves `GhostDB.storeStats` in the cache, by a `put` and a `get` in each interval, and when the layer ends, which
  * waits a second for that at most. The reports hold no keys or values. A process counts until a minute after its last
- * report, or three intervals. An outage fails nothing. An invalid interval is a defect.
+ * report, or three intervals. Several of these layers on one client leave one report. An outage fails nothing. An
+ * invalid interval is a defect.
  *
  * @example
  * import { Layer } from "effect"

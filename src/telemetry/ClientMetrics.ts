@@ -154,14 +154,14 @@ export type StoreMetrics = Readonly<
  * @since 0.1.0
  */
 export const store = (name: string): StoreMetrics => {
-  const own = (what: string, description: string) =>
-    Instrument.counter(`ghostdb.client.store.${what}`, description, { store: name })
+  const own = (what: string, description: string, labels: Instrument.Labels = {}) =>
+    Instrument.counter(`ghostdb.client.store.${what}`, description, { store: name, ...labels })
   return {
     hits: own("hits", "Keys that were answered from the cache"),
     misses: own("misses", "Keys whose caller waited for a load"),
     loads: own("loads", "Keys that were loaded"),
-    loadTime: own("load_time", "Seconds that loads took"),
-    timeSaved: own("time_saved", "Seconds of loading that hits have saved, by the mean time of a load"),
+    loadTime: own("load_time", "Seconds that loads took", { unit: "s" }),
+    timeSaved: own("time_saved", "Seconds of loading that hits have saved, by the mean time of a load", { unit: "s" }),
     reloads: own("reloads", "Loads that replaced a value because of its age"),
     unchanged: own("unchanged", "Reloads that found the same value")
   }

@@ -6,7 +6,7 @@ import {
   PeriodicExportingMetricReader
 } from "@opentelemetry/sdk-metrics"
 import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
-import { Effect, Layer, Redacted, Schedule } from "effect"
+import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../support/clients.js"
 import { host } from "../support/host.js"
@@ -34,6 +34,8 @@ const exported = (keysInSpans: boolean) =>
       const key = `${secret}:key`
       yield* GhostDB.put(key, { value: secret })
       yield* GhostDB.get(key)
+      const lookUp = GhostDB.forSchema(Schema.Number, { name: "numbers" }).getOrElse("n", Effect.succeed(1))
+      yield* Effect.withTracerEnabled(Effect.zipRight(lookUp, lookUp), false)
       for (const server of servers) yield* server.stop
       const error = yield* Effect.flip(GhostDB.get(key))
       yield* Effect.promise(() => reader.forceFlush())
@@ -83,6 +85,10 @@ describe("what OpenTelemetry exports", () => {
       const labels = (name: string) => metrics.filter((metric) => metric.name === name).flatMap(({ points }) => points)
       expect(metrics.find(({ name }) => name === "db.client.operation.duration")?.unit).toBe("s")
       expect(metrics.find(({ name }) => name === "ghostdb.client.network.io")?.unit).toBe("By")
+      const times = metrics.filter(({ name }) => /^ghostdb\..*(time|duration)/.test(name))
+      expect(new Set(times.map(({ name, unit }) => `${name} in ${unit}`))).toEqual(
+        new Set(["ghostdb.client.store.load_time in s", "ghostdb.client.store.time_saved in s"])
+      )
       const system = { "db.system.name": "ghostdb" }
       expect(labels("db.client.operation.duration")).toEqual(
         expect.arrayContaining([

@@ -9,8 +9,10 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
 import type { Backend, Read } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
+import * as ClientContext from "../../backend/ClientContext.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import * as Service from "../../backend/Service.js"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
@@ -70,11 +72,7 @@ export const read = (db: GhostDBService): Effect.Effect<ReadonlyArray<Report>, N
 }
 
 /** Leaves the client's numbers for `lifetime` milliseconds, if it has any. */
-export const write = (
-  db: GhostDBService,
-  process: string,
-  lifetime: number
-): Effect.Effect<void, NoMoreServers | KeyError> =>
+const write = (db: GhostDBService, process: string, lifetime: number): Effect.Effect<void, NoMoreServers | KeyError> =>
   Effect.gen(function* () {
     const backend = Service.backendOf(db)
     const put = (key: string, value: unknown, ttl: number) =>
@@ -88,3 +86,29 @@ export const write = (
     const others = yield* reportsOf(backend, processes)
     yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
   })
+
+/** The numbers belong to the client, so all who report them do it under one name: otherwise they would count twice. */
+const reporters = /* @__PURE__ */ ClientContext.slot(() => ({
+  process: crypto.randomUUID().slice(-12),
+  writers: new Set<{ readonly lifetime: number }>()
+}))
+
+/**
+ * An effect that reports the client's numbers. Until the scope closes, each report of the client lasts for at least
+ * `lifetime` milliseconds, whichever writer leaves it.
+ */
+export const writer = (
+  db: GhostDBService,
+  lifetime: number
+): Effect.Effect<Effect.Effect<void, NoMoreServers | KeyError>, never, Scope.Scope> => {
+  const { process, writers } = reporters(Service.backendOf(db).context)
+  const own = { lifetime }
+  const longest = () => Math.max(...Array.from(writers, ({ lifetime }) => lifetime))
+  return Effect.as(
+    Effect.acquireRelease(
+      Effect.sync(() => writers.add(own)),
+      () => Effect.sync(() => writers.delete(own))
+    ),
+    Effect.suspend(() => write(db, process, longest()))
+  )
+}

@@ -225,8 +225,11 @@ const ofStores: ReadonlyArray<readonly [name: string, help: string, value: (stor
   ["hits", "Keys that were answered from the cache.", (store) => store.hits],
   ["misses", "Keys whose caller waited for a load.", (store) => store.misses],
   ["loads", "Keys that were loaded.", (store) => store.loads],
-  ["load_time", "Seconds that loads took.", (store) => store.loadMillis / 1000],
-  ["time_saved", "Seconds of loading that hits have saved.", (store) => store.savedMillis / 1000],
+  ["load_time_seconds", "Seconds that loads took.", (store) => store.loadMillis / 1000],
+  ["time_saved_seconds", "Seconds of loading that hits have saved.", (store) => store.savedMillis / 1000],
+  // Exporters that add no unit to a name, and dashboards that were made for them, use these two.
+  ["load_time", "The same as load_time_seconds.", (store) => store.loadMillis / 1000],
+  ["time_saved", "The same as time_saved_seconds.", (store) => store.savedMillis / 1000],
   ["reloads", "Loads that replaced a value because of its age.", (store) => store.reloads],
   ["unchanged", "Reloads that found the same value.", (store) => store.unchanged]
 ]
