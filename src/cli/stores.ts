@@ -3,6 +3,8 @@ import type { Report } from "../cache/stats/Reports.js"
 import type { StoreStats } from "../cache/stats/StoreStats.js"
 
 export interface StoreSummary extends StoreStats {
+  /** The share of lookups that hit, from 0 to 1; null before the first lookup. */
+  readonly hitRate: number | null
   readonly processes: number
   readonly conclusion: string
 }
@@ -48,7 +50,8 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
       reloads: sum("reloads"),
       unchanged: sum("unchanged")
     }
-    return { ...sums, processes: own.length, conclusion: conclusionOf(sums) }
+    const hitRate = sums.hits + sums.misses === 0 ? null : sums.hits / (sums.hits + sums.misses)
+    return { ...sums, hitRate, processes: own.length, conclusion: conclusionOf(sums) }
   })
 }
 

@@ -2,7 +2,9 @@
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { summed, timeLines } from "../../src/cli/commands/ui/page/series.js"
+import { summary } from "../../src/cli/commands/ui/page/summary.js"
 import { sickFirst } from "../../src/cli/Snapshot.js"
+import { summarize } from "../../src/cli/stores.js"
 import { takeSnapshot } from "../../src/cli/takeSnapshot.js"
 import { WatchdogMetrics } from "../../src/model/Metrics.js"
 import * as MonitorState from "../../src/operator/MonitorState.js"
@@ -182,4 +184,22 @@ describe("a snapshot", () => {
     )
     assert.isTrue(Option.isSome(Option.fromNullable(sums[30]?.[1])))
   })
+})
+
+it("the page leads with the hit rate of the stores, and gives that of the nodes only if no store reports", () => {
+  const nodes = { entries: 5, hitRate: 0.98, live: 1, nodes: [{}], placement: "ring", requestsPerSecond: null }
+  const line = (...stores: ReadonlyArray<readonly [store: string, hits: number, misses: number]>) => {
+    const rest = { loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+    const numbers = stores.map(([store, hits, misses]) => ({ store, hits, misses, ...rest }))
+    const summaries = summarize([{ process: "p", until: 0, stores: numbers }])
+    return [summary(nodes as never, summaries), ...summaries.map(({ hitRate }) => hitRate)]
+  }
+  assert.deepStrictEqual(line(["a", 80, 0], ["b", 1, 19], ["c", 0, 0]), [
+    "81.0 % of the stores' lookups hit · 1 of 1 live · 5 entries",
+    1,
+    0.05,
+    null
+  ])
+  assert.deepStrictEqual(line(), ["1 of 1 live · 5 entries · 98.0 % of gets found an entry"])
+  assert.strictEqual(summary(nodes as never, undefined), "1 of 1 live · 5 entries")
 })

@@ -5,12 +5,15 @@ import { GhostDB } from "../../GhostDB.js"
 import { type ConnectionOptions, withClient } from "../connection.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { noReports, summarize } from "../stores.js"
-import { type Column, count, milliseconds, print, printTable, toJson } from "../terminal/output.js"
+import { type Column, count, milliseconds, percent, print, printTable, toJson } from "../terminal/output.js"
 import { storeExposition } from "./prometheus.js"
 
 const columns: ReadonlyArray<Column> = [
   { title: "STORE" },
-  ...["HITS", "MISSES", "LOADS", "RELOADS", "SAME", "SAVED"].map((title) => ({ title, align: "right" as const })),
+  ...["HIT RATE", "HITS", "MISSES", "LOADS", "RELOADS", "SAME", "SAVED"].map((title) => ({
+    title,
+    align: "right" as const
+  })),
   { title: "CONCLUSION" }
 ]
 
@@ -26,11 +29,14 @@ export const stores = Effect.fnUntraced(function* (options: {
   if (prometheus) return yield* print(storeExposition(reports))
   if (json) return yield* print(toJson({ stores: summarize(reports) }))
   if (reports.length === 0) return yield* new NegativeAnswer({ message: noReports })
-  const rows = summarize(reports).map(({ conclusion, hits, loads, misses, reloads, savedMillis, store, unchanged }) => [
-    store,
-    ...[hits, misses, loads, reloads, unchanged].map(count),
-    milliseconds(savedMillis),
-    conclusion
-  ])
+  const rows = summarize(reports).map(
+    ({ conclusion, hitRate, hits, loads, misses, reloads, savedMillis, store, unchanged }) => [
+      store,
+      percent(hitRate ?? Number.NaN),
+      ...[hits, misses, loads, reloads, unchanged].map(count),
+      milliseconds(savedMillis),
+      conclusion
+    ]
+  )
   yield* printTable(columns, rows)
 })

@@ -3,10 +3,10 @@ import type { Snapshot } from "../../../Snapshot.js"
 import type { KeyLookup, Plan, Stores, StreamStart } from "../wire.js"
 import { showCharts } from "./charts.js"
 import { address, byId, type Child, element, setText } from "./dom.js"
-import { count, share } from "./format.js"
 import { showNodes } from "./nodes.js"
 import { showPlan } from "./ring.js"
 import { showStores } from "./stores.js"
+import { summary } from "./summary.js"
 
 const form = (id: string): HTMLFormElement => {
   const found = byId(id)
@@ -71,10 +71,22 @@ const plan = async (): Promise<void> => {
   }
 }
 
+// The line at the top
+
+/** Undefined while `ghostdb ui` does not answer, so that the line goes on saying that. */
+let lastSnapshot: Snapshot | undefined
+let lastStores: Stores["stores"] | undefined
+
+const showSummary = (): void => {
+  if (lastSnapshot !== undefined) setText(byId("summary"), summary(lastSnapshot, lastStores))
+}
+
 /** Asks seldom while nobody reports: each question is a miss in the numbers of a node. */
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)
   if (found !== undefined) showStores(found)
+  lastStores = found?.stores ?? lastStores ?? []
+  showSummary()
   setTimeout(followStores, found?.stores.length === 0 ? 30_000 : 5000)
 }
 void followStores()
@@ -151,17 +163,6 @@ byId("theme").addEventListener("click", () => {
   root.dataset.theme = root.dataset.theme === "dark" ? "light" : "dark"
 })
 
-const summary = ({ entries, hitRate, live, nodes, placement, requestsPerSecond }: Snapshot): string =>
-  [
-    `${live} of ${nodes.length} live`,
-    `${count(entries)} entries`,
-    requestsPerSecond === null ? "" : `${count(requestsPerSecond)} requests a second`,
-    hitRate === null ? "" : `${share(hitRate)} of gets hit`,
-    placement === "ring" ? "" : placement
-  ]
-    .filter((text) => text !== "")
-    .join(" · ")
-
 const source = new EventSource("events")
 source.addEventListener("started", ({ data }) => {
   const { nodes, writes }: StreamStart = JSON.parse(data)
@@ -173,7 +174,8 @@ source.addEventListener("started", ({ data }) => {
 })
 source.addEventListener("snapshot", ({ data }) => {
   const snapshot: Snapshot = JSON.parse(data)
-  setText(byId("summary"), summary(snapshot))
+  lastSnapshot = snapshot
+  showSummary()
   byId("summary").className = snapshot.live < snapshot.nodes.length ? "dead" : "live"
   document.title =
     snapshot.live < snapshot.nodes.length ? `${snapshot.nodes.length - snapshot.live} dead · GhostDB` : "GhostDB"
@@ -182,6 +184,7 @@ source.addEventListener("snapshot", ({ data }) => {
   showCharts(snapshot)
 })
 source.addEventListener("error", () => {
+  lastSnapshot = undefined
   setText(byId("summary"), "ghostdb ui does not answer: the data below is out of date")
   byId("summary").className = "dead"
 })

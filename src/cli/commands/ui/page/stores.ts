@@ -9,6 +9,7 @@ const rowOf = (store: StoreSummary): HTMLElement =>
     "tr",
     "",
     element("td", "", store.store, element("small", "", store.conclusion)),
+    element("td", "number", store.hitRate === null ? "–" : share(store.hitRate)),
     element("td", "number", count(store.hits)),
     element("td", "number", count(store.misses)),
     element("td", "number", count(store.loads)),
@@ -22,5 +23,8 @@ const rowOf = (store: StoreSummary): HTMLElement =>
 export const showStores = ({ note, stores }: Stores): void => {
   setText(byId("stores-note"), note)
   byId("stores").hidden = stores.length === 0
+  // What programs see comes first, where they report it.
+  const [section, place] = [byId("stores-section"), stores.length === 0 ? byId("ring-section") : byId("nodes-section")]
+  if (section.nextElementSibling !== place) place.before(section)
   byId("stores-rows").replaceChildren(...stores.map(rowOf))
 }
