@@ -154,6 +154,7 @@ class Verdict {
   errors = 0
   private readonly withinBound = new Tally()
   private readonly ofOthers = new Tally()
+  private readonly reasons = new Map<string, number>()
   private reads = 0
   private comparable = 0
   private writes = 0
@@ -164,8 +165,13 @@ class Verdict {
     this.reads += reads.length
     this.comparable += reads.filter(([key]) => isComparable(key)).length
     this.writes += writes.length
-    for (const error of errors)
-      if (++this.errors <= shown && this.place.trouble === undefined) console.log(`  ${error}`)
+    this.errors += errors.length
+    for (const error of errors) this.reasons.set(error, (this.reasons.get(error) ?? 0) + 1)
+  }
+
+  /** Why commands have failed, the most frequent reason first. */
+  failures(): ReadonlyArray<string> {
+    return [...this.reasons].sort(([, a], [, b]) => b - a).map(([reason, count]) => `  ${count} failed: ${reason}`)
   }
 
   add(all: ReadonlyArray<Old>): void {
@@ -256,6 +262,7 @@ const run = (start: (typeof places)[string][1]) =>
     yield* Effect.raceFirst(lives, Fiber.join(troubles))
     yield* Fiber.interrupt(judging)
     verdict.add(judge.old())
+    yield* Effect.forEach(verdict.failures(), (line) => Console.log(line))
     yield* print
     if (verdict.old.count > 0 || (verdict.errors > 0 && place.trouble === undefined)) process.exitCode = 1
   }).pipe(Effect.scoped)
