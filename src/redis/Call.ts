@@ -11,9 +11,9 @@ import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
 import type { Claims } from "./Claims.js"
 import type { OnReply, ServerConnection } from "./Connection.js"
-import { isPassing } from "./Faults.js"
 import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.js"
 import { Open, type OpenCalls } from "./OpenCalls.js"
+import { Retries } from "./Retries.js"
 
 /** What every command needs. */
 export interface CallEnvironment {
@@ -51,41 +51,8 @@ export const now = ({ clock }: CallEnvironment): number => Fibers.now(clock)
 export const late: Fault = { reason: "Deadline", detail: "no reply before the command's deadline" }
 const notJson: Fault = { reason: "BadReply", detail: "the key holds something that is not JSON" }
 
-/** Longest time between two attempts, in milliseconds. */
-const maxPause = 100
-
-/**
- * After a failure, calls `go` when the command may be sent again: after a pause, or as soon as there is a connection.
- * Calls `fail` if the server will not serve it, or has been away for `attemptTimeout`. Returns the next pause.
- */
-export const tryLater = (
-  env: CallEnvironment,
-  { pause, startedAt }: { readonly pause: number; readonly startedAt: number },
-  fault: Fault,
-  go: () => void,
-  fail: (fault: Fault) => void
-): number => {
-  const { connection, deadlines, settings } = env
-  const time = now(env)
-  const lost = connection.lost()
-  const givesUpAt = Math.min(startedAt, lost?.since ?? time) + settings.attemptTimeout
-  if (!isPassing(fault) || time >= givesUpAt) {
-    fail(fault)
-    return pause
-  }
-  const resume = () => {
-    cancel()
-    connection.waiting.delete(resume)
-    go()
-  }
-  const giveUp = () => {
-    connection.waiting.delete(resume)
-    fail(connection.lost()?.fault ?? fault)
-  }
-  const cancel = lost === undefined ? deadlines.add(time + pause, resume) : deadlines.add(givesUpAt, giveUp)
-  connection.waiting.add(resume)
-  return Math.min(2 * pause, maxPause)
-}
+export const retriesOf = (env: CallEnvironment, startedAt: number): Retries =>
+  new Retries(env, () => now(env), startedAt)
 
 /**
  * A command on one key. While its server does not answer, it is sent again, until `attemptTimeout` has passed; if there
@@ -93,7 +60,7 @@ export const tryLater = (
  */
 export class KeyCall<A> extends Open {
   readonly deadline: number
-  private pause = 10
+  private retries: Retries | undefined
   private isOpen = true
 
   constructor(
@@ -142,7 +109,8 @@ export class KeyCall<A> extends Open {
     connection.get(this.key, (fault, reply) => {
       if (fault !== undefined) this.proceed(fault)
       else if (typeof reply !== "string") settle(nothing)
-      else if (contentOf(reply) === expected || lastWrites.isSpared(this.key)) settle(expected)
+      // A claim may have added white space to what was written.
+      else if (contentOf(reply.trimEnd()) === expected || lastWrites.isSpared(this.key)) settle(expected)
       // Another command on the key may have settled it, and written since.
       else if (lastWrites.expected(this.key) === undefined) this.send()
       else connection.send("unlink", [this.key], (fault) => (fault ? this.proceed(fault) : settle(nothing)))
@@ -177,9 +145,8 @@ export class KeyCall<A> extends Open {
       return
     }
     if (!this.isOpen) return
-    this.pause = tryLater(
-      this.env,
-      { startedAt: this.startedAt, pause: this.pause },
+    this.retries ??= retriesOf(this.env, this.startedAt)
+    this.retries.after(
       fault,
       () => this.sendAgain(),
       (fault) => this.fail(fault)

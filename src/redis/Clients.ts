@@ -20,12 +20,12 @@ const replies = { protocol: 2, replyMapping: "legacy" } as const
  * What all connections have in common: nothing is sent later than its command. A command that finds no connection fails
  * at once, and so do those on a connection that breaks; whether they go again is decided by their own deadlines.
  */
-const common = ({ attemptTimeout, deadline }: Settings, refused: Refused) =>
+const common = (refused: Refused) =>
   ({
     ...replies,
-    connectTimeout: attemptTimeout,
-    // A server that does not answer is left, so that another can be found.
-    socketTimeout: deadline,
+    // `Silence.ts` takes the place of both timeouts.
+    connectTimeout: 0,
+    socketTimeout: undefined,
     enableOfflineQueue: false,
     lazyConnect: true,
     autoResendUnfulfilledCommands: false,
@@ -86,11 +86,11 @@ const current = (given: Text | Renewed | undefined, run: Run): Promise<string | 
 
 /** A client like the program's own, which logs in as that one does at the moment. */
 const like = (client: Redis | Cluster, settings: Settings, refused: Refused): Redis | Cluster => {
-  const own = common(settings, refused)
+  const own = common(refused)
   const copy = isCluster(client)
     ? client.duplicate([], { ...ofCluster(settings), redisOptions: { ...client.options.redisOptions, ...own } })
     : client.duplicate(own)
-  Login.connect(copy, async () => {
+  Login.connect(copy, settings, async () => {
     const { password, username } = (isCluster(client) ? client.options.redisOptions : client.options) ?? {}
     return { username, password }
   })
@@ -125,7 +125,7 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
     const named: ClusterOptions = isEncrypted ? { dnsLookup: (name, found) => found(null, name) } : {}
     return Either.right((run) => (refused = () => {}) => {
       const all = {
-        ...common(settings, refused),
+        ...common(refused),
         // Otherwise a server that has no room for another connection does not get to say so.
         disableClientInfo: true,
         ...(isEncrypted ? { tls: tlsOf(settings) } : {})
@@ -140,7 +140,7 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
               : { sentinels: addresses, name: sentinel, enableTLSForSentinelMode: isEncrypted })
           })
       if (sentinel !== undefined && !isCluster(made)) Sentinels.follow(made, first, options, tlsOf(settings))
-      Login.connect(made, async () => ({
+      Login.connect(made, settings, async () => ({
         username: await current(username, run),
         password: await current(password, run)
       }))

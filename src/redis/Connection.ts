@@ -7,7 +7,7 @@ import * as AsyncContext from "../runtime/AsyncContext.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 import { faultOf, isDemoted } from "./Faults.js"
 import type { IsSpared } from "./LastWrites.js"
-import { Outages } from "./Outages.js"
+import { afterRunningFor, Outages } from "./Outages.js"
 
 /** Called with the error of a server that refuses a command, before the command goes elsewhere. */
 export type Refused = (error: Error) => void
@@ -20,8 +20,8 @@ export type OnReply = (fault: Fault | undefined, reply: unknown) => void
 /** A missing connection. */
 export interface Loss {
   readonly fault: Fault
-  /** In milliseconds of the monotonic clock. */
-  readonly since: number
+  /** Whether it has lasted for `attemptTimeout`, so that commands fail at once. */
+  readonly isTimedOut: boolean
 }
 
 /** The connections of one client. */
@@ -48,7 +48,7 @@ export interface ServerConnection {
   readonly faultOf: (node: string) => Fault | undefined
   /** Why there is no connection at all. */
   readonly lost: () => Loss | undefined
-  /** Those who wait for a connection: called when there is one. */
+  /** Those who wait for a connection: called when there is one, and when the loss times out. */
   readonly waiting: Set<() => void>
 }
 
@@ -184,7 +184,7 @@ const sender = (client: Redis | Cluster, otherwise: () => Fault) => {
     getters.push(onReply)
     if (keys.length === maxGets) postGets()
   }
-  return { get, post }
+  return { get, post, flush: () => joined?.flush() }
 }
 
 /** Whether a server belongs to a Cluster. Waits until it answers. */
@@ -292,17 +292,34 @@ export const make = Effect.fnUntraced(function* ({
       lose(error)
     })
   )
-  const outages = new Outages(deadlines, patience, changed)
-  let lost: Loss | undefined = { fault: notConnected, since: now() }
+  const whenTooLong = (onTimeout: () => void) => afterRunningFor(deadlines, now, patience, onTimeout)
+  const outages = new Outages(whenTooLong, changed)
+  const waiting = new Set<() => void>()
+  const wake = () => {
+    for (const go of [...waiting]) go()
+  }
+  let lost: Loss | undefined
+  let cancelTimeout = () => {}
+  /** Begins a loss, or gives the present one another reason. */
+  const setLost = (fault: Fault) => {
+    if (lost === undefined) {
+      cancelTimeout = whenTooLong(() => {
+        lost &&= { ...lost, isTimedOut: true }
+        wake()
+      })
+    }
+    lost = { fault, isTimedOut: lost?.isTimedOut ?? false }
+  }
+  setLost(notConnected)
   let owners = isCluster(client) ? ownersOf(client) : { layout: "", masters: [addressOf(client)], bySlot: [] }
   let [first] = owners.masters
 
   const lose = (error?: unknown) => {
     if (isClosed) return
-    lost = { fault: faultOf(error, lost?.fault ?? notConnected), since: lost?.since ?? now() }
-    outages.begin(all, lost.fault, now())
+    const fault = faultOf(error, lost?.fault ?? notConnected)
+    setLost(fault)
+    outages.begin(all, fault)
   }
-  const waiting = new Set<() => void>()
   /**
    * When the server last refused a write because it is a replica. It is connected to again at once, and may still be
    * one.
@@ -318,8 +335,9 @@ export const make = Effect.fnUntraced(function* ({
   }
   const found = () => {
     lost = undefined
+    cancelTimeout()
     endOutage()
-    for (const go of [...waiting]) go()
+    wake()
   }
   let isClosed = false
   client.on("error", lose)
@@ -327,9 +345,7 @@ export const make = Effect.fnUntraced(function* ({
   const nodeAt = (node: string): Redis | undefined =>
     isCluster(client) ? client.nodes().find((one) => addressOf(one) === node) : client
   if (isCluster(client)) {
-    client.on("node error", (error, address) =>
-      outages.begin(`redis://${address}`, faultOf(error, notConnected), now())
-    )
+    client.on("node error", (error, address) => outages.begin(`redis://${address}`, faultOf(error, notConnected)))
     client.on("+node", (node) => {
       // A redirection that arrives after the end adds a node too, whose connection nobody would close.
       if (isClosed) return
@@ -348,12 +364,13 @@ export const make = Effect.fnUntraced(function* ({
       const current = ownersOf(client)
       follow(new Set(current.masters))
       owners = current
-      found()
+      // The first list of slots comes just before the client takes commands.
+      if (client.status === "ready") found()
     })
   } else {
     client.on("connect", () => {
       // What a server has said is the reason until it serves commands.
-      if (lost?.fault.reason !== "BadReply") lost = { fault: notReady, since: lost?.since ?? now() }
+      if (lost?.fault.reason !== "BadReply") setLost(notReady)
     })
     client.on("ready", () => {
       const { db = 0 } = client.options
@@ -363,15 +380,17 @@ export const make = Effect.fnUntraced(function* ({
       else client.select(db).then(start, lose)
     })
   }
+  const { flush, get, post } = sender(client, () => lost?.fault ?? notConnected)
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isClosed = true
-      lost = { fault: { reason: "Reset", detail: "the client is closed" }, since: -Infinity }
+      lost = { fault: { reason: "Reset", detail: "the client is closed" }, isTimedOut: true }
+      wake()
+      // Nobody waits for the release of a claim, which may be the last thing that a short program does.
+      flush()
       client.disconnect()
     })
   )
-
-  const { get, post } = sender(client, () => lost?.fault ?? notConnected)
 
   /** Whether there is no connection; `onReply` is then told. */
   const refuses = (onReply: OnReply): boolean => {

@@ -10,11 +10,21 @@ const passing =
 export const isPassing = ({ detail, reason }: Fault): boolean =>
   reason === "BadReply" ? passing.test(detail) : reason !== "Deadline"
 
+/** The error of a command in a script. Redis 6.2 wraps it into one of its own, whose code is always `ERR`. */
+const unwrapped = (message: string): string =>
+  message.replace(/^ERR Error running script .*user_script: ?\d+: (-?)/, (_, hasCode) => (hasCode ? "" : "ERR "))
+
 /** Whether the server has become a replica: the connection to it is closed, so that its successor can be found. */
-export const isDemoted = ({ message }: Error): boolean => message.startsWith("READONLY")
+export const isDemoted = ({ message }: Error): boolean => unwrapped(message).startsWith("READONLY")
 
 /** Whether the server has no such command, or none for this user. Proxies have their own words for it. */
 export const isForbidden = (refusal: string): boolean => /^NOPERM|(unknown|unsupported) command/i.test(refusal)
+
+const lacksRight = "NOPERM: the user lacks the right"
+
+/** Whether a command, or one that its script calls, is refused whatever its key. */
+export const lacksCommand = ({ detail }: Fault): boolean =>
+  detail.startsWith(lacksRight) || /(unknown|unsupported) (redis )?command/i.test(detail)
 
 const explained: { readonly [code: string]: string } = {
   NOAUTH: "NOAUTH: a password is needed",
@@ -39,11 +49,12 @@ const argsOf = (error: Error): ReadonlyArray<unknown> => {
 
 /** What a server refuses, in its first sentence. One that repeats an argument is not shown: keys may be secrets. */
 const refusalOf = (error: Error): string => {
-  const { message } = error
+  const message = unwrapped(error.message)
   if (message.includes("cluster support disabled")) return noCluster
   if (message.includes("DB index")) return noDatabase
-  const [, forbidden] = /^NOPERM .* to run the '([\w|-]+)' command/.exec(message) ?? []
-  if (forbidden !== undefined) return `NOPERM: the user lacks the right +${forbidden}`
+  const [, forbidden] = /^(?:NOPERM|ERR ACL) .* to run the '([\w|-]+)' command/.exec(message) ?? []
+  if (forbidden !== undefined) return `${lacksRight} +${forbidden}`
+  if (message.includes("script can't run this command")) return `${lacksRight} to a command that a script calls`
   const code = /^[A-Z]+/.exec(message)?.[0] ?? "ERR"
   const [sentence = code] = message.split(/, with args|\.(?:\s|$)|[\r\n]/)
   const repeats = argsOf(error).some((arg) => typeof arg === "string" && arg.length > 3 && sentence.includes(arg))
@@ -67,6 +78,9 @@ const noSentinel = ({ message }: Error): Fault => {
 /** No reply came for so long that the connection was closed. */
 const silent: Fault = { reason: "AttemptTimeout", detail: "the server does not reply" }
 
+/** The reason with which a silent connection is closed. */
+export class SilenceError extends Error {}
+
 /** What gives the user or the password has failed. */
 export class LoginError extends Error {}
 
@@ -77,7 +91,7 @@ export const faultOf = (error: unknown, otherwise: Fault): Fault => {
   if (cause.name === "ReplyError") return { reason: "BadReply", detail: refusalOf(cause) }
   if (isWithoutSentinel(cause)) return noSentinel(cause)
   if (cause instanceof LoginError) return { reason: "Unreachable", detail: `there is no password: ${cause.message}` }
-  if (cause.message.startsWith("Socket timeout")) return silent
+  if (cause instanceof SilenceError) return silent
   const fault = failureOfSystemError(cause)
   return fault.detail === "" ? otherwise : fault
 }

@@ -3,6 +3,7 @@
  */
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
+import type { Settings } from "../model/GhostDBConfig.js"
 import { isCluster } from "./Connection.js"
 import { isForbidden, LoginError } from "./Faults.js"
 import { guard } from "./Uncaught.js"
@@ -33,7 +34,7 @@ export const withOptionalInfo = (node: Redis): Redis =>
   })
 
 /** Connects a client that has not connected yet. It asks who logs in now, and again before it connects anew. */
-export const connect = (client: Redis | Cluster, login: Login): void => {
+export const connect = (client: Redis | Cluster, settings: Settings, login: Login): void => {
   let isEnded = false
   let credentials: Credentials = { username: undefined, password: undefined }
   const ask = async () => {
@@ -69,9 +70,9 @@ export const connect = (client: Redis | Cluster, login: Login): void => {
       isRenewing = false
       for (const node of client.nodes()) logIn(node, credentials)
     }
-    client.on("+node", (node) => logIn(withOptionalInfo(guard(node)), credentials))
+    client.on("+node", (node) => logIn(withOptionalInfo(guard(node, settings)), credentials))
     client.on("refresh", renew)
     client.on("node error", renew)
-  } else withOptionalInfo(guard(client))
+  } else withOptionalInfo(guard(client, settings))
   client.connect().catch(() => {})
 }

@@ -2,15 +2,47 @@
 import type { Fault } from "../model/GhostDBError.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 
+/** The part of a timeout by which a timer may be late in a process that is not blocked. */
+const sliceOf = (timeout: number): number => Math.max(timeout / 16, 1)
+
+/**
+ * How much of a timer's delay does not count towards a timeout. A part of each delay does, so that the time also runs
+ * out in a process that is always busy.
+ */
+export const blockedFor = (delay: number, timeout: number): number => Math.max(delay - sliceOf(timeout), 0)
+
+/**
+ * Calls `onTimeout` after `millis`, not counting the time in which this process is blocked: it cannot connect then.
+ * Returns a function that cancels it.
+ */
+export const afterRunningFor = (
+  deadlines: Deadlines.Deadlines,
+  now: () => number,
+  millis: number,
+  onTimeout: () => void
+): (() => void) => {
+  let end = now() + millis
+  let cancel = () => {}
+  const wait = () => {
+    const due = Math.min(now() + sliceOf(millis), end)
+    cancel = deadlines.add(due, () => {
+      end += blockedFor(now() - due, millis)
+      if (now() < end) wait()
+      else onTimeout()
+    })
+  }
+  wait()
+  return () => cancel()
+}
+
 export class Outages {
   private readonly faults = new Map<string, Fault>()
   /** Connections that have ended: each server has what calls its outage off. */
   private readonly ended = new Map<string, () => void>()
 
   constructor(
-    private readonly deadlines: Deadlines.Deadlines,
-    /** In milliseconds. */
-    private readonly patience: number,
+    /** Calls a function when a connection has been away for too long, and returns what cancels that. */
+    private readonly whenTooLong: (onTimeout: () => void) => () => void,
     private readonly changed: () => void
   ) {}
 
@@ -19,14 +51,14 @@ export class Outages {
   }
 
   /** The connection to a server has ended, which is an outage if it lasts, or another one cannot be made. */
-  begin(server: string, fault: Fault, now: number): void {
+  begin(server: string, fault: Fault): void {
     const start = () => {
       this.settle(server)
       this.faults.set(server, fault)
       this.changed()
     }
     if (fault.reason !== "Reset" || this.faults.has(server)) start()
-    else if (!this.ended.has(server)) this.ended.set(server, this.deadlines.add(now + this.patience, start))
+    else if (!this.ended.has(server)) this.ended.set(server, this.whenTooLong(start))
   }
 
   /** The server answers. */

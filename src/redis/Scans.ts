@@ -7,6 +7,19 @@ import { ask } from "./ServerCall.js"
 /** The keys of one step, more or less: a server serves other clients between two steps. */
 const step = "5000"
 
+/** When a command has ended without finishing its work. */
+export interface Moment {
+  readonly endedAt: number
+  /** The number of writes of this client until then. */
+  readonly writes: number
+}
+
+export const momentOf = (env: CallEnvironment): Moment => ({ endedAt: now(env), writes: env.writes.count })
+
+/** Whether a command that begins now can count as the continuation of one that ended at that moment. */
+export const isRecent = (env: CallEnvironment, { endedAt, writes }: Moment): boolean =>
+  now(env) - endedAt < env.settings.deadline && writes === env.writes.count
+
 interface Scan<A> {
   cursor: string
   found: A
@@ -14,8 +27,6 @@ interface Scan<A> {
   isWhole: boolean
   /** The connection: a server that has started again has its keys in another order. */
   session: unknown
-  endedAt: number
-  writes: number
 }
 
 /**
@@ -23,7 +34,7 @@ interface Scan<A> {
  * others have in the database.
  */
 export class Scans<A> {
-  private readonly unfinished = new Map<string, Scan<A>>()
+  private readonly unfinished = new Map<string, Scan<A> & Moment>()
 
   constructor(
     private readonly env: CallEnvironment,
@@ -33,7 +44,6 @@ export class Scans<A> {
     private readonly onKeys: (
       found: A,
       keys: ReadonlyArray<string>,
-      node: string,
       deadline: number
     ) => Effect.Effect<unknown, NoMoreServers>,
     /** More arguments of the command. */
@@ -45,11 +55,7 @@ export class Scans<A> {
     return Effect.suspend(() => {
       const scan = this.resume(node)
       return Effect.onError(this.steps(scan, node, deadline), () =>
-        Effect.sync(() => {
-          scan.endedAt = now(this.env)
-          scan.writes = this.env.writes.count
-          this.unfinished.set(node, scan)
-        })
+        Effect.sync(() => this.unfinished.set(node, { ...scan, ...momentOf(this.env) }))
       )
     })
   }
@@ -61,7 +67,7 @@ export class Scans<A> {
 
   private start(node: string): Scan<A> {
     const session = this.env.connection.sessionOf(node)
-    return { cursor: "0", found: this.begin(), isWhole: true, session, endedAt: 0, writes: 0 }
+    return { cursor: "0", found: this.begin(), isWhole: true, session }
   }
 
   private resume(node: string): Scan<A> {
@@ -70,8 +76,7 @@ export class Scans<A> {
     if (scan === undefined) return this.start(node)
     unfinished.delete(node)
     // Otherwise entries may have been written where it has been: after the rest, it begins anew.
-    const isSoon = now(env) - scan.endedAt < env.settings.deadline && scan.writes === env.writes.count
-    scan.isWhole &&= isSoon
+    scan.isWhole &&= isRecent(env, scan)
     return scan
   }
 
@@ -90,7 +95,7 @@ export class Scans<A> {
         const [cursor, keys]: readonly [string, ReadonlyArray<string>] = Array.isArray(reply)
           ? [reply[0], reply[1]]
           : ["0", []]
-        if (keys.length > 0) yield* onKeys(scan.found, keys, node, deadline)
+        if (keys.length > 0) yield* onKeys(scan.found, keys, deadline)
         scan.cursor = cursor
         if (cursor !== "0") continue
         if (scan.isWhole) return scan.found

@@ -1,42 +1,18 @@
 /** The commands on the servers themselves, whatever their keys: all servers of a Cluster at once. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { noMoreServers } from "../client/Command.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { FlushResult, GhostDBService } from "../model/GhostDBService.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as CommandSpan from "../telemetry/CommandSpan.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { isForbidden } from "./Faults.js"
+import * as Flush from "./Flush.js"
 import { serverOf } from "./Keys.js"
 import { Scans } from "./Scans.js"
-import { ask, mastersOf } from "./ServerCall.js"
-
-/** The slots of a Cluster and their servers; undefined if no server says so in time. */
-const layoutOf = (env: CallEnvironment): Effect.Effect<string | undefined> =>
-  Effect.async((resume) => {
-    const cancel = env.deadlines.add(now(env) + env.settings.attemptTimeout, () => resume(Effect.succeed(undefined)))
-    env.connection.askLayout((layout) => {
-      cancel()
-      resume(Effect.succeed(layout))
-    })
-  })
-
-/** Runs `f` on all servers at once. Fails if it fails on all. */
-const onAll = <A>(
-  env: CallEnvironment,
-  f: (master: string) => Effect.Effect<A, NoMoreServers>
-): Effect.Effect<ReadonlyArray<{ readonly node: string; readonly answer: Option.Option<A> }>, NoMoreServers> =>
-  Effect.gen(function* () {
-    const masters = yield* mastersOf(env)
-    const answers = yield* Effect.forEach(masters, (master) => Effect.either(f(master)), { concurrency: "unbounded" })
-    const failures = answers.flatMap((answer) => (Either.isLeft(answer) ? answer.left.failures : []))
-    if (answers.every(Either.isLeft)) return yield* noMoreServers(failures)
-    return answers.map((answer, at) => ({ node: masters[at] ?? "", answer: Option.getRight(answer) }))
-  })
+import { ask, mastersOf, onAll } from "./ServerCall.js"
 
 /** Runs a command until its deadline, with a span and metrics. */
 const recorded = <A>(
@@ -54,47 +30,6 @@ const recorded = <A>(
     )
     return env.isTraced(fiber) ? CommandSpan.one(serverOf(env), operation, {}, () => run) : run
   })
-
-/** Removes all keys under the prefix. */
-const flush = (env: CallEnvironment): Effect.Effect<FlushResult, NoMoreServers> => {
-  const unlinks = new Scans<void>(
-    env,
-    () => {},
-    (_, keys, node, deadline) =>
-      // The keys of a Cluster's command must be in one slot, and that may have moved.
-      env.connection.isCluster
-        ? ask(
-            env,
-            undefined,
-            deadline,
-            keys.map((key) => ["unlink", key])
-          )
-        : ask(env, node, deadline, [["unlink", ...keys]])
-  )
-  return recorded(env, "flush", (deadline) =>
-    Effect.gen(function* () {
-      yield* mastersOf(env)
-      let layout = yield* layoutOf(env)
-      while (true) {
-        const answers = yield* onAll(env, (master) =>
-          unlinks.run(master, deadline).pipe(
-            Effect.as(true),
-            Effect.catchIf(
-              () => unlinks.isUnfinished(master),
-              () => Effect.succeed(false)
-            )
-          )
-        )
-        if (!answers.every(({ answer }) => Option.contains(answer, true))) return "ERR_FLUSH"
-        const after = yield* layoutOf(env)
-        if (after === undefined) return "ERR_FLUSH"
-        if (after === layout) return "FLUSHED"
-        // Keys may have moved to a server that had been emptied.
-        layout = after
-      }
-    })
-  )
-}
 
 /** Counts the keys under the prefix in a server. */
 const nodeSize = (env: CallEnvironment): GhostDBService["nodeSize"] => {
@@ -141,7 +76,7 @@ const metrics = <Row, I>(
 export const serverCommands = (
   env: CallEnvironment
 ): Pick<GhostDBService, "flush" | "ping" | "nodeSize" | "leader" | "getSnitchMetrics" | "getWatchdogMetrics"> => ({
-  flush: flush(env),
+  flush: recorded(env, "flush", Flush.make(env)),
   ping: Effect.suspend(() => {
     const deadline = now(env) + env.settings.attemptTimeout
     const answers = (master: string) =>

@@ -6,6 +6,8 @@
  */
 import * as Predicate from "effect/Predicate"
 import type { Redis } from "ioredis"
+import type { Settings } from "../model/GhostDBConfig.js"
+import * as Silence from "./Silence.js"
 
 const ignore = () => {}
 
@@ -43,18 +45,19 @@ const isSentinelConnector = (connector: unknown): connector is SentinelConnector
   Predicate.hasProperty(connector, "connectToSentinel") && Predicate.isFunction(connector.connectToSentinel)
 
 /**
- * Guards a connection that is not open yet, and those that are made from it: its duplicates, by which a Cluster asks
- * for its slots, and its connections to Sentinels.
+ * Guards a connection that is not open yet against these failures and against a silent server. The same goes for those
+ * that are made from it: its duplicates, by which a Cluster asks for its slots, and its connections to Sentinels.
  */
-export const guard = (node: Redis): Redis => {
+export const guard = (node: Redis, settings: Settings): Redis => {
   handleRejections(node)
   handleErrors(node)
+  Silence.watch(node, settings)
   const { duplicate } = node
-  Object.assign(node, { duplicate: (options?: object) => guard(Reflect.apply(duplicate, node, [options])) })
+  Object.assign(node, { duplicate: (options?: object) => guard(Reflect.apply(duplicate, node, [options]), settings) })
   const connector: unknown = Reflect.get(node, "connector")
   if (isSentinelConnector(connector)) {
     const { connectToSentinel } = connector
-    connector.connectToSentinel = (...args) => guard(connectToSentinel.call(connector, ...args))
+    connector.connectToSentinel = (...args) => guard(connectToSentinel.call(connector, ...args), settings)
   }
   return node
 }

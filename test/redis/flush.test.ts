@@ -1,8 +1,8 @@
 /** The commands on all keys of a prefix, and on the servers themselves. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, TestClock } from "effect"
-import type { GhostDBService } from "effect-ghostdb"
+import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "./programs.js"
 import { freePort, listen, masters, type Server, start } from "./servers.js"
@@ -141,6 +141,75 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
       expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
       yield* TestClock.adjust("1 hour")
       expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
+    })
+  )
+})
+
+describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
+  const ids = Array.from({ length: 200 }, (_, i) => `${i}`)
+  const store = GhostDB.forSchema(Schema.String, {
+    prefix: "s:",
+    expiry: "exact",
+    ttl: 3600,
+    tags: (_, id) => [`tag ${id}`]
+  })
+  /** A new client remembers no tag version, so only the server's count. */
+  const asNewClient = <A, E>(port: number, effect: Effect.Effect<A, E, GhostDB>) =>
+    Effect.provide(effect, Redis.layer({ url: urlOf({ port }), attemptTimeout: "1 minute", deadline: "1 minute" }))
+  const putAndExpire = (ids: ReadonlyArray<string>) =>
+    Effect.zipRight(
+      store.putMany(ids.map((id) => [id, "old"] as const)),
+      GhostDB.expireTags(ids.map((id) => `tag ${id}`))
+    )
+
+  it.scoped("serves no invalidated entry at any step, also of those that are written meanwhile", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* server
+      // Some five steps for each scan.
+      yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
+      const way = yield* gate(port)
+      const db = yield* Redis.make({ url: way.url, deadline: "1 hour" })
+      const all = [...ids]
+      yield* asNewClient(port, putAndExpire(ids))
+      yield* way.close(1)
+      const flushing = yield* Effect.fork(db.flush)
+      let steps = 0
+      while (yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(flushing), false))) {
+        const later = ids.slice(0, 20).map((id) => `${id} in step ${steps}`)
+        all.push(...later)
+        yield* asNewClient(port, putAndExpire(later))
+        expect([...(yield* asNewClient(port, store.getSomes(all)))]).toEqual([])
+        steps++
+        yield* Effect.zipRight(way.open, way.close(0))
+      }
+      expect(steps).toBeGreaterThan(2)
+      expect(yield* Fiber.join(flushing)).toBe("FLUSHED")
+      expect([...(yield* asNewClient(port, store.getSomes(all)))]).toEqual([])
+      yield* way.open
+      expect(yield* db.flush).toBe("FLUSHED")
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(20_000)
+    })
+  )
+
+  it.scoped("comes to an end by flushes that each reach their deadline", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* server
+      yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
+      const way = yield* gate(port)
+      const db = yield* Redis.make({ url: way.url, deadline: "1 hour" })
+      yield* asNewClient(port, putAndExpire(ids))
+      const answers: Array<string> = []
+      while (answers.at(-1) !== "FLUSHED" && answers.length < 10) {
+        yield* way.close(3)
+        const flushing = yield* Effect.fork(db.flush)
+        const isHeld = yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(flushing), false))
+        if (isHeld) yield* TestClock.adjust("1 hour")
+        answers.push(yield* Fiber.join(flushing))
+        yield* way.open
+        expect([...(yield* asNewClient(port, store.getSomes(ids)))]).toEqual([])
+      }
+      expect([answers[0], answers.at(-1)]).toEqual(["ERR_FLUSH", "FLUSHED"])
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(20_000)
     })
   )
 })

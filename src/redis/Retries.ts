@@ -1,0 +1,57 @@
+/** When a command that has failed is sent again, and when it gives up. */
+import type { Fault } from "../model/GhostDBError.js"
+import type * as Deadlines from "../runtime/Deadlines.js"
+import type { ServerConnection } from "./Connection.js"
+import { isPassing } from "./Faults.js"
+import { blockedFor } from "./Outages.js"
+
+/** The shortest and the longest time between two attempts, in milliseconds. */
+const [minPause, maxPause] = [10, 100]
+
+interface Surroundings {
+  readonly connection: ServerConnection
+  readonly deadlines: Deadlines.Deadlines
+  readonly settings: { readonly attemptTimeout: number }
+}
+
+/** The retries of one command. They last for `attemptTimeout`, without the time in which this process is blocked. */
+export class Retries {
+  /** The pause before the latest attempt. */
+  private pause = 0
+  private spent = 0
+
+  constructor(
+    private readonly env: Surroundings,
+    private readonly now: () => number,
+    /** When the command began, and from its first failure on, when it last failed. */
+    private countedUntil: number
+  ) {}
+
+  /**
+   * Calls `go` when the command may be sent again: after a pause, or as soon as there is a connection. Calls `fail` if
+   * the server will not serve it, or has been away for too long.
+   */
+  after(fault: Fault, go: () => void, fail: (fault: Fault) => void): void {
+    const { connection, deadlines, settings } = this.env
+    const time = this.now()
+    const took = time - this.countedUntil
+    // Only a timeout takes long by itself. Any other failure comes right after the pause, unless the process is blocked.
+    this.spent += fault.reason.endsWith("Timeout")
+      ? took
+      : took - blockedFor(took - this.pause, settings.attemptTimeout)
+    this.countedUntil = time
+    const left = settings.attemptTimeout - this.spent
+    if (!isPassing(fault) || connection.lost()?.isTimedOut === true || left <= 0) {
+      fail(fault)
+      return
+    }
+    this.pause = Math.min(Math.max(2 * this.pause, minPause), maxPause, left)
+    const resume = () => {
+      cancel()
+      connection.waiting.delete(resume)
+      go()
+    }
+    const cancel = deadlines.add(time + this.pause, resume)
+    connection.waiting.add(resume)
+  }
+}
