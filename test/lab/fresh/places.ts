@@ -44,7 +44,7 @@ const nodes =
   (options: ReadonlyArray<string> = [], signal?: "SIGTERM" | "SIGKILL"): Start =>
   (folder, random) =>
     Effect.gen(function* () {
-      execFileSync(process.execPath, [join(root, "src", "cli", "build.mjs"), join(folder, "cli")])
+      execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
       const data = join(folder, "data")
       mkdirSync(data)
       const ports = yield* Effect.all([Servers.freePort, Servers.freePort, Servers.freePort])

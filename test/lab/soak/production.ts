@@ -60,7 +60,7 @@ const serve = Effect.gen(function* () {
     }),
     (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
   )
-  execFileSync(process.execPath, [join(root, "src", "cli", "build.mjs"), join(folder, "cli")])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
   const data = join(folder, "data")
   yield* disk(data)
   const options = `--nodes 2 --port 0 --json --memory 256m --snapshot-interval 1s --data ${data}`.split(" ")
