@@ -12,7 +12,8 @@ import * as output from "../src/cli/terminal/output.js"
 import { resolve } from "../src/model/GhostDBConfig.js"
 import * as Dialects from "../src/protocol/Dialects.js"
 import { goErrorDocument } from "../src/server/node/GoErrors.js"
-import { goJson, goString } from "../src/server/node/GoJson.js"
+import { goString } from "../src/server/node/GoJson.js"
+import { asStored } from "../src/server/node/ServerDialect.js"
 import { bearer } from "../src/server/production/Access.js"
 import * as RequestHead from "../src/server/production/RequestHead.js"
 
@@ -154,11 +155,13 @@ const readers: ReadonlyArray<
   ["a string that a node writes", goString, [["", "<\\u", ""]]],
   [
     "a request",
-    goJson,
+    asStored,
     [
       ['"', "a", '"'],
       ['"', "\\u003c", '"'],
       ['"', "\u2028", '"'],
+      ['"', "\\ud800", '"'],
+      ["[", "1e999,", "1]"],
       ["", "1", ""],
       ["0.", "1", ""],
       ["[", "0.12345678901234567,", "1]"],

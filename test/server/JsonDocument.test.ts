@@ -73,39 +73,108 @@ const respelt = fc.tuple(value, fc.infiniteStream(fc.nat(11))).map(([value, choi
   })
 )
 
-describe("a request's JSON", () => {
-  it.prop("is written as Go does, whatever its spelling", [respelt], ([json]) => {
-    expect(goJson(json)).toBe(written(JSON.parse(json)))
-  })
+const seeded = (numRuns: number) => ({ fastCheck: { seed: 58, numRuns } })
 
-  it.prop(
-    "is read where JavaScript reads it",
-    [fc.json(), fc.nat(), fc.nat(2), fc.constantFrom(...'{}[]",:0-+.eE1 \\/untrf\ufeff\n\u0001')],
-    ([json, at, cut, character]) => {
-      const place = at % (json.length + 1)
-      const odd = json.slice(0, place) + character + json.slice(place + cut)
-      const bytes = Buffer.from(odd)
-      for (const text of [odd, bytes]) {
-        expect(new JsonDocument(0).read(text) === undefined, odd).toBe(parsed(odd) !== undefined)
-      }
-    }
+const textOf = (bytes: Uint8Array) => String(Buffer.from(bytes))
+
+/** The value that a node gives back: no string has a lone surrogate, and no number is infinite. */
+const portable = (value: unknown): unknown => {
+  if (typeof value === "string") return value.toWellFormed()
+  if (typeof value === "number") return Number.isFinite(value) ? value : null
+  if (typeof value !== "object" || value === null) return value
+  if (Array.isArray(value)) return value.map(portable)
+  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name.toWellFormed(), portable(member)]))
+}
+
+const fragments = [
+  ...'{}[]",:0-+.eE19 \\/untrfdD\ufeff\n\u0001\u00a0é',
+  "",
+  "\\u",
+  "\\ud83d",
+  "\\udE00",
+  "e999",
+  "null",
+  "{}"
+]
+
+/** A JSON text in which up to three places were overwritten, so that it is often none. */
+const damaged = fc
+  .tuple(respelt, fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...fragments)), { maxLength: 3 }))
+  .map(([json, changes]) =>
+    changes
+      .reduce((text, [at, cut, fragment]) => {
+        const place = at % (text.length + 1)
+        return text.slice(0, place) + fragment + text.slice(place + cut)
+      }, json)
+      .toWellFormed()
   )
 
-  it("writes long numbers with the fewest digits, whichever came", () => {
-    const texts = Array.from({ length: 3000 }, (_, i) => {
-      const number = i % 10 === 0 ? 2 ** ((i % 770) / 10 - 20) : Math.sin(i) * 10 ** ((i % 53) - 30)
-      const spelt = [String(number), ...[15, 16, 17, 18].map((digits) => number.toPrecision(digits))]
-      return spelt.flatMap((text) => [text, ...["0", "1", "5", "9"].map((digit) => text.replace(/\d(?=e|$)/, digit))])
-    })
-    const wrong = texts.flat().filter((text) => goJson(text) !== String(Number(text)))
-    expect(wrong).toEqual([])
+const jumbled = fc.array(fc.constantFrom(...fragments), { maxLength: 6 }).map((parts) => parts.join(""))
+
+describe("a request's JSON", () => {
+  // One document reads them all, as in a node: what it refuses must leave nothing behind.
+  const document = new JsonDocument()
+
+  it.prop(
+    "is refused where JSON.parse refuses it, and has the same value otherwise",
+    [fc.oneof(damaged, jumbled)],
+    ([json]) => {
+      const expected = portable(parsed(json))
+      const bytes = Buffer.from(json)
+      for (const text of [json, bytes]) {
+        const found = document.read(text) === undefined ? [JSON.parse(textOf(document.json(0)))] : undefined
+        expect(found, json).toEqual(expected)
+      }
+      expect(String(bytes)).toBe(json)
+    },
+    seeded(5000)
+  )
+
+  it.prop(
+    "has the members that JSON.parse finds",
+    [fc.array(fc.tuple(fc.constantFrom("a", "\\u0061", "ab", "b", ""), respelt), { maxLength: 4 }), respelt],
+    ([members, other]) => {
+      const inner = `{${members.map(([name, json]) => `"${name}" : ${json} `).join()}}`
+      const json = `{"list":[${inner}],"Gobj":{"a":0},"Gobj":${inner},"a":${other}}`
+      expect(document.read(json)).toBeUndefined()
+      const found = document.member(document.member(0, nameOf("Gobj")), nameOf("a"))
+      expect(found === 0 ? undefined : JSON.parse(textOf(document.json(found)))).toEqual(portable(JSON.parse(inner).a))
+      expect(JSON.parse(textOf(document.json(document.member(0, nameOf("a")))))).toEqual(portable(JSON.parse(other)))
+      expect(document.member(document.member(0, nameOf("list")), nameOf("a"))).toBe(0)
+    },
+    seeded(300)
+  )
+
+  it.each([
+    ['{ "b":1.0,\n"a":"<\\u00E9\\/","a":12345678901234567890}', undefined],
+    ['["\\ud83d\\ude00",1e308,1e-999]', undefined],
+    ['["\\ude00\\ud83d","\\\\ud83d"]', '["\\ufffd\\ufffd","\\\\ud83d"]'],
+    ["[2e308,-1E+999]", "[null ,null   ]"],
+    ["9".repeat(309), "null".padEnd(309)]
+  ])("keeps its bytes, unless other languages could not read them: %#", (json, mended = json) => {
+    expect(document.read(Buffer.from(json))).toBeUndefined()
+    expect(textOf(document.json(0))).toBe(mended)
   })
 
-  it("sorts each record by its own names, though it is like the one before", () => {
-    expect(goJson('[{"cx":1,"ax":2,"bx":3},{"bx":1,"cx":2,"ax":3},{"bx":1,"bx":2,"ax":3}]')).toBe(
-      '[{"ax":2,"bx":3,"cx":1},{"ax":3,"bx":1,"cx":2},{"ax":3,"bx":2}]'
-    )
+  it("takes no memory for the parts of a value", () => {
+    const text = Buffer.from(`[${"{},".repeat(300_000)}{"b":1,"a":2}]`)
+    const before = process.memoryUsage().heapUsed
+    expect(document.read(text)).toBeUndefined()
+    expect(document.parts).toBe(300_004)
+    // The objects alone would take 17 MB.
+    expect(process.memoryUsage().heapUsed - before).toBeLessThan(4e6)
   })
+})
+
+describe("JSON in Go's notation", () => {
+  it.prop(
+    "does not depend on the spelling",
+    [respelt],
+    ([json]) => {
+      expect(goJson(json)).toBe(written(JSON.parse(json)))
+    },
+    seeded(100)
+  )
 
   it("keeps the last of several members with one name", () => {
     expect(goJson('{"b":1,"a":{"z":1,"y":2},"b":[{"d":1,"c":2,"d":3}],"a":0}')).toBe('{"a":0,"b":[{"c":2,"d":3}]}')
@@ -119,29 +188,5 @@ describe("a request's JSON", () => {
       .reverse()
       .join()}}`
     expect(goJson(text)).toBe(`{${names.map((name) => `${goString(name)}:0`).join()}}`)
-  })
-
-  it("finds the members of two levels by name, and writes each alone", () => {
-    const document = new JsonDocument(2)
-    document.read(
-      '{"a":{"x":0},"Gobj":{"Value":{"b":{"d":1,"c":2},"a":3},"Key":"k\\n","Value":{"n":[{"z":1,"b":2}],"m":4}},"x":-1}'
-    )
-    const gobj = document.member(0, nameOf("Gobj"))
-    expect(String(Buffer.from(document.json(document.member(gobj, nameOf("Value")))))).toBe(
-      '{"m":4,"n":[{"b":2,"z":1}]}'
-    )
-    expect(document.simple(document.member(gobj, nameOf("Key")))).toBe("k\n")
-    expect(document.member(gobj, nameOf("x"))).toBe(0)
-    expect(document.simple(document.member(0, nameOf("x")))).toBe(-1)
-  })
-
-  it("takes memory in proportion to the text", () => {
-    const before = process.memoryUsage().heapUsed
-    const text = Buffer.from(`[${"{},".repeat(300_000)}{"b":1,"a":2}]`)
-    const document = new JsonDocument(0)
-    expect(document.read(text)).toBeUndefined()
-    expect(document.json(0).length).toBe(text.length)
-    // The objects alone would take 17 MB.
-    expect(process.memoryUsage().heapUsed - before).toBeLessThan(4e6)
   })
 })

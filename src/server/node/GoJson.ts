@@ -1,21 +1,44 @@
-/** JSON as Go's `encoding/json` writes it. */
-
-import { stringOf } from "../../model/JsonCodec.js"
-import { JsonDocument } from "./JsonDocument.js"
-
-const document = new JsonDocument(0)
-
-/** A JSON text as Go writes what it says; the text itself if it is not JSON, or nested too deeply for Go. */
-export const goJson = (json: string): string => (document.read(json) === undefined ? stringOf(document.json(0)) : json)
-
 /**
- * What Go writes differently from `JSON.stringify`. Each is searched separately, which is many times faster than a
- * pattern.
+ * JSON as Go's `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the members
+ * of objects sorted by their names. Only the imitation of the published servers writes whole values so.
  */
-const unlikeGo = ["<", ">", "&", "\u2028", "\u2029", "\\ud"]
 
-/** A string as Go writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, a lone surrogate lost. */
-export const goString = (text: string): string => {
-  const json = JSON.stringify(text)
-  return unlikeGo.some((part) => json.includes(part)) ? goJson(json) : json
+const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
+
+/** A string as Go writes it. */
+export const goString = (text: string): string =>
+  JSON.stringify(text.toWellFormed()).replace(/[<>&\u2028\u2029]/g, escaped)
+
+/** Go compares names by their characters. JavaScript's `<` compares code units, which puts emoji before U+E000. */
+const byCharacters = (one: string, other: string): number => {
+  let at = 0
+  while (at < one.length && one[at] === other[at]) at++
+  return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1)
+}
+
+/** The text of a value without parts, or an array or object that has yet to be written. */
+type Piece = string | object
+
+const pieceOf = (value: unknown): Piece => {
+  if (typeof value === "string") return goString(value)
+  if (typeof value === "object" && value !== null) return value
+  return Object.is(value, -0) ? "-0" : JSON.stringify(value)
+}
+
+const piecesOf = (value: object): Array<Piece> => {
+  if (Array.isArray(value)) return ["[", ...value.flatMap((item) => [",", pieceOf(item)]).slice(1), "]"]
+  const members = Object.entries(value).sort(([one], [other]) => byCharacters(one, other))
+  return ["{", ...members.flatMap(([name, member]) => [",", `${goString(name)}:`, pieceOf(member)]).slice(1), "}"]
+}
+
+/** A valid JSON text as Go writes what it says. */
+export const goJson = (json: string): string => {
+  const written: Array<string> = []
+  // Recursion would exhaust the stack on values that Go still reads.
+  const pending = [pieceOf(JSON.parse(json))]
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    if (typeof next === "string") written.push(next)
+    else for (const piece of piecesOf(next).reverse()) pending.push(piece)
+  }
+  return written.join("")
 }

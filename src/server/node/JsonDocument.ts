@@ -1,154 +1,108 @@
 /**
- * Reads JSON, and writes it as Go's `encoding/json` does: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates
- * lost, and the members of objects sorted by their names. It makes no objects of the values, which could take fifty
- * times the memory of the text.
+ * Checks that a request is JSON, and finds the members of its two outer levels. It makes no objects of the values, which
+ * could take fifty times the memory of the text.
+ *
+ * A value keeps its bytes, with two exceptions that readers in other languages may refuse: a lone surrogate becomes
+ * U+FFFD, and a number that is too large for a float becomes `null`.
  */
 
 import type { JsonText } from "../../model/Wire.js"
-import { isShortest } from "./ShortestNumber.js"
 
-const codeOf = (character: string): number => character.charCodeAt(0)
-
-const quote = codeOf('"')
-const backslash = codeOf("\\")
-const colon = codeOf(":")
-const comma = codeOf(",")
-const minus = codeOf("-")
-const plus = codeOf("+")
-const point = codeOf(".")
-const zero = codeOf("0")
-const openBrace = codeOf("{")
-const closeBrace = codeOf("}")
-const openBracket = codeOf("[")
-const closeBracket = codeOf("]")
-const letterE = codeOf("e")
-const letterU = codeOf("u")
-
-const tableOf = (has: (byte: number) => boolean): Uint8Array =>
-  Uint8Array.from({ length: 256 }, (_, byte) => (has(byte) ? 1 : 0))
-
-/** The bytes of a string that stay as they are. U+2028 and U+2029 begin with 0xe2. */
-const isPlain = tableOf((byte) => byte >= 0x20 && byte !== 0xe2 && !'"\\<>&'.includes(String.fromCharCode(byte)))
-
-const isBlank = tableOf((byte) => " \t\r\n".includes(String.fromCharCode(byte)))
-
-const isDigit = tableOf((byte) => byte >= zero && byte < zero + 10)
-
-/** The characters that Go escapes, because web pages could take them for markup. */
-const isForbidden = tableOf((byte) => "<>&".includes(String.fromCharCode(byte)))
-
-/** The letters after a backslash that stay as they are. */
-const isKept = tableOf((byte) => '"\\bfnrt'.includes(String.fromCharCode(byte)))
-
-/** The characters that have a letter of their own after a backslash, and these letters. */
-const escaped = '"\\\b\f\n\r\t'
-const letters = '"\\bfnrt'
+const space = 0x20
+const quote = 0x22
+const plus = 0x2b
+const comma = 0x2c
+const minus = 0x2d
+const point = 0x2e
+const zero = 0x30
+const nine = 0x39
+const colon = 0x3a
+const openBracket = 0x5b
+const backslash = 0x5c
+const letterE = 0x65
+const letterU = 0x75
+const openBrace = 0x7b
+const closeBrace = 0x7d
 
 const encoder = new TextEncoder()
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
 
-/** How Go writes the characters that it escapes. */
-const escapes = new Map(
-  [...Array.from({ length: 0x20 }, (_, code) => code), ...[...'"\\<>&\u2028\u2029'].map(codeOf)].map((code) => {
-    const letter = letters[escaped.indexOf(String.fromCharCode(code))]
-    return [code, encoder.encode(`\\${letter ?? `u${code.toString(16).padStart(4, "0")}`}`)] as const
-  })
+const tableOf = (pattern: RegExp): Uint8Array =>
+  Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))))
+
+const isBlank = tableOf(/[ \t\r\n]/)
+const isEscape = tableOf(/["\\/bfnrt]/)
+const hexValues = Int8Array.from({ length: 256 }, (_, byte) =>
+  "0123456789abcdef".indexOf(String.fromCharCode(byte).toLowerCase())
 )
 
-const unescaped = new Map(
-  [...'"\\/bfnrt'].map((letter, i) => [codeOf(letter), codeOf('"\\/\b\f\n\r\t'[i] ?? "")] as const)
-)
-
-const hexDigits = "0123456789abcdefABCDEF"
-
-const hexCodes = encoder.encode(hexDigits)
-
-const words = new Map(["true", "false", "null"].map((word) => [codeOf(word), encoder.encode(word)] as const))
-
-/** Numbers that begin so are written with an exponent. */
-const tiny = encoder.encode("0.000000")
+const trueWord = encoder.encode("true")
+const falseWord = encoder.encode("false")
+const nullWord = encoder.encode("null")
+const replacementCharacter = encoder.encode("\\ufffd")
 
 /** Go refuses more levels. */
 const maxDepth = 10_000
 
-/** The memory of rows that is kept for the next document, in bytes: more is given back. */
-const keptRows = 1024 * 1024
+/** Members are found on this many levels: the request's own, and those of its `Gobj`. */
+const namedLevels = 2
 
-/** Thrown while a document is read, to end that. */
-const notJson = new Error("not JSON")
-const tooDeep = new Error("too deep")
+/** A number that has no more digits than this, and no positive exponent, fits a float. */
+const safeDigits = 308
 
-/** Rows of four numbers, in memory that grows with them. */
-class Rows {
-  private numbers = new Int32Array(256)
-  count = 0
+/** The columns of a member's row. */
+const parent = 0
+const nameStart = 1
+const valueStart = 2
+const valueEnd = 3
+const columns = 4
 
-  add(a: number, b: number, c: number, d: number): number {
-    const at = 4 * this.count
-    if (at === this.numbers.length) {
-      // The system provides memory when it is first written to, and few steps leave little garbage.
-      const larger = new Int32Array(8 * at)
-      larger.set(this.numbers)
-      this.numbers = larger
-    }
-    const { numbers } = this
-    numbers[at] = a
-    numbers[at + 1] = b
-    numbers[at + 2] = c
-    numbers[at + 3] = d
-    return this.count++
-  }
+/** No usual request has more members than this. */
+const usualRows = 64
 
-  get(row: number, column: number): number {
-    return this.numbers[4 * row + column] ?? 0
-  }
+/** Stands for the position after something that is not JSON. */
+const invalid = -1
 
-  set(row: number, column: number, value: number): void {
-    this.numbers[4 * row + column] = value
-  }
-
-  clear(): void {
-    this.count = 0
-    if (this.numbers.byteLength > keptRows) this.numbers = new Int32Array(256)
-  }
+const afterBlanks = (text: Uint8Array, from: number): number => {
+  let at = from
+  while (at < text.length && text[at]! <= space && isBlank[text[at]!] === 1) at++
+  return at
 }
 
-/** The columns of an array or object that has not ended. */
-const isObject = 0
-const firstMember = 1
-const currentMember = 2
-/** One of 256, by its names. */
-const kindOf = 3
+/** The position after one digit or more. */
+const afterDigits = (text: Uint8Array, from: number): number => {
+  let at = from
+  while (at < text.length && text[at]! >= zero && text[at]! <= nine) at++
+  return at === from ? invalid : at
+}
 
-/** The columns of a member, of a sorted member, and of an object with sorted members. */
-const start = 0
-const end = 1
-/** The number of objects with sorted members before it. */
-const objectsBefore = 2
-/** Of a member, the one after it. */
-const next = 3
-/** Of a sorted member, the number of objects with sorted members before its end. */
-const objectsUpTo = 3
-/** Of an object, the first of its sorted members. */
-const firstSorted = 3
+const afterWord = (text: Uint8Array, at: number, word: Uint8Array): number => {
+  for (let i = 0; i < word.length; i++) if (text[at + i] !== word[i]) return invalid
+  return at + word.length
+}
 
-/** Up to this many members are sorted by insertion. */
-const fewMembers = 16
+/** The code unit of an escape such as `\u00e9`. It is negative if there is no such escape at that position. */
+const codeUnitAt = (text: Uint8Array, at: number): number => {
+  if (text[at] !== backslash || text[at + 1] !== letterU) return invalid
+  let code = 0
+  for (let i = 2; i < 6; i++) code = (code << 4) | hexValues[text[at + i] ?? 0]!
+  return code
+}
 
-/** Up to this many, their order is remembered. */
-const manyMembers = 256
+/** Whether the string that begins at that position spells the name, with escapes or without. */
+const spells = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
+  let at = from + 1
+  for (let i = 0; i < name.length; i++) {
+    if (text[at] === name[i]) at++
+    else if (codeUnitAt(text, at) === name[i]) at += 6
+    else return false
+  }
+  return text[at] === quote
+}
 
-const notAscii = /[^\0-\x7f]/
-
-/** How much of the text is read ahead for its numbers, in bytes. */
-const readAhead = 1024
-
-/** From this length on, a system's copy is faster than one of our own. */
-const longPiece = 128
-
-/** The JSON text of a member's name. */
-export const nameOf = (name: string): Uint8Array => encoder.encode(JSON.stringify(name))
+/** Prepares a name of ASCII letters for {@link JsonDocument.member}. */
+export const nameOf = (name: string): Uint8Array => encoder.encode(name)
 
 /** A member of a document or of one of its members; 0 is the document itself. */
 export type Place = number
@@ -157,526 +111,177 @@ export type Place = number
 export class JsonDocument {
   /** How many values it has, on all levels. */
   parts = 0
-  private readonly scratch = new Uint8Array(4096)
+  private readonly scratch = new Uint8Array(64 * 1024)
   private text: Uint8Array = this.scratch
-  private at = 0
-  private end = 0
-  /** The document as Go writes it, except for the order of members. There is always room for the rest of the text. */
-  private written = new Uint8Array(4096)
-  private length = 0
-  private arranged = new Uint8Array(0)
-  /** The same two, to read and write four bytes at once. */
-  private writtenWords = new DataView(this.written.buffer)
-  private arrangedWords = new DataView(this.arranged.buffer)
-  private ahead = ""
-  private aheadFrom = 0
-  private aheadTo = 0
-  private readonly open = new Rows()
-  private readonly members = new Rows()
-  /** The objects whose members came in another order, inner ones first. */
-  private readonly objects = new Rows()
-  private readonly sorted = new Rows()
-  /** How the last object of each kind was sorted: the records of a list are alike. */
-  private readonly orders = new Map<number, ReadonlyArray<number>>()
-
-  /** In that many outer levels, members are not sorted, but found by their names. */
-  constructor(private readonly namedLevels: number) {}
+  /** Whether {@link text} is the caller's memory, which must not be changed. */
+  private isBorrowed = false
+  /** The closing bytes of the arrays and objects that have not ended, by their level. */
+  private readonly closing = new Uint8Array(maxDepth + 1)
+  /** The member that is being read on each of the named levels. Level 0 is the document. */
+  private readonly current = new Int32Array(namedLevels + 1)
+  private rows = new Int32Array(columns * usualRows)
+  private rowCount = 0
 
   /** Returns what is wrong with the document, if anything is. Bytes must be valid UTF-8. */
-  read(text: JsonText): "not JSON" | "too deep" | undefined {
-    this.load(text)
-    this.open.clear()
-    this.members.clear()
-    this.objects.clear()
-    this.sorted.clear()
-    this.members.add(0, 0, 0, 0)
-    try {
-      this.readValue()
-      if (this.peek() !== -1) return "not JSON"
-    } catch (error) {
-      if (error === notJson) return "not JSON"
-      if (error === tooDeep) return "too deep"
-      throw error
+  read(json: JsonText): "not JSON" | "too deep" | undefined {
+    const text = this.load(json)
+    const { closing } = this
+    let depth = 0
+    let at = afterBlanks(text, 0)
+    this.addRow(0, 0, at)
+    // Each round reads one value, or opens an array or object. Recursion would exhaust the stack before `maxDepth`.
+    for (this.parts = 1; ; this.parts++) {
+      if (closing[depth] === closeBrace) at = this.afterName(text, at, depth)
+      if (at === invalid || at === text.length) return "not JSON"
+      const byte = text[at]!
+      if (byte === openBrace || byte === openBracket) {
+        if (depth === maxDepth) return "too deep"
+        // In ASCII, each closing bracket comes two after its opening one.
+        closing[++depth] = byte + 2
+        at = afterBlanks(text, at + 1)
+        if (text[at] !== byte + 2) continue
+        depth--
+        at++
+      } else at = byte === quote ? this.afterString(text, at) : this.afterLiteral(text, at)
+      if (at === invalid) return "not JSON"
+      for (; ; depth--, at++) {
+        if (this.isNamed(depth)) this.rows[columns * this.current[depth]! + valueEnd] = at
+        at = afterBlanks(text, at)
+        if (depth === 0) return at === text.length ? undefined : "not JSON"
+        if (text[at] !== closing[depth]) break
+      }
+      if (text[at] !== comma) return "not JSON"
+      at = afterBlanks(text, at + 1)
     }
-    this.members.set(0, end, this.length)
-    this.members.set(0, next, this.members.count)
-    return undefined
   }
 
-  /** The last member of that name, which is its JSON text; 0 if there is none. */
+  /** The last member of that name; 0 if there is none. */
   member(of: Place, name: Uint8Array): Place {
-    const { members, written } = this
-    let found = 0
-    if (written[this.valueStart(of)] !== openBrace) return found
-    const last = members.get(of, next)
-    for (let member = of + 1; member < last; member = members.get(member, next)) {
-      if (startsWith(written, members.get(member, start), name)) found = member
-    }
-    return found
+    let row = this.rowCount - 1
+    while (row > 0 && !(this.cell(row, parent) === of && spells(this.text, this.cell(row, nameStart), name))) row--
+    return row
   }
 
   isObject(place: Place): boolean {
-    return this.written[this.valueStart(place)] === openBrace
+    return this.text[this.cell(place, valueStart)] === openBrace
   }
 
   isString(place: Place): boolean {
-    return this.written[this.valueStart(place)] === quote
+    return this.text[this.cell(place, valueStart)] === quote
   }
 
-  /** A value's text, as Go writes it. */
+  /** A value's text. */
   json(place: Place): Uint8Array {
-    const { members, objects } = this
-    const after = members.get(place, next)
-    const upTo = after < members.count ? members.get(after, objectsBefore) : objects.count
-    return this.arrange(this.valueStart(place), members.get(place, end), members.get(place, objectsBefore), upTo)
+    return this.text.subarray(this.cell(place, valueStart), this.cell(place, valueEnd))
   }
 
   /** A value without parts; undefined for others. */
   simple(place: Place): string | number | boolean | null | undefined {
-    const from = this.valueStart(place)
-    const to = this.members.get(place, end)
-    const { written } = this
-    const first = written[from]
-    if (first === openBrace || first === openBracket) return undefined
-    if (first === quote && written.subarray(from, to).indexOf(backslash) === -1) {
-      return decoder.decode(written.subarray(from + 1, to - 1))
+    const first = this.text[this.cell(place, valueStart)]
+    return first === openBrace || first === openBracket ? undefined : JSON.parse(decoder.decode(this.json(place)))
+  }
+
+  private load(json: JsonText): Uint8Array {
+    const { scratch } = this
+    // A view of a `Buffer` is taken so that V8 sees one class of bytes in the loops.
+    if (typeof json !== "string") this.text = new Uint8Array(json.buffer, json.byteOffset, json.length)
+    else if (3 * json.length > scratch.length) this.text = encoder.encode(json)
+    else this.text = scratch.subarray(0, encoder.encodeInto(json, scratch).written)
+    this.isBorrowed = typeof json !== "string"
+    this.rowCount = 0
+    if (this.rows.length > columns * usualRows) this.rows = new Int32Array(columns * usualRows)
+    return this.text
+  }
+
+  private cell(row: Place, column: number): number {
+    return this.rows[columns * row + column]!
+  }
+
+  /** Whether the value that is being read on that level has a row: it is the document, or a member of one that has. */
+  private isNamed(depth: number): boolean {
+    const { closing } = this
+    return depth <= namedLevels && (depth === 0 || (closing[1] === closeBrace && closing[depth] === closeBrace))
+  }
+
+  private addRow(depth: number, name: number, value: number): void {
+    const at = columns * this.rowCount
+    if (at === this.rows.length) {
+      // The system provides memory when it is first written to, and few steps leave little garbage.
+      const larger = new Int32Array(8 * at)
+      larger.set(this.rows)
+      this.rows = larger
     }
-    return JSON.parse(decoder.decode(written.subarray(from, to)))
+    this.rows[at + parent] = depth === 0 ? 0 : this.current[depth - 1]!
+    this.rows[at + nameStart] = name
+    this.rows[at + valueStart] = value
+    this.current[depth] = this.rowCount++
   }
 
-  private load(text: JsonText): void {
-    if (typeof text !== "string") this.text = text
-    else if (3 * text.length > this.scratch.length) this.text = encoder.encode(text)
-    else this.text = this.scratch
-    this.end = this.text === this.scratch ? encoder.encodeInto(String(text), this.scratch).written : this.text.length
-    this.at = 0
-    this.aheadTo = 0
-    this.length = 0
-    this.reserve(0)
+  /** The position of a member's value, after its name and the colon. */
+  private afterName(text: Uint8Array, from: number, depth: number): number {
+    let at = text[from] === quote ? this.afterString(text, from) : invalid
+    if (at === invalid) return invalid
+    at = afterBlanks(text, at)
+    if (text[at] !== colon) return invalid
+    at = afterBlanks(text, at + 1)
+    if (this.isNamed(depth)) this.addRow(depth, from, at)
+    return at
   }
 
-  /** Makes room for that many bytes besides the rest of the text. */
-  private reserve(bytes: number): void {
-    const left = this.end - this.at
-    if (this.length + bytes + left <= this.written.length) return
-    // At most, a byte becomes six. The system provides memory when it is first written to.
-    const larger = new Uint8Array(this.length + bytes + (this.length === 0 ? 2 * left : 6 * left))
-    larger.set(this.written.subarray(0, this.length))
-    this.written = larger
-    this.writtenWords = new DataView(larger.buffer)
-  }
-
-  /** The next byte that is not blank; -1 at the end. */
-  private peek(): number {
-    const { end, text } = this
-    while (this.at < end) {
-      const byte = text[this.at] ?? 0
-      if (isBlank[byte] === 0) return byte
-      this.at++
-    }
-    return -1
-  }
-
-  /** Copies the next byte. */
-  private copy(byte: number): void {
-    this.written[this.length++] = byte
-    this.at++
-  }
-
-  /** Reads a value with all that is in it. Not recursive: the stack would end earlier. */
-  private readValue(): void {
-    const { members, open } = this
-    for (this.parts = 1; ; this.parts++) {
-      const byte = this.peek()
-      if (byte === openBrace || byte === openBracket) {
-        if (open.count === maxDepth) throw tooDeep
-        this.copy(byte)
-        const closing = byte + 2
-        if (this.peek() !== closing) {
-          open.add(byte === openBrace ? 1 : 0, members.count, 0, 0)
-          if (byte === openBrace) this.readName()
-          continue
-        }
-        this.copy(closing)
-      } else if (byte === quote) this.readString()
-      else if (byte === minus || isDigit[byte] === 1) this.readNumber()
-      else this.readWord(byte)
-      if (!this.readEnds()) return
-    }
-  }
-
-  /** Reads what follows a value, up to the next one. Returns whether there is one. */
-  private readEnds(): boolean {
-    const { members, open } = this
-    for (; open.count > 0; open.count--) {
-      const within = open.count - 1
-      const hasNames = open.get(within, isObject) === 1
-      if (hasNames) {
-        const member = open.get(within, currentMember)
-        members.set(member, end, this.length)
-        members.set(member, next, members.count)
-      }
-      const byte = this.peek()
-      if (byte === comma) {
-        this.copy(byte)
-        if (hasNames) this.readName()
-        return true
-      }
-      if (byte !== (hasNames ? closeBrace : closeBracket)) throw notJson
-      if (hasNames && open.count > this.namedLevels) this.sort(open.get(within, firstMember), open.get(within, kindOf))
-      this.copy(byte)
-    }
-    return false
-  }
-
-  private readName(): void {
-    if (this.peek() !== quote) throw notJson
-    const { length, open } = this
-    const within = open.count - 1
-    open.set(within, currentMember, this.members.add(length, 0, this.objects.count, 0))
-    this.readString()
-    const mark = this.length - length + (this.written[this.length - 2] ?? 0)
-    open.set(within, kindOf, (37 * open.get(within, kindOf) + mark) & 255)
-    if (this.peek() !== colon) throw notJson
-    this.copy(colon)
-  }
-
-  private readString(): void {
-    const { end, text } = this
-    this.copy(quote)
-    for (;;) {
-      const { written } = this
-      let { at, length } = this
-      let byte = 0
-      for (; at < end; at++) {
-        byte = text[at] ?? 0
-        if (isPlain[byte] === 1) written[length++] = byte
-        else if (byte === backslash && isKept[text[at + 1] ?? 0] === 1) {
-          written[length] = byte
-          written[length + 1] = text[at + 1] ?? 0
-          length += 2
-          at++
-        } else if (isForbidden[byte] === 1 && length + 6 + end - at <= written.length) {
-          written[length] = backslash
-          written[length + 1] = letterU
-          written[length + 2] = zero
-          written[length + 3] = zero
-          written[length + 4] = zero + (byte >> 4)
-          written[length + 5] = hexCodes[byte & 15] ?? 0
-          length += 6
-        } else break
-      }
-      this.at = at
-      this.length = length
-      if (at >= end || byte < 0x20) throw notJson
-      if (byte === quote) {
-        this.copy(byte)
-        return
-      }
-      if (byte === backslash) this.readEscape()
-      else if (byte !== 0xe2) {
-        this.at++
-        this.write(byte)
-      } else if (text[at + 1] === 0x80 && ((text[at + 2] ?? 0) & 0xfe) === 0xa8) {
-        this.at += 3
-        this.write(0x2028 + ((text[at + 2] ?? 0) & 1))
-      } else this.copy(byte)
-    }
-  }
-
-  /** Reads an escaped character, or the two of a pair. */
-  private readEscape(): void {
-    const { text } = this
-    const letter = text[this.at + 1] ?? 0
-    this.at += 2
-    if (letter !== letterU) {
-      const code = unescaped.get(letter)
-      if (code === undefined || this.at > this.end) throw notJson
-      this.write(code)
-      return
-    }
-    const code = this.readHex()
-    if (code >> 11 !== 0x1b) {
-      this.write(code)
-      return
-    }
-    if (code < 0xdc00 && text[this.at] === backslash && text[this.at + 1] === letterU) {
-      const at = this.at
-      this.at += 2
-      const second = this.readHex()
-      if (second >> 10 === 0x37) {
-        this.write(0x10000 + ((code & 0x3ff) << 10) + (second & 0x3ff))
-        return
-      }
-      this.at = at
-    }
-    this.write(0xfffd)
-  }
-
-  private readHex(): number {
-    let code = 0
-    for (let i = 0; i < 4; i++) {
-      const digit = hexDigits.indexOf(String.fromCharCode(this.at < this.end ? (this.text[this.at++] ?? 0) : 0))
-      if (digit === -1) throw notJson
-      code = 16 * code + (digit < 16 ? digit : digit - 6)
-    }
-    return code
-  }
-
-  /** Writes a character of a string as Go does. */
-  private write(code: number): void {
-    const bytes = escapes.get(code)
-    if (bytes !== undefined) {
-      this.append(bytes)
-      return
-    }
-    this.reserve(4)
-    const { written } = this
-    if (code < 0x80) written[this.length++] = code
-    else {
-      if (code < 0x800) written[this.length++] = 0xc0 | (code >> 6)
+  private afterString(text: Uint8Array, from: number): number {
+    const { length } = text
+    for (let at = from + 1; at < length; ) {
+      const byte = text[at]!
+      if (byte === quote) return at + 1
+      if (byte >= space && byte !== backslash) at++
       else {
-        if (code < 0x10000) written[this.length++] = 0xe0 | (code >> 12)
-        else {
-          written[this.length++] = 0xf0 | (code >> 18)
-          written[this.length++] = 0x80 | ((code >> 12) & 0x3f)
-        }
-        written[this.length++] = 0x80 | ((code >> 6) & 0x3f)
-      }
-      written[this.length++] = 0x80 | (code & 0x3f)
-    }
-  }
-
-  private append(bytes: Uint8Array): void {
-    this.reserve(bytes.length)
-    const { written } = this
-    for (let i = 0; i < bytes.length; i++) written[this.length++] = bytes[i] ?? 0
-  }
-
-  private readNumber(): void {
-    const { text } = this
-    const from = this.at
-    if (text[from] === minus) this.at++
-    const digits = this.at
-    if (text[digits] === zero) this.at++
-    else this.readDigits()
-    let isShort = true
-    let places = 0
-    if (this.byte() === point) {
-      const fraction = ++this.at
-      this.readDigits()
-      places = this.at - fraction
-      isShort = text[this.at - 1] !== zero && !startsWith(text, digits, tiny)
-    }
-    const to = this.at
-    if ((this.byte() | 0x20) === letterE) {
-      const hasOneDigit = text[digits] !== zero && (to === digits + 1 || text[digits + 1] === point)
-      const exponent = this.readExponent()
-      isShort &&= hasOneDigit && exponent <= -7
-      places -= exponent
-    }
-    if (isShort && isShortest(text, digits, to, places)) {
-      this.copyFrom(from)
-      return
-    }
-    const number = Number.parseFloat(this.characters(from, this.at))
-    const shortest = Object.is(number, -0) ? "-0" : Number.isFinite(number) ? String(number) : "null"
-    this.reserve(shortest.length)
-    const { length, written } = this
-    for (let i = 0; i < shortest.length; i++) written[length + i] = shortest.charCodeAt(i)
-    this.length = length + shortest.length
-  }
-
-  /** Returns the exponent if it is below 0 and written as Go does, otherwise 0. */
-  private readExponent(): number {
-    const { at, text } = this
-    this.at++
-    if (this.byte() === minus || this.byte() === plus) this.at++
-    this.readDigits()
-    if (text[at] !== letterE || text[at + 1] !== minus || text[at + 2] === zero) return 0
-    let exponent = 0
-    for (let i = at + 2; i < this.at; i++) exponent = 10 * exponent - ((text[i] ?? 0) - zero)
-    return exponent
-  }
-
-  /** Copies the text from there to the current place. */
-  private copyFrom(from: number): void {
-    const { at, text, written } = this
-    let { length } = this
-    for (let i = from; i < at; i++) written[length++] = text[i] ?? 0
-    this.length = length
-  }
-
-  /** Part of the text, of which some is read ahead: reading each number by itself would take several times as long. */
-  private characters(from: number, to: number): string {
-    if (to > this.aheadTo || from < this.aheadFrom) {
-      this.ahead = decoder.decode(this.text.subarray(from, Math.min(this.end, Math.max(to, from + readAhead))))
-      this.aheadFrom = from
-      // Up to there, each character is at its byte's place.
-      const other = this.ahead.search(notAscii)
-      this.aheadTo = from + (other === -1 ? this.ahead.length : other)
-    }
-    return this.ahead.slice(from - this.aheadFrom, to - this.aheadFrom)
-  }
-
-  private readDigits(): void {
-    const { end, text } = this
-    let { at } = this
-    while (at < end && isDigit[text[at] ?? 0] === 1) at++
-    if (at === this.at) throw notJson
-    this.at = at
-  }
-
-  /** The next byte; 0 at the end. */
-  private byte(): number {
-    return this.at < this.end ? (this.text[this.at] ?? 0) : 0
-  }
-
-  private readWord(first: number): void {
-    const word = words.get(first)
-    if (word === undefined || this.at + word.length > this.end || !startsWith(this.text, this.at, word)) throw notJson
-    this.at += word.length
-    this.append(word)
-  }
-
-  /** Sorts the members of an object from `first` on, and forgets them where they came in that order. */
-  private sort(first: number, kind: number): void {
-    const { members, objects, sorted } = this
-    let row = first + 1
-    while (row < members.count && this.compare(row - 1, row) < 0) row++
-    if (row < members.count) {
-      const order = this.inOrder(first, members.count - first, kind)
-      objects.add(members.get(first, start), this.length, members.get(first, objectsBefore), sorted.count)
-      for (const index of order) {
-        const row = first + index
-        const upTo = row + 1 < members.count ? members.get(row + 1, objectsBefore) : objects.count - 1
-        sorted.add(members.get(row, start), members.get(row, end), members.get(row, objectsBefore), upTo)
+        at = this.afterEscape(text, at)
+        if (at === invalid) break
       }
     }
-    members.count = first
+    return invalid
   }
 
-  /** The members from `first` on by their names, counted from there. Of several with one name, the last one counts. */
-  private inOrder(first: number, count: number, kind: number): ReadonlyArray<number> {
-    const known = this.orders.get(kind)
-    if (known?.length === count && this.ascends(first, known)) return known
-    const compare = (one = 0, other = 0) => this.compare(first + one, first + other)
-    const order: Array<number> = []
-    for (let index = 0; index < count; index++) {
-      let at = index
-      for (; count <= fewMembers && at > 0 && compare(order[at - 1], index) > 0; at--) order[at] = order[at - 1] ?? 0
-      order[at] = index
+  /** The position after an escaped character, or after the two of a surrogate pair. */
+  private afterEscape(text: Uint8Array, at: number): number {
+    if (text[at] === backslash && isEscape[text[at + 1] ?? 0] === 1) return at + 2
+    const code = codeUnitAt(text, at)
+    if (code < 0) return invalid
+    if (code < 0xd800 || code > 0xdfff) return at + 6
+    const second = codeUnitAt(text, at + 6)
+    if (code < 0xdc00 && second >= 0xdc00 && second <= 0xdfff) return at + 12
+    this.replace(at, at + 6, replacementCharacter)
+    return at + 6
+  }
+
+  private afterLiteral(text: Uint8Array, at: number): number {
+    const first = text[at]
+    if (first === trueWord[0]) return afterWord(text, at, trueWord)
+    if (first === falseWord[0]) return afterWord(text, at, falseWord)
+    return first === nullWord[0] ? afterWord(text, at, nullWord) : this.afterNumber(text, at)
+  }
+
+  private afterNumber(text: Uint8Array, from: number): number {
+    let at = text[from] === minus ? from + 1 : from
+    at = text[at] === zero ? at + 1 : afterDigits(text, at)
+    if (at !== invalid && text[at] === point) at = afterDigits(text, at + 1)
+    if (at === invalid) return invalid
+    let mayOverflow = at - from > safeDigits
+    if (((text[at] ?? 0) | 0x20) === letterE) {
+      const sign = text[at + 1]
+      at = afterDigits(text, sign === plus || sign === minus ? at + 2 : at + 1)
+      if (at === invalid) return invalid
+      mayOverflow ||= sign !== minus
     }
-    if (count > fewMembers) order.sort(compare)
-    if (count <= manyMembers) this.orders.set(kind, order)
-    if (this.ascends(first, order)) return order
-    return order.filter((index, at) => at + 1 === count || compare(index, order[at + 1]) !== 0)
+    if (mayOverflow && !Number.isFinite(Number(decoder.decode(text.subarray(from, at)))))
+      this.replace(from, at, nullWord)
+    return at
   }
 
-  private ascends(first: number, order: ReadonlyArray<number>): boolean {
-    let at = 1
-    while (at < order.length && this.compare(first + (order[at - 1] ?? 0), first + (order[at] ?? 0)) < 0) at++
-    return at === order.length
+  /** Overwrites part of the text. Blanks fill the rest of that part, so that all positions stay as they are. */
+  private replace(from: number, to: number, bytes: Uint8Array): void {
+    if (this.isBorrowed) this.text = this.text.slice()
+    this.isBorrowed = false
+    this.text.fill(space, from, to).set(bytes, from)
   }
-
-  /** Compares the names of two members by their characters. */
-  private compare(one: number, other: number): number {
-    const { members, written } = this
-    let a = members.get(one, start) + 1
-    let b = members.get(other, start) + 1
-    for (;;) {
-      const byte = written[a] ?? 0
-      const otherByte = written[b] ?? 0
-      if (byte !== otherByte) {
-        if (byte === backslash || otherByte === backslash) break
-        // The order of UTF-8 is that of the characters. A quote is the end.
-        return byte === quote ? -1 : otherByte === quote ? 1 : byte - otherByte
-      }
-      if (byte === quote) return 0
-      if (byte === backslash) {
-        if (written[a + 1] !== written[b + 1]) break
-        a++
-        b++
-      }
-      a++
-      b++
-    }
-    return characterAt(written, a) - characterAt(written, b)
-  }
-
-  /** Part of the document, in which the objects from `before` to `upTo` get their members in order. */
-  private arrange(from: number, to: number, before: number, upTo: number): Uint8Array {
-    const { objects, open, sorted, written } = this
-    if (before === upTo) return written.subarray(from, to)
-    if (this.arranged.length < to - from) {
-      this.arranged = new Uint8Array(2 * (to - from))
-      this.arrangedWords = new DataView(this.arranged.buffer)
-    }
-    const { arranged, arrangedWords, writtenWords } = this
-    let at = arranged.length
-    // From its end to its beginning: there, an object comes before those in it.
-    for (;;) {
-      const object = upTo - 1
-      const cut = upTo > before ? objects.get(object, end) : from
-      at -= to - cut
-      if (to - cut > longPiece) arranged.set(written.subarray(cut, to), at)
-      else {
-        let i = cut
-        for (; i + 4 <= to; i += 4) arrangedWords.setInt32(at + i - cut, writtenWords.getInt32(i, true), true)
-        for (; i < to; i++) arranged[at + i - cut] = written[i] ?? 0
-      }
-      if (upTo > before) open.add(from, before, object, this.afterSorted(object))
-      const around = open.count - 1
-      if (around < 0) return arranged.subarray(at)
-      const current = open.get(around, 2)
-      const member = open.get(around, 3) - 1
-      if (member < objects.get(current, firstSorted)) {
-        open.count--
-        from = open.get(around, 0)
-        to = objects.get(current, start)
-        before = open.get(around, 1)
-        upTo = objects.get(current, objectsBefore)
-      } else {
-        if (member + 1 < this.afterSorted(current)) arranged[--at] = comma
-        open.set(around, 3, member)
-        from = sorted.get(member, start)
-        to = sorted.get(member, end)
-        before = sorted.get(member, objectsBefore)
-        upTo = sorted.get(member, objectsUpTo)
-      }
-    }
-  }
-
-  private afterSorted(object: number): number {
-    return object + 1 < this.objects.count ? this.objects.get(object + 1, firstSorted) : this.sorted.count
-  }
-
-  /** The start of a member's value. */
-  private valueStart(place: Place): number {
-    const { written } = this
-    let at = this.members.get(place, start)
-    if (place === 0) return at
-    for (at++; written[at] !== quote; at++) if (written[at] === backslash) at++
-    return at + 2
-  }
-}
-
-const startsWith = (bytes: Uint8Array, at: number, expected: Uint8Array): boolean => {
-  for (let i = 0; i < expected.length; i++) if (bytes[at + i] !== expected[i]) return false
-  return true
-}
-
-/** The character of a written string at that place; -1 at its end. */
-const characterAt = (bytes: Uint8Array, at: number): number => {
-  const [first = 0, second = 0, third = 0, fourth = 0] = bytes.subarray(at, at + 4)
-  if (first === quote) return -1
-  if (first === backslash) {
-    return second === letterU
-      ? Number.parseInt(decoder.decode(bytes.subarray(at + 2, at + 6)), 16)
-      : (unescaped.get(second) ?? 0)
-  }
-  if (first < 0xc0) return first
-  if (first < 0xe0) return ((first & 0x1f) << 6) | (second & 0x3f)
-  if (first < 0xf0) return ((first & 0x0f) << 12) | ((second & 0x3f) << 6) | (third & 0x3f)
-  return ((first & 0x07) << 18) | ((second & 0x3f) << 12) | ((third & 0x3f) << 6) | (fourth & 0x3f)
 }

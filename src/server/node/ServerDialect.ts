@@ -1,11 +1,12 @@
 /**
- * The server side of the three dialects: how a node reads request bodies and writes its replies, byte for byte like the
- * Go servers. `ServerDialectV1` and `ServerDialectGobj` implement it.
+ * The server side of the three dialects: how a node reads request bodies and writes its replies. They are those of the
+ * Go servers byte for byte, except that values keep their spelling. `ServerDialectV1` and `ServerDialectGobj` implement it.
  */
 
 import type { Dialect } from "../../model/Dialect.js"
 import { stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
+import { goJson } from "./GoJson.js"
 import { JsonDocument, nameOf } from "./JsonDocument.js"
 
 /**
@@ -125,7 +126,7 @@ export const ok = (body: string): NodeReply => ({ status: 200, contentType: json
 export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "null", ttl: 0, problem })
 
 /** The body of the request that is being answered, whose members are read by name, and theirs. */
-export const document = new JsonDocument(2)
+export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
 export const names: Readonly<Record<"absent" | "fence" | "gobj" | "key" | "replaces" | "ttl" | "value", Uint8Array>> = {
@@ -150,6 +151,13 @@ export const textOf = (of: number, name: Uint8Array): string | undefined => {
   const text = document.simple(document.member(of, name))
   return typeof text === "string" ? text : undefined
 }
+
+/** A value as a node stores it: as it came, unless the node imitates the published servers, which write it anew. */
+export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
+  emulateQuirks ? goJson(stringOf(document.json(place))) : document.json(place)
+
+/** The text that a node would store of this value. It is valid until the next request is read. */
+export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** The members that only clients of this package send. */
 export const ownMembers = (): Pick<NodeRequest, "absent" | "fence"> => ({

@@ -16,13 +16,14 @@ import {
   type ServerDialect,
   textOf,
   ttlOf,
-  unreadable
+  unreadable,
+  valueAt
 } from "./ServerDialect.js"
 
 /** A request for a key as clients send it. Its key has nothing that JSON escapes. */
 const usual = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
 
-const decodeGobj = (dialect: "v2" | "raft") => {
+const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {
   const ttlProblem =
     dialect === "v2" ? '"TTL" is not a whole number of seconds' : '"TTL" is not a string of a whole number of seconds'
   return (body: JsonText, needsValue: boolean): NodeRequest => {
@@ -42,7 +43,7 @@ const decodeGobj = (dialect: "v2" | "raft") => {
     const ttl = ttlOf(gobj, dialect)
     return {
       ...request,
-      value: value === 0 ? "null" : document.json(value),
+      value: value === 0 ? "null" : valueAt(value, emulateQuirks),
       ttl: ttl ?? 0,
       problem: keyProblem ?? (value === 0 ? '"Value" is missing' : ttl === undefined ? ttlProblem : undefined)
     }
@@ -73,7 +74,7 @@ export const makeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean): Server
       getSysMetrics: "systemMetrics",
       ...(dialect === "v2" ? { getAppMetrics: "applicationMetrics" } : { getLeader: "getLeader" })
     }),
-    decode: decodeGobj(dialect),
+    decode: decodeGobj(dialect, emulateQuirks),
     validate: ({ problem }) =>
       emulateQuirks || problem === undefined ? undefined : message(0, problem, "INVALID_REQUEST_ERR"),
     errorDocument: (_, body) => error(body),

@@ -18,13 +18,14 @@ import {
   textOf,
   textType,
   ttlOf,
-  unreadable
+  unreadable,
+  valueAt
 } from "./ServerDialect.js"
 
 /** A request without a value has this one. */
 const noValue = '""'
 
-const decodeV1 = (body: JsonText, needsValue: boolean): NodeRequest => {
+const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): NodeRequest => {
   const unreadableBody = problemOf(body) ?? (document.isObject(0) ? undefined : "the request body is not a JSON object")
   if (unreadableBody !== undefined) return { ...unreadable(unreadableBody), value: noValue }
   const key = textOf(0, names.key) ?? ""
@@ -43,7 +44,7 @@ const decodeV1 = (body: JsonText, needsValue: boolean): NodeRequest => {
             : undefined
   return {
     key,
-    value: hasValue ? document.json(value) : noValue,
+    value: hasValue ? valueAt(value, emulateQuirks) : noValue,
     ttl: ttl ?? 0,
     problem,
     ...ownMembers()
@@ -60,7 +61,7 @@ export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
   const error = goErrorDocument("v1")
   return {
     commands: commandsWith({ getSnitchMetrics: "systemMetrics", getWatchdogMetrics: "applicationMetrics" }),
-    decode: decodeV1,
+    decode: (body, needsValue) => decodeV1(body, needsValue, emulateQuirks),
     validate: (request, needsValue) =>
       !emulateQuirks
         ? request.problem === undefined
