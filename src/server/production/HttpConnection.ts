@@ -8,6 +8,7 @@ import { holdTime, type RecentWrites } from "../node/RecentWrites.js"
 import { type Answer, FoundReply, ok } from "../node/ServerDialect.js"
 import type { Gathered } from "./Gathered.js"
 import { bodyOf } from "./ReplyWriter.js"
+import type { Turns } from "./Turns.js"
 import type { Unread } from "./Unread.js"
 
 /** The maximum size in bytes of replies that a client has not read yet; beyond it, its next request waits. */
@@ -26,6 +27,7 @@ export interface HttpContext {
   /** Holds requests for `writes`. Default: none is held. */
   readonly writes?: RecentWrites | undefined
   readonly unread: Unread
+  readonly turns: Turns
 }
 
 interface Waiting {
@@ -33,6 +35,8 @@ interface Waiting {
   readonly command: string
   readonly body: Gathered
   wasHeld?: boolean
+  /** A long request waits once for its turn. */
+  turn?: "awaited" | "come"
 }
 
 const textOf = (bytes: Buffer): JsonText => (isUtf8(bytes) ? bytes : bytes.toString())
@@ -128,7 +132,7 @@ export class HttpConnection {
   private readonly next = (): void => {
     const { handle, unread } = this.context
     for (let [first] = this.waiting; first !== undefined; [first] = this.waiting) {
-      if (this.socket.destroyed || this.unreadBytes >= maxUnread || this.holds(first)) return
+      if (this.socket.destroyed || this.unreadBytes >= maxUnread || this.holds(first) || this.awaitsTurn(first)) return
       // Near caches must not wait for others. Their replies are short, and one at a time.
       if (!unread.hasRoomFor(1) && (first.command !== "writes" || this.unreadBytes > 0)) {
         unread.wait(1, this.next)
@@ -152,6 +156,19 @@ export class HttpConnection {
   private done(response: ServerResponse, answer: Answer): number {
     if (this.pending-- === maxPending) this.socket.resume()
     return this.send(response, answer)
+  }
+
+  /** Whether the request is long, and gives way to those of other connections first. */
+  private awaitsTurn(request: Waiting): boolean {
+    const { turns } = this.context
+    if (request.turn === undefined && turns.shouldWait(request.body.length)) {
+      request.turn = "awaited"
+      turns.wait(() => {
+        request.turn = "come"
+        this.next()
+      })
+    }
+    return request.turn === "awaited"
   }
 
   /** Whether the request waits until there is something to tell. */

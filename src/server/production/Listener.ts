@@ -18,6 +18,7 @@ import { Pipeline, type PipelineContext } from "./Pipeline.js"
 import { pageSize } from "./ReplyWriter.js"
 import { RequestHeads } from "./RequestHead.js"
 import { maxBodyBytes, type Pages, type RequestListenerOptions, requestListener } from "./RequestListener.js"
+import { Turns } from "./Turns.js"
 import { Unread } from "./Unread.js"
 
 /** The certificates of a server, each in PEM. */
@@ -105,7 +106,10 @@ export const probing = { keepAlive: true, keepAliveInitialDelay: 30_000 } as con
 /** The server that answers unusual requests. */
 const makeFallback = (
   { access, answer, limits = noLimits, pages, writes }: ListenerOptions,
-  shared: Pick<RequestListenerOptions, "onAccess" | "onConnection" | "onNoAccess" | "reset" | "unfinished" | "unread">
+  shared: Pick<
+    RequestListenerOptions,
+    "onAccess" | "onConnection" | "onNoAccess" | "reset" | "turns" | "unfinished" | "unread"
+  >
 ): http.Server => {
   const handle = (command: string, body: JsonText) =>
     typeof answer === "function" ? answer(command, body) : answer.later(command, stringOf(body))
@@ -223,7 +227,9 @@ class Port {
     this.isEncrypted = tls !== undefined
     this.unfinished = new Unfinished(limits.unfinishedBytes)
     this.unread = new Unread(limits.unfinishedBytes)
+    const turns = new Turns(this.unfinished)
     this.fallback = makeFallback(options, {
+      turns,
       unfinished: this.unfinished,
       unread: this.unread,
       // Under TLS, the socket of a request cannot reset the connection: the one below it can.
@@ -242,6 +248,7 @@ class Port {
       this.context = {
         heads,
         echoes,
+        turns,
         unfinished: this.unfinished,
         unread: this.unread,
         answer,

@@ -13,6 +13,7 @@ import { Gathered, type Unfinished } from "./Gathered.js"
 import { bodyOf, pageSize, ReplyWriter } from "./ReplyWriter.js"
 import { maxHeadLength, type RequestHead, type RequestHeads } from "./RequestHead.js"
 import { noRoom } from "./RequestListener.js"
+import type { Turns } from "./Turns.js"
 import type { Unread } from "./Unread.js"
 
 /** What the connections of a listener share. */
@@ -21,6 +22,7 @@ export interface PipelineContext {
   readonly echoes: boolean
   readonly unfinished: Unfinished
   readonly unread: Unread
+  readonly turns: Turns
   readonly answer: (command: string, body: JsonText) => Answer
   /** Continues a connection with `node:http`. The unread bytes are in the socket again. */
   readonly handOver: (socket: Socket, pipeline: Pipeline) => void
@@ -67,7 +69,7 @@ export class Pipeline {
   private refused = 0
   /** How often {@link checkTime} found the same request unfinished. */
   private checks = 0
-  /** Whether the client must read before its next requests are answered. They are in the socket. */
+  /** Whether its next requests wait, for the client to read or for their turn. They are in the socket. */
   private isHeldBack = false
   /** What ends the connection once the requests that were read have their replies. */
   private ending: "client" | "server" | undefined
@@ -128,12 +130,15 @@ export class Pipeline {
       const missing = needed - gathered.length
       gathered.add(bytes.subarray(0, missing), needed)
       if (bytes.length < missing) this.checkRoom(needed)
-      else if (this.answerGathered()) this.read(bytes.subarray(missing))
+      else if (this.context.turns.shouldWait(needed)) {
+        this.holdBack(bytes.subarray(missing))
+        this.context.turns.wait(this.resume)
+      } else if (this.answerGathered()) this.read(bytes.subarray(missing))
       else this.holdBack(bytes.subarray(missing))
     }
   }
 
-  /** Goes on after the client has read, or when there is room for its next reply. */
+  /** Goes on after the client has read, when there is room for its next reply, or when its long request has its turn. */
   private readonly resume = (): void => {
     if (!this.isHeldBack || this.socket.destroyed) return
     const { context, gathered, head, replies, socket } = this

@@ -8,6 +8,7 @@ import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
 import { maxHeadLength } from "./RequestHead.js"
+import { Turns } from "./Turns.js"
 import { Unread } from "./Unread.js"
 
 /** A request with a larger body resets the connection without being read, as on real servers. */
@@ -20,7 +21,7 @@ const requestBytes = 4096
 const fewRequests = 4
 
 /** How requests are answered. */
-export interface RequestListenerOptions extends Omit<HttpContext, "unread"> {
+export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unread"> {
   /** Told of each connection at its first request. */
   readonly onConnection?: ((socket: Socket, connection: HttpConnection) => void) | undefined
   /** Breaks a connection without an answer. */
@@ -37,6 +38,8 @@ export interface RequestListenerOptions extends Omit<HttpContext, "unread"> {
   readonly unfinished?: Unfinished | undefined
   /** Default: without a limit. */
   readonly unread?: Unread | undefined
+  /** Default: its own. */
+  readonly turns?: Turns | undefined
 }
 
 /** What a node tells those who operate it. */
@@ -76,6 +79,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
   const { handle, reset, writes } = options
   const unfinished = options.unfinished ?? new Unfinished(Infinity)
   const unread = options.unread ?? new Unread(Infinity)
+  const turns = options.turns ?? new Turns(unfinished)
   const connections = new WeakMap<Socket, HttpConnection>()
   // Apart, so that strangers cannot take the room of clients.
   const admitsClient = admission(unfinished.limit / requestBytes)
@@ -86,7 +90,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     if (headers.contentLength > maxBodyBytes) return reset(socket)
     let connection = connections.get(socket)
     if (connection === undefined) {
-      connection = new HttpConnection(socket, { handle, unread, writes })
+      connection = new HttpConnection(socket, { handle, turns, unread, writes })
       options.onConnection?.(socket, connection)
       connections.set(socket, connection)
     }
