@@ -16,7 +16,13 @@ export interface NodeEntry {
 
 /** A change of the entries. */
 export type Write =
-  | { readonly _tag: "Put" | "Add"; readonly key: string; readonly entry: NodeEntry }
+  | {
+      readonly _tag: "Put" | "Add"
+      readonly key: string
+      readonly entry: NodeEntry
+      /** Whether a program has loaded the value after a miss, and so can load it again. */
+      readonly isLoaded?: boolean
+    }
   | { readonly _tag: "Delete"; readonly key: string }
   | { readonly _tag: "Flush" }
 
@@ -39,13 +45,19 @@ export interface Keyspace {
   readonly replace: (entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>) => void
 }
 
-/** The limits of a node's entries. Exceeding one of them evicts the least recently used. */
+/** The limits of a node's entries. Exceeding one of them evicts entries. */
 export interface Limits {
   /** The maximum number of entries. */
   readonly keyspaceSize: number
   /** The maximum size in bytes, as {@link bytesOf} counts it. */
   readonly maxMemory: number
 }
+
+/** The keys of tag versions, generations, locks and the counts of rate limits. */
+const stateKey = /^\u0001(?:tag|prefix|lock|RateLimiter|\w+-generation):/
+
+/** Whether a key holds state of this package's own, which no loader can bring back, even if it came with a fence. */
+export const isState = (key: string): boolean => key.charCodeAt(0) === 1 && stateKey.test(key)
 
 /** The size of the objects that hold an entry. */
 const overhead = 128

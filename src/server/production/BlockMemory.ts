@@ -1,7 +1,9 @@
 /**
  * Memory for records of any size, outside the JavaScript heap. A record is a chain of blocks of one size, so that
- * whatever is released fits whatever comes next, and nothing is ever moved. Chains are reused as they were released:
- * the blocks of most records lie side by side and are copied at once.
+ * whatever is released fits whatever comes next, and nothing is ever moved.
+ *
+ * A record is read fastest if its blocks lie side by side, in one run. So released runs are joined with their free
+ * neighbours, and a record takes about the shortest free run that holds it whole.
  */
 
 import { Buffer } from "node:buffer"
@@ -20,11 +22,27 @@ const segmentBits = 19
 
 const placeMask = 2 ** segmentBits - 1
 
+/** Up to this share of the blocks stays free so that records need not be split. */
+const slack = 1 / 64
+
+/** The words of a free run's first block that link it with the other runs of its size class. */
+const nextRun = 0
+const previousRun = 1
+
+/** Runs of up to 15 blocks have a size class for each length. Beyond that, each doubling has eight classes. */
+const classOf = (length: number): number => {
+  const shift = Math.max(0, 28 - Math.clz32(length))
+  return 8 * shift + (length >>> shift)
+}
+
+/** A search looks at no more runs of a class that holds both shorter and longer ones than it needs. */
+const mostTries = 8
+
 class Segment {
   readonly words: Int32Array
   readonly times: Float64Array
   readonly bytes: Buffer
-  /** The next block of each block's chain. */
+  /** The next block of each block's chain. The first and the last block of a free run have its negative length. */
   readonly next: Int32Array
 
   constructor(blocks: number) {
@@ -40,25 +58,25 @@ class Segment {
 /** Blocks are numbered from 1; 0 is none. */
 export class BlockMemory {
   private segments: Array<Segment> = []
-  /** The released blocks, as one chain. */
-  private released = 0
-  private releasedCount = 0
-  /** The first block that was never used. */
-  private fresh = 1
+  /** The first free run of each size class. No run reaches from one segment into the next. */
+  private readonly runs = new Int32Array(classOf(2 ** segmentBits) + 1)
+  private usedCount = 0
+  /** The highest block that was ever used. */
+  private highest = 0
   /** For records whose blocks do not lie side by side. */
   private joined = Buffer.alloc(0)
 
   /** `capacity` is the number of blocks. */
   constructor(readonly capacity: number) {}
 
-  /** How many blocks are free. */
-  get free(): number {
-    return this.releasedCount + this.capacity - this.fresh + 1
+  /** How many blocks hold records. */
+  get used(): number {
+    return this.usedCount
   }
 
   /** How many bytes have been taken from the system. */
   get taken(): number {
-    return (this.fresh - 1) * blockCost
+    return this.highest * blockCost
   }
 
   /** How many blocks a record of that many bytes takes. */
@@ -66,34 +84,57 @@ export class BlockMemory {
     return Math.max(1, Math.ceil(bytes / blockBytes))
   }
 
+  /** Whether nothing more should be released for a record of that many blocks. */
+  hasRoomFor(count: number): boolean {
+    const { capacity, usedCount } = this
+    const spare = capacity - usedCount - count
+    return spare >= 0 && (spare >= slack * capacity || usedCount === 0 || this.runFor(count) !== 0)
+  }
+
   /** The first block of a new chain. There must be that many free ones. */
   allocate(count: number): number {
     let first = 0
     let last = 0
-    for (let i = 0; i < count; i++) {
-      const block = this.takeBlock()
-      if (last === 0) first = block
-      else this.link(last, block)
-      last = block
+    for (let left = count; left > 0; ) {
+      const run = this.runFor(left) || this.longRun()
+      const length = this.removeRun(run)
+      const taken = Math.min(length, left)
+      if (taken < length) this.addRun(run + taken, length - taken)
+      if (last === 0) first = run
+      else this.link(last, run)
+      last = run + taken - 1
+      const { next } = this.segment(run)
+      for (let block = run; block < last; block++) next[block & placeMask] = block + 1
+      this.link(last, 0)
+      this.highest = Math.max(this.highest, last)
+      left -= taken
     }
+    this.usedCount += count
     return first
   }
 
-  /** Releases a chain of that many blocks. */
-  release(first: number, count: number): void {
-    let last = first
-    for (let i = 1; i < count; i++) last = this.next(last)
-    this.link(last, this.released)
-    this.released = first
-    this.releasedCount += count
+  /** Releases a chain. */
+  release(first: number): void {
+    for (let start = first; start !== 0; ) {
+      const { next } = this.segment(start)
+      let end = start + 1
+      while (next[(end - 1) & placeMask] === end && (end & placeMask) !== 0) end++
+      const following = this.next(end - 1)
+      this.usedCount -= end - start
+      const before = (start & placeMask) === 0 ? 0 : this.next(start - 1)
+      if (before < 0) start -= this.removeRun(start + before)
+      if ((end & placeMask) !== 0 && end <= this.capacity && this.next(end) < 0) end += this.removeRun(end)
+      this.addRun(start, end - start)
+      start = following
+    }
   }
 
   /** Releases everything, and returns the memory to the system. */
   clear(): void {
     this.segments = []
-    this.released = 0
-    this.releasedCount = 0
-    this.fresh = 1
+    this.runs.fill(0)
+    this.usedCount = 0
+    this.highest = 0
   }
 
   /** A number of 32 bits in a block. */
@@ -179,21 +220,56 @@ export class BlockMemory {
     }
   }
 
-  private takeBlock(): number {
-    if (this.released === 0) {
-      const block = this.fresh++
-      if (this.segments.length <= block >>> segmentBits) this.grow()
-      return block
+  /** A short free run that has that many blocks or more; 0 if none is found. */
+  private runFor(count: number): number {
+    const { runs } = this
+    const own = classOf(count)
+    for (let run = runs[own] ?? 0, tries = 0; run !== 0 && tries < mostTries; run = this.word(run, nextRun), tries++) {
+      if (-this.next(run) >= count) return run
     }
-    const block = this.released
-    this.released = this.next(block)
-    this.releasedCount--
-    return block
+    for (let larger = own + 1; larger < runs.length; larger++) if (runs[larger] !== 0) return runs[larger] ?? 0
+    return this.grow() ? this.runFor(count) : 0
   }
 
-  private grow(): void {
-    const blocks = this.capacity + 1 - (this.segments.length << segmentBits)
-    this.segments.push(new Segment(Math.min(2 ** segmentBits, blocks)))
+  /** A free run of the highest size class that has one. */
+  private longRun(): number {
+    const { runs } = this
+    let sizeClass = runs.length - 1
+    while (runs[sizeClass] === 0) sizeClass--
+    return runs[sizeClass] ?? 0
+  }
+
+  private addRun(run: number, length: number): void {
+    const sizeClass = classOf(length)
+    const next = this.runs[sizeClass] ?? 0
+    this.link(run, -length)
+    this.link(run + length - 1, -length)
+    this.setWord(run, previousRun, 0)
+    this.setWord(run, nextRun, next)
+    if (next !== 0) this.setWord(next, previousRun, run)
+    this.runs[sizeClass] = run
+  }
+
+  /** Takes a free run out of its size class, and returns its length. */
+  private removeRun(run: number): number {
+    const length = -this.next(run)
+    const previous = this.word(run, previousRun)
+    const next = this.word(run, nextRun)
+    if (previous === 0) this.runs[classOf(length)] = next
+    else this.setWord(previous, nextRun, next)
+    if (next !== 0) this.setWord(next, previousRun, previous)
+    return length
+  }
+
+  /** Adds a segment as one free run. Returns false if the capacity allows no more. */
+  private grow(): boolean {
+    const start = this.segments.length * 2 ** segmentBits
+    const end = Math.min(start + 2 ** segmentBits, this.capacity + 1)
+    if (end <= start) return false
+    this.segments.push(new Segment(end - start))
+    const first = Math.max(1, start)
+    this.addRun(first, end - first)
+    return true
   }
 
   private next(block: number): number {

@@ -1,9 +1,10 @@
 /**
  * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a
- * fixed memory. The same rules as `Keyspace`: exact expiry, and the least recently used goes first.
+ * fixed memory. Expiry is exact, as in `Keyspace`. When room is needed, expired entries go first, and then those that
+ * `EvictionOrder` chooses.
  *
- * An entry is a chain of blocks: 32 bytes of its links, lengths and times, then the key's UTF-8 and the value's. As on
- * the Go servers, keys that differ only in lone surrogates are one key.
+ * An entry is a chain of blocks: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers, keys that
+ * differ only in lone surrogates are one key.
  */
 
 import { Buffer } from "node:buffer"
@@ -12,24 +13,37 @@ import type { JsonText } from "../../model/Wire.js"
 import { KeyHash } from "../node/KeyHash.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 import { BlockMemory, blockCost } from "./BlockMemory.js"
-
-/** The words of an entry's first block. Blocks are named by their numbers, and 0 is none. */
-const nextInBucket = 0
-const newer = 1
-const older = 2
-const keyLength = 3
-const valueLength = 4
-const usedAt = 5
-/** The expiry, in units of 8 bytes. */
-const expiresAt = 3
-
-const headerBytes = 32
+import { EarliestExpiries } from "./EarliestExpiries.js"
+import {
+  expiresAt,
+  flagBits,
+  headerBytes,
+  keyLengthAndFlags,
+  keyLengthOf,
+  nextInBucket,
+  usedAt,
+  usedAtOf,
+  valueLength
+} from "./EntryHeader.js"
+import { EvictionOrder, type Origin } from "./EvictionOrder.js"
 
 /** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
 const fewEntries = 10_000
 
-/** In seconds, 24 days. */
-const longestAge = 2 ** 21 - 1
+/** The entries of this many buckets are a group of {@link EarliestExpiries}. */
+const groupSize = 16
+
+/** The memory of a bucket: 4 bytes for itself, 2 for a ghost, and 1 for its part of the earliest expiries. */
+const bucketCost = 7
+
+/**
+ * A write gives up its search for expired entries after this many groups that have none. Such groups are those whose
+ * earliest entry was replaced or deleted, and a search through all of them would stall a large node.
+ */
+const mostEmptyGroups = 256
+
+/** The first byte of the keys that this package adds to those of its users. */
+const ownMark = 1
 
 /** An entry as a snapshot holds it. */
 export interface PackedEntry {
@@ -47,18 +61,12 @@ export class OffHeapKeyspace implements Keyspace {
   private readonly memory: BlockMemory
   private buckets: Int32Array
   private readonly mask: number
-  private readonly hash = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
+  private readonly hasher = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
+  private readonly order: EvictionOrder
+  private readonly expiries: EarliestExpiries
   /** How many entries had to go for others. */
   evictions = 0
   onEvict: Keyspace["onEvict"]
-  private newest = 0
-  private oldest = 0
-  private count = 0
-  private sweptBuckets = 0
-  /** No entry expires before that time. */
-  private firstExpiry = Infinity
-  /** The same of the entries that {@link sweep} has seen, or that were stored, since it began its circle. */
-  private firstInCircle = Infinity
   /** The second of the last use, by {@link useOf}. */
   private lastUse = 0
   /** By how many seconds uses are ahead of the clock. */
@@ -66,42 +74,46 @@ export class OffHeapKeyspace implements Keyspace {
   /** The key of the current operation in its first `keySize` bytes, and room for a short value. */
   private scratch = Buffer.allocUnsafeSlow(1024)
   private keySize = 0
-  private bucket = 0
+  /** The hash of that key. */
+  private hash = 0
 
   constructor(private readonly limits: Limits) {
-    // Two bytes of each block are for its share of the buckets.
-    this.memory = new BlockMemory(Math.max(1, Math.floor(limits.maxMemory / (blockCost + 2))))
-    const buckets = 2 ** Math.max(0, Math.floor(Math.log2(this.memory.capacity / 2)))
+    // There is a bucket for every two to four blocks.
+    const buckets = Math.max(groupSize, 2 ** Math.floor(Math.log2(limits.maxMemory / blockCost / 2)))
+    this.memory = new BlockMemory(Math.max(1, Math.floor((limits.maxMemory - buckets * bucketCost) / blockCost)))
     this.buckets = new Int32Array(buckets)
     this.mask = buckets - 1
+    this.order = new EvictionOrder(this.memory, buckets)
+    this.expiries = new EarliestExpiries(buckets / groupSize)
   }
 
   /** How many entries there are, expired ones that were not swept yet included. */
   get length(): number {
-    return this.count
+    return this.order.length
   }
 
   /** How many bytes of memory have been used so far. */
   get taken(): number {
-    return this.memory.taken + this.buckets.length * 4
+    return this.memory.taken + this.buckets.length * bucketCost
   }
 
   use(key: string, now: number): NodeEntry | undefined {
     const entry = this.lookup(key, now)
     if (entry === 0) return undefined
-    this.touch(entry, now)
+    this.memory.setWord(entry, usedAt, this.useOf(now))
+    this.order.use(entry)
     return this.entryOf(entry)
   }
 
   apply(write: Write, now: number): boolean {
     switch (write._tag) {
       case "Put":
-        return this.put(write.key, write.entry, now)
+        return this.put(write.key, write.entry, now, write.isLoaded)
       case "Add":
-        return this.lookup(write.key, now) === 0 && this.put(write.key, write.entry, now)
+        return this.lookup(write.key, now) === 0 && this.put(write.key, write.entry, now, write.isLoaded)
       case "Delete": {
         const entry = this.lookup(write.key, now)
-        if (entry !== 0) this.drop(entry, this.bucket)
+        if (entry !== 0) this.end(entry, this.hash)
         return entry !== 0
       }
       case "Flush":
@@ -112,7 +124,7 @@ export class OffHeapKeyspace implements Keyspace {
 
   list(now: number): ReadonlyArray<readonly [key: string, entry: NodeEntry]> {
     const entries: Array<readonly [string, NodeEntry]> = []
-    for (let entry = this.oldest; entry !== 0; entry = this.memory.word(entry, newer)) {
+    for (const entry of this.order) {
       if (this.memory.time(entry, expiresAt) <= now) continue
       const { expiresAt: expiry, value } = this.entryOf(entry)
       entries.push([String(this.keyOf(entry)), { value: Uint8Array.from(Buffer.from(value)), expiresAt: expiry }])
@@ -122,8 +134,8 @@ export class OffHeapKeyspace implements Keyspace {
 
   /** Exact for few entries. With many, expired ones count until {@link sweep} has passed. */
   size(now: number): number {
-    if (now >= this.firstExpiry && this.count <= fewEntries) this.dropExpired(now)
-    return this.count
+    if (this.length <= fewEntries) this.sweep(now, Infinity)
+    return this.length
   }
 
   replace(entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>): void {
@@ -131,24 +143,10 @@ export class OffHeapKeyspace implements Keyspace {
     for (const [key, entry] of entries) this.put(key, entry, 0)
   }
 
-  /** Drops what has expired in the next buckets, in a circle. Returns whether there may be more to drop. */
+  /** Drops what has expired in up to that many buckets, the earliest first. Returns whether there may be more. */
   sweep(now: number, buckets: number): boolean {
-    if (this.count <= fewEntries) this.size(now)
-    for (let i = 0; i < buckets && now >= this.firstExpiry; i++) {
-      for (let entry = this.buckets[this.sweptBuckets] ?? 0; entry !== 0; ) {
-        const next = this.memory.word(entry, nextInBucket)
-        const expiry = this.memory.time(entry, expiresAt)
-        if (expiry <= now) this.drop(entry, this.sweptBuckets)
-        else this.firstInCircle = Math.min(this.firstInCircle, expiry)
-        entry = next
-      }
-      this.sweptBuckets = (this.sweptBuckets + 1) & this.mask
-      if (this.sweptBuckets === 0) {
-        this.firstExpiry = this.firstInCircle
-        this.firstInCircle = Infinity
-      }
-    }
-    return now >= this.firstExpiry
+    for (let swept = 0; swept < buckets && now >= this.expiries.time; swept += groupSize) this.sweepEarliestGroup(now)
+    return now >= this.expiries.time
   }
 
   /** The number of buckets: each entry is in one of them, and stays there. */
@@ -160,12 +158,12 @@ export class OffHeapKeyspace implements Keyspace {
   forBucket(bucket: number, visit: (entry: PackedEntry) => void): void {
     const { memory } = this
     for (let entry = this.buckets[bucket] ?? 0; entry !== 0; entry = memory.word(entry, nextInBucket)) {
-      const keyBytes = memory.word(entry, keyLength)
+      const keyBytes = keyLengthOf(memory, entry)
       visit({
         content: memory.read(entry, headerBytes, keyBytes + memory.word(entry, valueLength)),
         keyLength: keyBytes,
         expiresAt: memory.time(entry, expiresAt),
-        usedAt: memory.word(entry, usedAt) >>> 0
+        usedAt: usedAtOf(memory, entry)
       })
     }
   }
@@ -175,84 +173,78 @@ export class OffHeapKeyspace implements Keyspace {
     this.reserve(keyLength)
     this.scratch.set(content.subarray(0, keyLength))
     this.keySize = keyLength
-    this.bucket = this.bucketOf(this.scratch, keyLength)
-    this.store(content.subarray(keyLength), expiresAt, usedAt)
+    this.hash = this.hasher.of(this.scratch, keyLength)
+    this.store(content.subarray(keyLength), expiresAt, usedAt, false, -Infinity)
   }
 
   /** Puts the entries in the order of their last use, as far as seconds tell, and the last 24 days. */
   sortByUse(): void {
-    const uses = new Float64Array(this.count)
-    let at = 0
-    let latest = 0
-    for (let entry = this.oldest; entry !== 0; entry = this.memory.word(entry, newer)) {
-      latest = Math.max(latest, this.memory.word(entry, usedAt) >>> 0)
-      uses[at++] = entry
-    }
-    // The entry's number in the lower 32 of 53 bits, and its time above: numbers are sorted many times as fast as
-    // objects.
-    for (let i = 0; i < at; i++) {
-      const entry = uses[i] ?? 0
-      const age = Math.min(latest - (this.memory.word(entry, usedAt) >>> 0), longestAge)
-      uses[i] = (longestAge - age) * 2 ** 32 + entry
-    }
-    this.lastUse = latest
-    this.oldest = 0
-    this.newest = 0
-    for (const use of uses.sort()) this.addNewest(use % 2 ** 32)
+    this.lastUse = this.order.sortByUse()
   }
 
-  private put(key: string, { expiresAt, value }: NodeEntry, now: number): boolean {
-    this.findBucket(key)
-    return this.store(this.bytesOf(value), expiresAt, this.useOf(now))
+  private put(key: string, { expiresAt, value }: NodeEntry, now: number, isLoaded = false): boolean {
+    this.selectKey(key)
+    return this.store(this.bytesOf(value), expiresAt, this.useOf(now), isLoaded, now)
   }
 
   /** Stores an entry whose key is in {@link scratch}. */
-  private store(value: Uint8Array, expiry: number, use: number): boolean {
-    const { bucket, keySize, memory } = this
+  private store(value: Uint8Array, expiry: number, use: number, isLoaded: boolean, now: number): boolean {
+    const { hash, keySize, memory, scratch } = this
     const old = this.find()
-    if (old !== 0) this.drop(old, bucket)
+    const origin: Origin = isLoaded ? "loaded" : keySize > 0 && scratch[0] === ownMark ? "own" : "put"
+    const flags = this.order.admit(hash, origin, old)
+    if (old !== 0) this.drop(old, hash)
     const blocks = BlockMemory.blocksFor(headerBytes + keySize + value.length)
     if (blocks > memory.capacity) return false
-    while (this.count >= this.limits.keyspaceSize || memory.free < blocks) this.dropOldest()
+    this.makeRoom(blocks, now)
     const entry = memory.allocate(blocks)
+    const bucket = hash & this.mask
     memory.setWord(entry, nextInBucket, this.buckets[bucket] ?? 0)
     this.buckets[bucket] = entry
-    memory.setWord(entry, keyLength, keySize)
+    memory.setWord(entry, keyLengthAndFlags, keySize << flagBits)
     memory.setWord(entry, valueLength, value.length)
     memory.setWord(entry, usedAt, use)
     memory.setTime(entry, expiresAt, expiry)
-    memory.write(entry, headerBytes, this.scratch.subarray(0, keySize))
+    memory.write(entry, headerBytes, scratch.subarray(0, keySize))
     memory.write(entry, headerBytes + keySize, value)
-    this.addNewest(entry)
-    this.count++
-    this.firstExpiry = Math.min(this.firstExpiry, expiry)
-    this.firstInCircle = Math.min(this.firstInCircle, expiry)
+    this.order.add(entry, flags)
+    this.expiries.add(Math.floor(bucket / groupSize), expiry)
     return true
   }
 
-  /** The entry of a key, dropped if it has expired. Its bucket is the current one. */
+  /** Drops entries until there is room for one more, of that many blocks. */
+  private makeRoom(blocks: number, now: number): void {
+    for (let emptyGroups = 0; ; ) {
+      const isLimitedByCount = this.length >= this.limits.keyspaceSize
+      if (!isLimitedByCount && this.memory.hasRoomFor(blocks)) return
+      if (now < this.expiries.time || emptyGroups === mostEmptyGroups) this.evict(this.order.victim(isLimitedByCount))
+      else if (!this.sweepEarliestGroup(now)) emptyGroups++
+    }
+  }
+
+  /** The entry of a key, dropped if it has expired. The key becomes the current one. */
   private lookup(key: string, now: number): number {
-    this.findBucket(key)
+    this.selectKey(key)
     const entry = this.find()
     if (entry === 0 || this.memory.time(entry, expiresAt) > now) return entry
-    this.drop(entry, this.bucket)
+    this.end(entry, this.hash)
     return 0
   }
 
   private find(): number {
     const { keySize, memory, scratch } = this
-    let entry = this.buckets[this.bucket] ?? 0
+    let entry = this.buckets[this.hash & this.mask] ?? 0
     while (
       entry !== 0 &&
-      !(memory.word(entry, keyLength) === keySize && memory.equals(entry, headerBytes, scratch, keySize))
+      !(keyLengthOf(memory, entry) === keySize && memory.equals(entry, headerBytes, scratch, keySize))
     ) {
       entry = memory.word(entry, nextInBucket)
     }
     return entry
   }
 
-  /** Puts the key's bytes into {@link scratch}, and finds their bucket. */
-  private findBucket(key: string): void {
+  /** Puts the key's bytes into {@link scratch}, and hashes them. */
+  private selectKey(key: string): void {
     const { length } = key
     this.reserve(3 * length)
     const { scratch } = this
@@ -263,11 +255,7 @@ export class OffHeapKeyspace implements Keyspace {
       scratch[i] = code
     }
     this.keySize = isAscii ? length : scratch.write(key, "utf8")
-    this.bucket = this.bucketOf(scratch, this.keySize)
-  }
-
-  private bucketOf(key: Uint8Array, length: number): number {
-    return this.hash.of(key, length) & this.mask
+    this.hash = this.hasher.of(scratch, this.keySize)
   }
 
   /** Makes room for a key of that many bytes. */
@@ -280,23 +268,16 @@ export class OffHeapKeyspace implements Keyspace {
   }
 
   private keyOf(entry: number): Buffer {
-    return Buffer.from(this.memory.read(entry, headerBytes, this.memory.word(entry, keyLength)))
+    return Buffer.from(this.memory.read(entry, headerBytes, keyLengthOf(this.memory, entry)))
   }
 
   private entryOf(entry: number): NodeEntry {
     const { memory } = this
-    const start = headerBytes + memory.word(entry, keyLength)
+    const start = headerBytes + keyLengthOf(memory, entry)
     return {
       value: memory.read(entry, start, memory.word(entry, valueLength)),
       expiresAt: memory.time(entry, expiresAt)
     }
-  }
-
-  private touch(entry: number, now: number): void {
-    this.memory.setWord(entry, usedAt, this.useOf(now))
-    if (entry === this.newest) return
-    this.unlink(entry)
-    this.addNewest(entry)
   }
 
   /** The second of a use. It never goes back, though the clock may: a snapshot has the order of use by it. */
@@ -307,52 +288,48 @@ export class OffHeapKeyspace implements Keyspace {
     return this.lastUse
   }
 
-  private addNewest(entry: number): void {
-    const { memory, newest } = this
-    memory.setWord(entry, older, newest)
-    memory.setWord(entry, newer, 0)
-    if (newest === 0) this.oldest = entry
-    else memory.setWord(newest, newer, entry)
-    this.newest = entry
-  }
-
-  private unlink(entry: number): void {
-    const { memory } = this
-    const before = memory.word(entry, older)
-    const after = memory.word(entry, newer)
-    if (before === 0) this.oldest = after
-    else memory.setWord(before, newer, after)
-    if (after === 0) this.newest = before
-    else memory.setWord(after, older, before)
-  }
-
-  private dropOldest(): void {
+  private evict(entry: number): void {
     this.evictions++
-    if (this.memory.read(this.oldest, headerBytes, 1)[0] === 1) {
-      this.onEvict?.(String(this.keyOf(this.oldest)), this.entryOf(this.oldest).value)
+    if (this.memory.read(entry, headerBytes, 1)[0] === ownMark) {
+      this.onEvict?.(String(this.keyOf(entry)), this.entryOf(entry).value)
     }
-    this.drop(this.oldest, this.bucketWith(this.oldest))
+    const hash = this.hashOf(entry)
+    this.order.evicted(entry, hash)
+    this.drop(entry, hash)
   }
 
-  private bucketWith(entry: number): number {
-    const length = this.memory.word(entry, keyLength)
-    return this.bucketOf(this.memory.read(entry, headerBytes, length), length)
+  private hashOf(entry: number): number {
+    const length = keyLengthOf(this.memory, entry)
+    return this.hasher.of(this.memory.read(entry, headerBytes, length), length)
   }
 
-  private dropExpired(now: number): void {
-    const { memory } = this
-    this.firstExpiry = Infinity
-    for (let entry = this.oldest; entry !== 0; ) {
-      const next = memory.word(entry, newer)
-      const expiry = memory.time(entry, expiresAt)
-      if (expiry <= now) this.drop(entry, this.bucketWith(entry))
-      else this.firstExpiry = Math.min(this.firstExpiry, expiry)
-      entry = next
+  /** Drops what has expired in the group with the earliest expiry. Returns whether there was anything. */
+  private sweepEarliestGroup(now: number): boolean {
+    const { expiries, length, memory } = this
+    const { group } = expiries
+    let earliest = Infinity
+    for (let bucket = group * groupSize; bucket < (group + 1) * groupSize; bucket++) {
+      for (let entry = this.buckets[bucket] ?? 0; entry !== 0; ) {
+        const next = memory.word(entry, nextInBucket)
+        const expiry = memory.time(entry, expiresAt)
+        if (expiry <= now) this.end(entry, this.hashOf(entry))
+        else earliest = Math.min(earliest, expiry)
+        entry = next
+      }
     }
+    expiries.set(group, earliest)
+    return this.length < length
   }
 
-  private drop(entry: number, bucket: number): void {
+  /** Drops an entry that is deleted or has expired. */
+  private end(entry: number, hash: number): void {
+    this.order.ended(entry, hash)
+    this.drop(entry, hash)
+  }
+
+  private drop(entry: number, hash: number): void {
     const { buckets, memory } = this
+    const bucket = hash & this.mask
     const next = memory.word(entry, nextInBucket)
     let before = buckets[bucket] ?? 0
     if (before === entry) buckets[bucket] = next
@@ -360,18 +337,14 @@ export class OffHeapKeyspace implements Keyspace {
       while (memory.word(before, nextInBucket) !== entry) before = memory.word(before, nextInBucket)
       memory.setWord(before, nextInBucket, next)
     }
-    this.unlink(entry)
-    const bytes = headerBytes + memory.word(entry, keyLength) + memory.word(entry, valueLength)
-    memory.release(entry, BlockMemory.blocksFor(bytes))
-    this.count--
+    this.order.remove(entry)
+    memory.release(entry)
   }
 
   private clear(): void {
     this.buckets = new Int32Array(this.buckets.length)
     this.memory.clear()
-    this.newest = 0
-    this.oldest = 0
-    this.count = 0
-    this.firstExpiry = Infinity
+    this.order.clear()
+    this.expiries.clear()
   }
 }

@@ -1,0 +1,114 @@
+/** What a full node for production keeps. The requests are those that clients send. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect } from "effect"
+import * as CacheNode from "../../src/server/CacheNode.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+
+const keys = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
+
+const value = "v".repeat(200)
+
+/** Each has room for 500 of the entries below. */
+const limits = {
+  entries: { keyspaceSize: 500, maxMemory: 2 ** 20 },
+  memory: { keyspaceSize: Infinity, maxMemory: 153_600 }
+}
+
+for (const [limit, options] of Object.entries(limits)) {
+  const makeNode = () => {
+    const entries = new OffHeapKeyspace(options)
+    const node = Effect.runSync(CacheNode.make({ makeEntries: () => entries }))
+    const clock = { now: 0 }
+    const send = (command: string, Gobj: object, Fence = "") =>
+      JSON.parse(node.unsafeHandle(command, JSON.stringify({ Gobj, Fence }), clock.now).body)
+    return {
+      clock,
+      entries,
+      send,
+      put: (keys: ReadonlyArray<string>, TTL = -1) => {
+        for (const Key of keys) send("put", { Key, Value: value, TTL })
+      },
+      /** Reads each key, and stores it with the fence of its miss. */
+      load: (keys: ReadonlyArray<string>, TTL = -1) => {
+        for (const Key of keys) {
+          const { Fence } = send("get", { Key })
+          if (Fence !== undefined) expect(send("put", { Key, Value: value, TTL }, Fence).Message).toBe("STORED")
+        }
+      },
+      kept: (keys: ReadonlyArray<string>) => {
+        const all = new Set(entries.list(clock.now).map(([key]) => key))
+        return keys.filter((key) => all.has(key)).length
+      }
+    }
+  }
+
+  describe(`a node at its limit of ${limit}`, () => {
+    it("keeps what was read or put, tag versions and counts through a scan of twice its size", () => {
+      const { kept, load, put } = makeNode()
+      const [hot, sessions] = [keys("hot", 250), keys("session", 100)]
+      const state = ["\u0001tag:a", "\u0001prefix:a", "\u0001RateLimiter:a:1", "\u0001Persistence-generation:a"]
+      load(state)
+      put(sessions)
+      load([...hot, ...hot])
+      load(keys("scan", 1000))
+      expect([kept(hot), kept(sessions), kept(state)]).toEqual([250, 100, 4])
+    })
+
+    it("gives a scan a tenth if it is full of values that are read", () => {
+      const { kept, load } = makeNode()
+      const hot = keys("hot", 500)
+      load([...hot, ...hot])
+      load(keys("scan", 1000))
+      // One key in 16,384 meets the ghost of another and skips probation.
+      expect(kept(hot)).toBeGreaterThanOrEqual(445)
+    })
+
+    it("keeps a fifth of its size of values that were loaded ahead, and most of the others once they are loaded again", () => {
+      const { kept, load, put } = makeNode()
+      const popular = keys("popular", 400)
+      put(keys("old", 500))
+      load(popular)
+      expect(kept(popular)).toBeGreaterThanOrEqual(100)
+      load(popular)
+      expect(kept(popular)).toBeGreaterThan(250)
+    })
+
+    it("does not put a value on probation again after its key was deleted or has expired", () => {
+      const { clock, kept, load, send } = makeNode()
+      load(keys("other", 400))
+      load(["deleted", "deleted"])
+      send("delete", { Key: "deleted" })
+      load(["deleted"])
+      load(["expired", "expired"], 1)
+      clock.now = 1000
+      load(["expired"])
+      load(keys("scan", 1000))
+      expect(kept(["deleted", "expired"])).toBe(2)
+    })
+
+    it("gives a second chance to values and tag versions that were read again", () => {
+      const { kept, load, put } = makeNode()
+      put(["\u0001tag:a"])
+      load(["often", "often", "often", "once", "once", "\u0001tag:a"])
+      put(keys("new", 500))
+      expect([kept(["often", "\u0001tag:a"]), kept(["once"])]).toEqual([2, 0])
+    })
+
+    it("does not keep room for unread values that are older than all others", () => {
+      const { clock, kept, load, put } = makeNode()
+      load(keys("unread", 40))
+      clock.now = 1000
+      put(keys("new", 500))
+      expect(kept(keys("new", 500))).toBe(500)
+    })
+
+    it("drops all that has expired before it evicts a live entry", () => {
+      const { clock, entries, kept, put } = makeNode()
+      put(keys("live", 200))
+      put(keys("short", 300), 1)
+      clock.now = 1000
+      put(keys("new", 300))
+      expect([kept(keys("live", 200)), kept(keys("new", 300)), entries.evictions]).toEqual([200, 300, 0])
+    })
+  })
+}
