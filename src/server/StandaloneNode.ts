@@ -67,7 +67,7 @@ const requestSeconds = 30
 const drainTime = 5000
 
 /** What the process takes besides entries and unfinished requests before it looks after its garbage. */
-const usualBytes = 112 * 1024 * 1024
+const usualBytes = 72 * 1024 * 1024
 
 /** Shorter requests and replies leave no garbage that lasts. */
 const longBytes = 64 * 1024

@@ -52,8 +52,11 @@ export const optionsOf = (settings: NodeSettings): StandaloneNodeOptions => ({
 
 const mebibyte = 1024 * 1024
 
-/** What the process takes besides entries and unfinished requests, under load and while it writes a snapshot. */
-const runtimeBytes = 128 * mebibyte
+/**
+ * What the process takes besides entries and unfinished requests. The garbage of heavy traffic comes on top of it, and
+ * the documented limit for containers leaves room for that.
+ */
+const runtimeBytes = 72 * mebibyte
 
 /** How `--memory` is divided. Without it, a node holds as much as the real servers do by default. */
 const memoryOf = ({ entries, memory }: ProductionOptions) =>
