@@ -124,7 +124,12 @@ const strains: Readonly<Record<string, (port: number, round: number) => Promise<
   records: values("records", (id) => `{"id":${id},"name":"n${id}","price":${id / 7},"tags":[1,2]}`),
   objects: values("objects", () => "{}"),
   names: values("names", (id) => `"${(id * 7919) % 1_000_003}":0`, "{", "}"),
-  unsorted: values("unsorted", () => '{"b":0,"a":0}'),
+  /** The node copies a request in which it has to replace something. */
+  mended: values("mended", () => '"\\ud800",1e999'),
+  /** The node notes where each member of the request itself is. */
+  members: async (port) => {
+    await post(port, "put", `{${'"":0,'.repeat(800_000)}${bodyOf("members", "1").slice(1)}`)
+  },
   markup: values("markup", () => "<".repeat(1000), '"', '"'),
   keys: async (port, round) => {
     await post(port, "put", bodyOf(`${round % 4}${"é".repeat(900_000)}`, "1"))
@@ -172,7 +177,7 @@ const strains: Readonly<Record<string, (port: number, round: number) => Promise<
 const program = Effect.gen(function* () {
   const { child, port, system } = yield* serve
   // The node is full from the start.
-  for (let i = 0; i < 10 * (memory - 128); i++)
+  for (let i = 0; i < 10 * memory; i++)
     yield* Effect.promise(() => post(port, "put", bodyOf(`text:${i}`, `"${text}"`)))
   const start = performance.now()
   const cycle = 10_000 + Number(args.rest) * 1000
