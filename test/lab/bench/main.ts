@@ -29,6 +29,7 @@ import { built, compiled, root, scriptIn } from "./compile.js"
 import { type Contender, type ContenderName, contenders } from "./contenders.js"
 import { type Load, Round, Sample } from "./load.js"
 import * as Micro from "./micro.js"
+import * as Node from "./node.js"
 import * as Page from "./page.js"
 import { type ProcessError, type Script, script, version } from "./processes.js"
 import * as Report from "./report.js"
@@ -328,37 +329,16 @@ const runScenarios = Effect.gen(function* () {
     return { ...result, readSeconds: Duration.toSeconds(time), diskSeconds: Duration.toSeconds(diskTime) }
   })
 
-  /** Servers that store lists of records. */
-  const runRecords = Effect.gen(function* () {
-    const sizes = [1000, 10_000, 100_000, 1_000_000]
-    const servers = [
-      {
-        server: "the node for production",
-        kind: "ghostdb",
-        start: Servers.one(compiledScript("server"), "standalone")
-      },
-      ...(v2Binary === undefined ? [] : [{ server: "a real server of version 2", kind: "ghostdb", start: nodes.v2 }]),
-      ...(Option.isNone(versions.redis) ? [] : [{ server: "Redis: SET", kind: "redis", start: Servers.redisServer }])
-    ]
-    const ask = (client: Script, bytes: number) =>
-      Effect.flatMap(client.ask(bytes), (answer) => Effect.orDie(Schema.decodeUnknown(Schema.Number)(answer)))
-    return yield* Effect.forEach(servers, ({ kind, server, start }) =>
-      Effect.gen(function* () {
-        const { cpu, node } = yield* start
-        const client = yield* script(compiledScript("records"), [kind, node.slice(node.indexOf(":") + 1)])
-        // The first round is the compiler's.
-        yield* ask(client, 10_000)
-        const cpuMicros = yield* Effect.forEach(sizes, (bytes) =>
-          Effect.gen(function* () {
-            const before = yield* cpu
-            const count = yield* ask(client, bytes)
-            return [bytes, ((yield* cpu) - before) / count] as const
-          })
-        )
-        return { server, cpuMicros, p99Millis: yield* ask(client, 0) }
-      }).pipe(Effect.scoped)
-    )
-  })
+  const runRecords = Node.measure(
+    directory,
+    [
+      ...(Option.isNone(versions.redis) ? [] : [Node.redis]),
+      ...(v2Binary === undefined
+        ? []
+        : [{ server: "a real server of version 2", kind: "ghostdb" as const, start: nodes.v2 }])
+    ],
+    rounds
+  )
 
   const runStalled = Effect.forEach([20_000, 100_000], (puts) =>
     Effect.map(
@@ -420,7 +400,7 @@ const runScenarios = Effect.gen(function* () {
     yield* print(`\nthe other checkout\n\n${Report.millionTable(yield* runMillion(other))}`)
   }
   const records = wanted("records") || wanted("server") ? yield* runRecords : undefined
-  if (records !== undefined) yield* print(`\n${Report.recordsTable(records)}`)
+  if (records !== undefined) yield* print(`\n${Node.tableOf(records)}`)
   const stalled = wanted("stalled") ? yield* runStalled : undefined
   if (stalled !== undefined) yield* print(`\n${Report.stalledTable(stalled)}`)
 
@@ -431,7 +411,6 @@ const runScenarios = Effect.gen(function* () {
     ...(startup === undefined ? {} : { startup }),
     ...(bursts === undefined ? {} : { bursts }),
     ...(million === undefined ? {} : { million }),
-    ...(records === undefined ? {} : { records }),
     ...(stalled === undefined ? {} : { stalled })
   }
   yield* print(`\nload average after ${(loadavg()[0] ?? 0).toFixed(2)}`)
@@ -441,7 +420,7 @@ const runScenarios = Effect.gen(function* () {
       ...result,
       rows: result.rows.map((row) => ({ ...row, median: Report.summary(row) }))
     }))
-    yield* Console.log(JSON.stringify({ ...machine, rounds, millis, ...report, results: rows }, undefined, 2))
+    yield* Console.log(JSON.stringify({ ...machine, rounds, millis, ...report, results: rows, records }, undefined, 2))
   }
 }).pipe(Effect.scoped)
 

@@ -29,7 +29,6 @@ export interface Report {
   readonly startup?: StartupResult
   readonly bursts?: ReadonlyArray<Burst>
   readonly million?: Million
-  readonly records?: ReadonlyArray<Records>
   readonly stalled?: ReadonlyArray<Stalled>
 }
 
@@ -38,15 +37,6 @@ export interface Million extends MillionResult {
   readonly readSeconds: number
   /** How long the disk takes for as many bytes as the snapshot has. */
   readonly diskSeconds: number
-}
-
-/** What storing lists of records takes a server. */
-export interface Records {
-  readonly server: string
-  /** The CPU time of a put, in microseconds, by the size of its value in bytes. */
-  readonly cpuMicros: ReadonlyArray<readonly [bytes: number, micros: number]>
-  /** Of gets of 40 bytes while others store 1 MB values. */
-  readonly p99Millis: number
 }
 
 /** The result of a burst of puts, with where its nodes ran. */
@@ -201,20 +191,6 @@ export const millionTable = (million: Million): string =>
     ["writing the snapshot, s", shown(million.writeSeconds, 1)],
     ["the disk alone, for as many bytes, s", shown(million.diskSeconds, 1)],
     ["starting from it, s", shown(million.readSeconds, 1)]
-  ])
-
-export const recordsTable = (rows: ReadonlyArray<Records>): string =>
-  table([
-    [
-      "CPU µs of a put of records",
-      ...(rows[0]?.cpuMicros.map(([bytes]) => `${grouped(bytes / 1000)} KB`) ?? []),
-      "p99 of gets beside puts of 1 MB, ms"
-    ],
-    ...rows.map(({ cpuMicros, p99Millis, server }) => [
-      server,
-      ...cpuMicros.map(([, micros]) => shown(micros, 0)),
-      shown(p99Millis, 1)
-    ])
   ])
 
 export const stalledTable = (rows: ReadonlyArray<Stalled>): string =>

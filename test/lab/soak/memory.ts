@@ -177,8 +177,7 @@ const strains: Readonly<Record<string, (port: number, round: number) => Promise<
 const program = Effect.gen(function* () {
   const { child, port, system } = yield* serve
   // The node is full from the start.
-  for (let i = 0; i < 10 * memory; i++)
-    yield* Effect.promise(() => post(port, "put", bodyOf(`text:${i}`, `"${text}"`)))
+  for (let i = 0; i < 10 * memory; i++) yield* Effect.promise(() => post(port, "put", bodyOf(`text:${i}`, `"${text}"`)))
   const start = performance.now()
   const cycle = 10_000 + Number(args.rest) * 1000
   const end = start + Number(args.seconds) * 1000
