@@ -151,6 +151,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     const { command, env } = this
     const { node } = this.to
     command.recorder.succeeded(decoded.answer, elapsed(env, command.startedAt))
+    env.cluster.answered(node, command.startedAt)
     const done = Effect.succeed(decoded.answer)
     if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
     // Checked now, since other commands may have failed after this one was sent.

@@ -69,6 +69,8 @@ export const runWithFailover = <A>(
           return attempted.error
         case "Moved":
           return run(progress)
+        case "Deferred":
+          return run(Progress.afterDeferral(progress, node))
         case "Late":
           return Effect.zipRight(
             attempted.counts === undefined ? Effect.void : cluster.timedOut(node, attempted.counts),
@@ -136,13 +138,15 @@ export const lateFailure = ({ settings }: Environment, node: string, fault: Faul
 }
 
 /**
- * The result on one node: an answer; the key is refused; the route now leads elsewhere; the deadline has passed
- * (`counts` is a failure before that, which is held against the node); or all attempts have failed.
+ * The result on one node: an answer; the key is refused; the route now leads elsewhere; the node asked for a handover
+ * first; the deadline has passed (`counts` is a failure before that, which is held against the node); or all attempts
+ * have failed.
  */
 type Attempted<A> =
   | { readonly _tag: "Answered"; readonly answer: A }
   | { readonly _tag: "Refused"; readonly error: KeyError }
   | { readonly _tag: "Moved" }
+  | { readonly _tag: "Deferred" }
   | { readonly _tag: "Late"; readonly failure: NodeFailure; readonly counts: NodeFailure | undefined }
   | { readonly _tag: "Failed"; readonly failure: NodeFailure; readonly dialectUsed: Dialect | undefined }
 
@@ -172,6 +176,7 @@ const sendTo = <A>(
   return Effect.flatMap(outgoing.post(node, deadline), (reply) => {
     const decoded = outgoing.read(reply)
     if (!decoded.ok) return Effect.fail(decoded.fault)
+    env.cluster.answered(node, command.startedAt)
     const answered = { _tag: "Answered", answer: decoded.answer } as const
     return Effect.as(outgoing.isOversized ? outgoing.warnOversized : env.cluster.succeeded(node), answered)
   })
@@ -216,7 +221,12 @@ const attemptOn = <A>(
     )
 
   const afterFault = (fault: Fault): Effect.Effect<Attempted<A>> => {
-    if (isReturned(fault)) return Effect.zipRight(cluster.returned(node, fault.returned, deadline), moved)
+    if (isReturned(fault)) {
+      return Effect.matchEffect(cluster.returned(node, fault.returned, deadline), {
+        onFailure: afterFault,
+        onSuccess: () => Effect.succeed<Attempted<A>>({ _tag: "Deferred" })
+      })
+    }
     const failure: NodeFailure = { ...fault, node }
     attemptFailed(env, node, fault, addEvent)
     if (fault.reason === "QueueTimeout") return Effect.succeed(late(failure))

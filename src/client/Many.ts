@@ -256,6 +256,7 @@ class Batch<A> {
       this.#settle(index, Either.right(decoded.answer))
       // Checked now, since other commands may have failed after this one was sent.
       const { cluster } = this.env
+      cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
     }
     this.#landed(1)

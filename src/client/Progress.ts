@@ -25,6 +25,8 @@ export interface Progress {
   readonly searched: boolean
   /** The last node that refused the command because it does not lead. */
   readonly refusedBy: string | undefined
+  /** The last node that put the command off until a handover was done. */
+  readonly deferredBy: string | undefined
   /** Whether the last failure ends the command. */
   readonly ended: boolean
 }
@@ -43,6 +45,7 @@ export const initial: Progress = {
   probed: false,
   searched: false,
   refusedBy: undefined,
+  deferredBy: undefined,
   ended: false
 }
 
@@ -91,8 +94,14 @@ const exhausted = (
 }
 
 /** The deadline has passed between attempts, while the command waited or searched. */
-const timedOut = ({ failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> =>
-  failures.length > 0 ? failures : ClusterState.deaths(state)
+const timedOut = ({ deferredBy, failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> => {
+  if (deferredBy === undefined) return failures.length > 0 ? failures : ClusterState.deaths(state)
+  const detail = "the deadline passed while a node that was away was told what had been written meanwhile"
+  return noted(failures, { node: deferredBy, reason: "Deadline", detail })
+}
+
+/** The node has asked for a handover before it serves the command. */
+export const afterDeferral = (progress: Progress, node: string): Progress => ({ ...progress, deferredBy: node })
 
 /** All attempts on the node have failed. */
 export const afterFailure = (progress: Progress, failure: NodeFailure, verdict: FailureVerdict): Progress => {

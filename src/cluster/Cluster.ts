@@ -22,7 +22,7 @@ export interface Cluster
     StandIns.StandIns,
     Suspicion.Suspicion,
     Pick<Delays.Delays, "delay">,
-    Pick<Handover.Handover, "protocolFor"> {
+    Pick<Handover.Handover, "answered" | "protocolFor"> {
   readonly state: StateRef.StateRef
   /**
    * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
@@ -60,6 +60,7 @@ export const make = Effect.fnUntraced(function* (
   return {
     state: ref,
     ...handshake,
+    answered: handover.answered,
     protocolFor: handover.protocolFor,
     ...revival,
     ...leaderSearch,

@@ -1,6 +1,7 @@
 /**
  * Keeps a node that was away from serving old values. While it is, requests for its keys name it to the nodes that
- * stand in for it. Before it is used again, those stop, and it learns what they have written.
+ * stand in for it. Before it is used again, those stop, and it learns what they have written. If one of them cannot be
+ * asked, the node hides its entries until some client has made up for that.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -26,10 +27,14 @@ export interface Handover {
    */
   readonly heard: (node: string, owner: string, term: number, age: number) => boolean
   /** Runs an attempt to use a node again. `handOver` tells it what was written for it meanwhile. */
-  readonly looking: (
+  readonly looking: <E>(
     owner: string,
-    attempt: (handOver: Effect.Effect<void, Fault>) => Effect.Effect<void>
-  ) => Effect.Effect<void>
+    attempt: (handOver: Effect.Effect<void, Fault>) => Effect.Effect<void, E>
+  ) => Effect.Effect<void, E>
+  /** Asks the nodes whose lists a live owner is waiting for. */
+  readonly catchUp: (owner: string) => Effect.Effect<void>
+  /** The node has answered a command that began at this time, in milliseconds of the monotonic clock. */
+  readonly answered: (node: string, startedAt: number) => void
   /** Tells a live owner what a node has written for clients that could not reach it. */
   readonly deliver: (node: string, owner: string) => Effect.Effect<void>
 }
@@ -41,6 +46,8 @@ type Terms = Map<string, number>
 interface Absence {
   /** When it was found dead, in milliseconds of the monotonic clock; undefined while it is live. */
   diedAt?: number | undefined
+  /** Whether a node has named a new term since then, so that the reason of its death may be out of date. */
+  mayBeBack?: boolean
   readonly terms: Terms
   /** Terms that began while it counted as dead. */
   readonly heard: Terms
@@ -48,22 +55,57 @@ interface Absence {
   readonly standIns: Set<string>
 }
 
-/** How many keys are told in one request. */
-const portion = 5000
+/** What one other node has contributed to a handover. */
+interface Source extends Omit<Messages.Source, "age"> {
+  /** The beginning of its age, in milliseconds of the monotonic clock. */
+  readonly since: number
+  /** Whether it is waiting for the owner's list in turn. */
+  readonly awaitsOwner: boolean
+}
+
+/** How much is told in one request. As JSON a character takes up to six bytes, and proxies often allow one MiB. */
+const portion = { keys: 5000, characters: 128 * 1024 }
+
+const portionsOf = (keys: ReadonlyArray<unknown>): ReadonlyArray<ReadonlyArray<unknown>> => {
+  const portions: Array<Array<unknown>> = []
+  let characters = 0
+  for (const key of keys) {
+    const last = portions.at(-1)
+    const { length } = String(key)
+    characters += length
+    if (last !== undefined && last.length < portion.keys && characters <= portion.characters) last.push(key)
+    else {
+      portions.push([key])
+      characters = length
+    }
+  }
+  return portions
+}
+
+/** The HTTP status of a request that is too large for a node, or for a proxy in front of it. */
+const tooLarge = 413
 
 /** How long to wait while another client tells the node, in milliseconds. */
 const pause = 50
 
 const always = Number.MAX_SAFE_INTEGER
 
+/** Whether the node's process has ended, as opposed to being out of this client's reach. */
+const isRefusing = (state: ClusterState.NodeState | undefined): boolean => state?.death?.reason === "Refused"
+
+const isSilent = ({ death }: ClusterState.NodeState): boolean => death !== undefined && Handshake.isTimeout(death)
+
 export const make = (
   ref: StateRef,
   { ping }: Handshake.Handshake,
   connections: Connections,
-  { attemptTimeout }: Settings,
+  { attemptTimeout, deadline: commandTime }: Settings,
   clock: Clock.Clock
 ): Handover => {
   const absences = new Map<string, Absence>()
+
+  /** When the last command began that each node has answered. */
+  const answeredAt = new Map<string, number>()
 
   const absenceOf = (owner: string): Absence => {
     const absence = absences.get(owner) ?? { terms: new Map(), heard: new Map(), standIns: new Set() }
@@ -74,9 +116,12 @@ export const make = (
   ref.onChange(({ nodes }, { nodes: before }) => {
     for (const { death, node } of nodes.since(before)) {
       if (death !== undefined) absenceOf(node).diedAt ??= Fibers.now(clock)
-      else if (absences.has(node)) absenceOf(node).diedAt = undefined
+      else if (absences.has(node)) Object.assign(absenceOf(node), { diedAt: undefined, mayBeBack: false })
     }
-    for (const node of nodes.removedSince(before)) absences.delete(node)
+    for (const node of nodes.removedSince(before)) {
+      absences.delete(node)
+      answeredAt.delete(node)
+    }
   })
 
   /** For how many milliseconds a node has counted as dead. */
@@ -85,59 +130,110 @@ export const make = (
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
   }
 
-  const deadline = () => Fibers.now(clock) + attemptTimeout * Handshake.patience
-  const ask = <A>(node: string, message: Messages.OwnRequest<A>) =>
-    Effect.suspend(() => request(connections, node, message, deadline()))
+  const attemptTime = attemptTimeout * Handshake.patience
+  const deadline = () => Fibers.now(clock) + attemptTime
+  const ask = <A>(node: string, message: Messages.OwnRequest<A>, until?: number) =>
+    Effect.suspend(() => request(connections, node, message, until ?? deadline()))
 
-  /** Asks a node what it has written, until no other client is in the way. */
-  const collect = (node: string, owner: string, isBack: boolean): Effect.Effect<Messages.Takeover, Fault> =>
-    Effect.flatMap(ask(node, Messages.collect(owner, isBack)), (found) =>
+  /** Asks a node what it has written, until no other client is in the way. Its first answer must come by `until`. */
+  const collect = (
+    node: string,
+    owner: string,
+    isBack: boolean,
+    until?: number
+  ): Effect.Effect<Messages.Takeover, Fault> =>
+    Effect.flatMap(ask(node, Messages.collect(owner, isBack), until), (found) =>
       found === undefined ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
     )
 
   const tell = Effect.fnUntraced(function* (node: string, owner: string, { id, written }: Messages.Takeover) {
     if (written?.length === 0) return
-    for (let at = 0; at < (written?.length ?? 1); at += portion) {
-      yield* ask(owner, Messages.tell(written?.slice(at, at + portion) ?? null))
-    }
+    const tellAll = ask(owner, Messages.tell(null))
+    const tellEach = (keys: ReadonlyArray<unknown>): Effect.Effect<void, Fault> =>
+      Effect.catchIf(
+        ask(owner, Messages.tell(keys)),
+        ({ status }) => status === tooLarge,
+        () => {
+          const half = keys.length >> 1
+          return half === 0 ? tellAll : Effect.zipRight(tellEach(keys.slice(0, half)), tellEach(keys.slice(half)))
+        }
+      )
+    yield* written === null ? tellAll : Effect.forEach(portionsOf(written), tellEach, { discard: true })
     yield* Effect.ignore(ask(node, Messages.told(owner, id)))
   })
 
-  /** Hands over what one node has written. Returns since when that is all, by the monotonic clock. */
-  const handOverFrom = Effect.fnUntraced(function* (
-    { death, fences, node }: ClusterState.NodeState,
-    owner: string,
-    terms: Terms
-  ) {
-    // It may have stood in until then.
-    const unknown = () => Fibers.now(clock) - (awayFor(node) ?? 0)
-    // One that counts as dead may be back, but a silent one would only hold up the others.
-    if (death !== undefined && Handshake.isTimeout(death)) return unknown()
-    if (fences === undefined && !(yield* Effect.isSuccess(ping(node, deadline())))) return unknown()
-    if (ref.current.nodes.get(node)?.fences !== true) return -Infinity
-    const found = yield* Effect.either(collect(node, owner, true))
-    if (Either.isLeft(found)) return unknown()
-    const since = Fibers.now(clock) - found.right.known
-    terms.set(node, found.right.term ?? 0)
-    yield* tell(node, owner, found.right)
-    return since
+  /** A node that was not asked, or has not answered. It may have stood in until it was found dead. */
+  const unreached = (node: string): Source => ({
+    node,
+    isReached: false,
+    since: absences.get(node)?.diedAt ?? Infinity,
+    awaitsOwner: false
   })
+
+  /** Hands over what one node has written, if it answers within `timeout` milliseconds. */
+  const handOverFrom = Effect.fnUntraced(function* (
+    { fences, node }: ClusterState.NodeState,
+    owner: string,
+    timeout: number,
+    terms?: Terms
+  ): Effect.fn.Return<Source, Fault> {
+    const until = Fibers.now(clock) + timeout
+    if (fences === undefined && !(yield* Effect.isSuccess(ping(node, until)))) return unreached(node)
+    if (ref.current.nodes.get(node)?.fences !== true)
+      return { node, isReached: true, since: -Infinity, awaitsOwner: false }
+    const found = yield* Effect.either(collect(node, owner, true, until))
+    if (Either.isLeft(found)) return unreached(node)
+    const { awaits, known, term = 0 } = found.right
+    const since = Fibers.now(clock) - known
+    terms?.set(node, term)
+    yield* tell(node, owner, found.right)
+    return { node, isReached: true, since, awaitsOwner: awaits.includes(owner) }
+  })
+
+  const withAges = (sources: ReadonlyArray<Source>, now: number): ReadonlyArray<Messages.Source> =>
+    sources.map(({ isReached, node, since }) => ({ node, isReached, age: Math.min(always, Math.max(0, now - since)) }))
+
+  /** Hands over from nodes that could not be asked when the owner returned. Each is reported as soon as it answers. */
+  const makeUp = (owner: string, nodes: ReadonlyArray<string>): Effect.Effect<void> =>
+    Effect.forEach(
+      nodes.flatMap((node) => ref.current.nodes.get(node) ?? []),
+      (other) =>
+        handOverFrom(other, owner, attemptTime).pipe(
+          // A node that is only out of this client's reach may have stood in for others.
+          Effect.tap((source) =>
+            source.isReached || isRefusing(other)
+              ? ask(owner, Messages.report(withAges([source], Fibers.now(clock))))
+              : Effect.void
+          ),
+          Effect.ignore
+        ),
+      { concurrency: "unbounded", discard: true }
+    )
 
   /** The first client asks all nodes; the others only those that they have used, perhaps after that. */
   const handOver = Effect.fnUntraced(function* (owner: string, terms: Terms) {
     if (ref.current.nodes.get(owner)?.fences === false) return
-    const { standIns } = absenceOf(owner)
-    const isBehind = yield* ask(owner, Messages.isBehind(awayFor(owner)))
+    const absence = absenceOf(owner)
+    const { awaits, isBehind } = yield* ask(owner, Messages.standing(awayFor(owner)))
     const others = ref.current.nodes.states.filter(
       ({ dialect, fences, node }) =>
-        node !== owner && fences !== false && dialect !== "raft" && (isBehind || standIns.has(node))
+        node !== owner && fences !== false && dialect !== "raft" && (isBehind || absence.standIns.has(node))
     )
-    const since = yield* Effect.forEach(others, (other) => handOverFrom(other, owner, terms), {
-      concurrency: "unbounded"
-    })
-    const known = Math.min(always, Fibers.now(clock) - Math.max(...since))
-    if (isBehind) yield* ask(owner, Messages.settle(known, awayFor(owner)))
-    standIns.clear()
+    // Commands wait for this, so it leaves them half their time. But an earlier release would drop its entries for that.
+    const timeout = isBehind && awaits !== undefined ? Math.min(attemptTime, commandTime / 2) : attemptTime
+    const from = (other: ClusterState.NodeState) => {
+      if (!isSilent(other)) return handOverFrom(other, owner, timeout, terms)
+      // A silent node would hold up the others. But if it fell silent after the owner, this client may have been cut off.
+      const hasOutlived = unreached(other.node).since > (absence.diedAt ?? Infinity)
+      return hasOutlived ? handOverFrom(other, owner, timeout / 4, terms) : Effect.succeed(unreached(other.node))
+    }
+    const sources = yield* Effect.forEach(others, from, { concurrency: "unbounded" })
+    const now = Fibers.now(clock)
+    const away = absence.diedAt === undefined ? undefined : now - absence.diedAt
+    if (isBehind) yield* ask(owner, Messages.settle(withAges(sources, now), away))
+    absence.standIns.clear()
+    const waiting = sources.filter(({ awaitsOwner }) => awaitsOwner)
+    yield* Effect.forEach(waiting, ({ node }) => makeUp(node, [owner]), { concurrency: "unbounded", discard: true })
   })
 
   /** As `server/node/Absences.ts` reads it. */
@@ -147,15 +243,32 @@ export const make = (
     return `${owner} ${terms.get(node) ?? 0}`
   }
 
+  /** What this client has seen of a dead owner, as `server/node/Absences.ts` reads it. */
+  const sightingOf = (owner: string): string => {
+    const isDown = isRefusing(ref.current.nodes.get(owner)) && absenceOf(owner).mayBeBack !== true
+    const heard = Math.min(always, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity))
+    // A silent node is dead after two attempts.
+    const lost = (awayFor(owner) ?? 0) + (isDown ? 0 : 2 * attemptTime)
+    return `${Math.ceil(heard)} ${Math.ceil(lost)} ${Number(isDown)}`
+  }
+
   return {
+    answered: (node, startedAt) => {
+      if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
+    },
+    catchUp: (owner) =>
+      Effect.ignore(
+        Effect.flatMap(ask(owner, Messages.standing(undefined)), ({ awaits = [] }) => makeUp(owner, awaits))
+      ),
     heard: (node, owner, term, age) => {
       if (!ref.current.nodes.has(owner)) return false
-      const { heard, terms } = absenceOf(owner)
+      const absence = absenceOf(owner)
       const away = awayFor(owner)
       // What has shown it to be dead began up to an attempt earlier.
-      const mayBeBack = away !== undefined && age <= away + attemptTimeout && terms.get(node) !== term
-      if (mayBeBack) heard.set(node, term)
-      else terms.set(node, term)
+      const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
+      const terms = mayBeBack ? absence.heard : absence.terms
+      terms.set(node, term)
+      absence.mayBeBack ||= mayBeBack
       return mayBeBack
     },
     looking: (owner, attempt) =>
@@ -184,7 +297,8 @@ export const make = (
           ? state.nodes.states.flatMap(({ death, node }) => (death === undefined ? [] : [node]))
           : Routing.deadOwnersOf(state, key)
       if (owners.length === 0) return protocol
-      return Messages.standingIn(protocol, owners.map((owner) => nameAbsent(node, owner)).join(","))
+      const absent = owners.map((owner) => nameAbsent(node, owner)).join(",")
+      return Messages.standingIn(protocol, absent, () => owners.map(sightingOf).join(","))
     }
   }
 }

@@ -7,6 +7,7 @@ import type { Dialect } from "../model/Dialect.js"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
 import * as Dialects from "../protocol/Dialects.js"
+import { awaitedNodes } from "../protocol/Handover.js"
 import * as Backoff from "../runtime/Backoff.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as SharedWork from "../runtime/SharedWork.js"
@@ -30,18 +31,27 @@ export interface Revival {
   readonly probeInPassing: Effect.Effect<void>
   /**
    * A node has refused to serve a key: see `Returned` in protocol/. Finds out whether the owner is back, and brings it
-   * up to date. Ends by `deadline`, in milliseconds of the monotonic clock.
+   * up to date. Ends by `deadline`, in milliseconds of the monotonic clock. Fails if the node cannot serve because
+   * something refuses or garbles the command `handover`: asking again would not help.
    */
-  readonly returned: (node: string, returned: string, deadline: number) => Effect.Effect<void>
+  readonly returned: (node: string, returned: string, deadline: number) => Effect.Effect<void, Fault>
 }
 
 const minProbeInterval = 1000
+
+/** A read that was asked to try the nodes that another one awaits gives that this share of an attempt's time. */
+const catchUpShare = 0.1
+
+const blamingHandover = (fault: Fault): Fault => ({
+  ...fault,
+  detail: `the node serves only after the command /handover, which a proxy must pass: ${fault.detail}`
+})
 
 /** Revives dead nodes on the `revive` schedule until the scope closes. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
-  { deliver, heard, looking }: Handover,
+  { catchUp, deliver, heard, looking }: Handover,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
@@ -72,8 +82,8 @@ export const make = Effect.fnUntraced(function* (
     )
 
   /** Work that its callers wait for, whatever comes of it. It may take as long as so many requests. */
-  const shared = (requests: number, work: (key: string) => Effect.Effect<void>) =>
-    SharedWork.make<void, never>({
+  const shared = <E>(requests: number, work: (key: string) => Effect.Effect<void, E>) =>
+    SharedWork.make<void, E>({
       work,
       timeout: settings.attemptTimeout * patience * requests,
       isolated: connections.isolatesCallers === true,
@@ -82,9 +92,15 @@ export const make = Effect.fnUntraced(function* (
 
   const returns = yield* shared(8, (node) =>
     looking(node, (handOver) =>
-      ClusterState.isLive(ref.current, node) ? Effect.ignore(handOver) : revive(node, handOver)
+      ClusterState.isLive(ref.current, node)
+        ? Effect.catchAll(handOver, (fault) =>
+            fault.reason === "BadReply" ? Effect.fail(blamingHandover(fault)) : Effect.void
+          )
+        : revive(node, handOver)
     )
   )
+
+  const catchUps = yield* shared(8, catchUp)
 
   const deliveries = yield* shared(8, (both) => {
     const [node = "", owner = ""] = both.split(" ")
@@ -92,7 +108,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const probe = Effect.flatMap(ref.get, (state) =>
-    Effect.forEach(ClusterState.deaths(state), ({ node }) => returns.run(node, Infinity), {
+    Effect.forEach(ClusterState.deaths(state), ({ node }) => Effect.ignore(returns.run(node, Infinity)), {
       concurrency: "unbounded",
       discard: true
     })
@@ -134,8 +150,14 @@ export const make = Effect.fnUntraced(function* (
       Effect.suspend(() => {
         const [owner = "", term, age] = returned.split(" ")
         if (owner === "") return returns.run(node, deadline)
-        if (term !== undefined)
-          return heard(node, owner, Number(term), Number(age)) ? returns.run(owner, deadline) : Effect.void
+        if (owner === awaitedNodes) {
+          const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
+          return catchUps.run(node, Fibers.now(clock) + wait)
+        }
+        if (term !== undefined) {
+          const mayBeBack = heard(node, owner, Number(term), Number(age))
+          return mayBeBack ? Effect.ignore(returns.run(owner, deadline)) : Effect.void
+        }
         // The command has nothing to do with that owner, and does not wait.
         return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
       }),

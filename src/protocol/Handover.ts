@@ -13,12 +13,15 @@ import type { Decoded, Protocol, ReplyReader, Request } from "./Protocol.js"
  * The refusal of a node, after which the request is sent again. `returned` is
  *
  * - empty if the node itself does not know yet what was written while it was away;
+ * - {@link awaitedNodes} if it hides its entries until other nodes have reported, which the client may be able to reach;
  * - `<owner>` if it has written something that this owner has not been told;
  * - `<owner> <term> <its age in milliseconds>` if the request names another term: the owner has returned since.
  */
 export interface Returned extends Fault {
   readonly returned: string
 }
+
+export const awaitedNodes = "?"
 
 export const isReturned = (fault: Fault): fault is Returned => "returned" in fault
 
@@ -37,29 +40,29 @@ export const refusable =
     return { ok: false, fault }
   }
 
-const withAbsent = (json: JsonText, absent: string): JsonText => {
-  const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)}}`
+const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
+  const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)},"Seen":"${seen}"}`
   return typeof json === "string" ? json.slice(0, -1) + member : wrapped("", json.subarray(0, -1), member)
 }
 
 /** The request of a client that cannot reach these owners. */
-const inPlaceOf = <A>(absent: string, request: Request<A>): Request<A> => ({
+const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): Request<A> => ({
   command: request.command,
   earlier: request.earlier,
-  encode: () => withAbsent(request.encode(), absent),
+  encode: () => withAbsent(request.encode(), absent, seen()),
   whenTooLarge: request.whenTooLarge,
   decode: refusable(request.decode)
 })
 
-/** The protocol of a node that stands in for these owners. */
-export const standingIn = (protocol: Protocol, absent: string): Protocol => ({
+/** The protocol of a node that stands in for these owners. `seen` has ages, so it is read when a request is sent. */
+export const standingIn = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
   ...protocol,
   absent,
-  get: (...args) => inPlaceOf(absent, protocol.get(...args)),
-  put: (...args) => inPlaceOf(absent, protocol.put(...args)),
-  add: (...args) => inPlaceOf(absent, protocol.add(...args)),
-  delete: (...args) => inPlaceOf(absent, protocol.delete(...args)),
-  flush: inPlaceOf(absent, protocol.flush)
+  get: (...args) => inPlaceOf(absent, seen, protocol.get(...args)),
+  put: (...args) => inPlaceOf(absent, seen, protocol.put(...args)),
+  add: (...args) => inPlaceOf(absent, seen, protocol.add(...args)),
+  delete: (...args) => inPlaceOf(absent, seen, protocol.delete(...args)),
+  flush: inPlaceOf(absent, seen, protocol.flush)
 })
 
 export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
@@ -85,19 +88,38 @@ export interface Takeover {
   readonly known: number
   /** `null`: all keys. */
   readonly written: ReadonlyArray<unknown> | null
+  /** The nodes whose lists this node is waiting for itself. */
+  readonly awaits: ReadonlyArray<string>
 }
 
-/** Whether no client has brought a node up to date since it started, or within the last `away` milliseconds. */
-export const isBehind = (away: number | undefined): OwnRequest<boolean> =>
-  own({ Away: away }, ({ IsBehind }) => (typeof IsBehind === "boolean" ? ok(IsBehind) : noAnswer()))
+const addressesOf = (list: unknown) => (Array.isArray(list) ? list.map(String) : undefined)
+
+/** What a node says of itself. */
+export interface Standing {
+  /** Whether no client has brought it up to date since it started, or within the last `away` milliseconds. */
+  readonly isBehind: boolean
+  /** The nodes whose lists it is waiting for. Undefined for an earlier release, which drops its entries instead. */
+  readonly awaits: ReadonlyArray<string> | undefined
+}
+
+export const standing = (away: number | undefined): OwnRequest<Standing> =>
+  own({ Away: away }, ({ Awaits, IsBehind }) =>
+    typeof IsBehind === "boolean" ? ok({ isBehind: IsBehind, awaits: addressesOf(Awaits) }) : noAnswer()
+  )
 
 /** Asks what a node has written for an owner; with `isBack`, it stops that. Undefined while another client does so. */
 export const collect = (owner: string, isBack: boolean): OwnRequest<Takeover | undefined> =>
-  own({ Owner: owner, IsBack: isBack }, ({ Busy, Id, Known, Term, Written }) => {
+  own({ Owner: owner, IsBack: isBack }, ({ Awaits, Busy, Id, Known, Term, Written }) => {
     if (Busy === true) return ok(undefined)
     if (typeof Id !== "number" || typeof Known !== "number") return noAnswer()
     const term = typeof Term === "number" ? Term : undefined
-    return ok({ term, id: Id, known: Known, written: Array.isArray(Written) ? Written : null })
+    return ok({
+      term,
+      id: Id,
+      known: Known,
+      written: Array.isArray(Written) ? Written : null,
+      awaits: addressesOf(Awaits) ?? []
+    })
   })
 
 const order = (body: object): OwnRequest<void> =>
@@ -109,8 +131,31 @@ export const tell = (written: Takeover["written"]): OwnRequest<void> => order({ 
 /** The owner knows what {@link collect} gave. */
 export const told = (owner: string, id: number): OwnRequest<void> => order({ Told: owner, Id: id })
 
-/** The node was told all of the last `known` milliseconds, by a client that could not reach it for `away`. */
-export const settle = (known: number, away: number | undefined): OwnRequest<void> => order({ Known: known, Away: away })
+/** What a client has learned from one other node. */
+export interface Source {
+  readonly node: string
+  /** Whether its list was passed on. */
+  readonly isReached: boolean
+  /** For how many milliseconds that list is complete; without one, for how long the node has counted as dead. */
+  readonly age: number
+}
+
+const membersOf = (sources: ReadonlyArray<Source>) => {
+  const ages = (isReached: boolean) =>
+    Object.fromEntries(sources.flatMap((one) => (one.isReached === isReached ? [[one.node, one.age]] : [])))
+  return { Kept: ages(true), Unreached: ages(false) }
+}
+
+/** All other nodes were asked, by a client that could not reach this one for `away`. Earlier releases read `Known`. */
+export const settle = (sources: ReadonlyArray<Source>, away: number | undefined): OwnRequest<void> =>
+  order({
+    Known: Math.min(Number.MAX_SAFE_INTEGER, ...sources.map(({ age }) => age)),
+    Away: away,
+    ...membersOf(sources)
+  })
+
+/** Some of the nodes that it waits for were asked. */
+export const report = (sources: ReadonlyArray<Source>): OwnRequest<void> => order(membersOf(sources))
 
 /** Asks a gateway for the fences of keys, in their order. */
 export const fencesOf = (keys: ReadonlyArray<string>, isExact: boolean): OwnRequest<ReadonlyArray<unknown>> =>

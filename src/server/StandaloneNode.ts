@@ -24,6 +24,7 @@ import { type Certificates, type Listener, listen } from "./production/Listener.
 import * as NodeSnapshot from "./production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
 import { type Figures, pages } from "./production/OperatorPages.js"
+import * as Pauses from "./production/Pauses.js"
 
 /** How a node knows its clients, and they know it. Both can change while it runs. */
 export interface Credentials {
@@ -160,7 +161,12 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     let access = Access.bearer(credentials.tokens)
     const server = `effect-ghostdb/${version} (${dialect})`
     const moved = Garbage.keepWithin(entryBytes + unfinishedBytes + usualBytes)
+    const lookForPause = yield* Pauses.watch((millis) => {
+      const now = clock.unsafeCurrentTimeMillis()
+      node.unsafePaused(now - millis, now)
+    })
     const answer = (command: string, body: JsonText): Answer => {
+      lookForPause()
       const reply = node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
       const bytes = body.length + (reply instanceof FoundReply ? reply.value.length : 0)
       if (bytes > longBytes) moved(bytes)

@@ -2,6 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, FastCheck, TestClock } from "effect"
 import { CacheNode, type Dialect, RaftGroup } from "effect-ghostdb"
 import { Fences } from "../../src/server/node/Fences.js"
+import { WriteHistory } from "../../src/server/node/WriteHistory.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 
 describe("fences", () => {
@@ -32,13 +33,16 @@ describe("fences", () => {
     for (const text of ["", "-", "1000", "1000--0", `${one.next()}x`]) expect(one.holds("a", text)).toBe(false)
   })
 
-  it("rarely suffer from the writes of other keys", () => {
+  it("keep the name of a missing stamp that is read, until that stamp itself is dropped", () => {
     const fences = new Fences(0)
-    const before = fences.next()
-    for (let i = 0; i < 1000; i++) fences.written(`written:${i}`)
-    const refused = Array.from({ length: 10_000 }, (_, i) => `read:${i}`).filter((key) => !fences.holds(key, before))
-    // 1.5 % on average.
-    expect(refused.length).toBeLessThan(300)
+    const hot = Array.from({ length: 300 }, (_, i) => `hot:${i}`)
+    const names = () => hot.map((key) => fences.lackOf(key))
+    const before = names()
+    for (let i = 0; i < 30_000; i++) fences.dropped(`other:${i}`, 0)
+    // One in 500 runs has two keys with the same hash.
+    expect(names().filter((name, at) => name !== before[at]).length).toBeLessThan(3)
+    for (const key of hot) fences.dropped(key, 0)
+    expect(names().filter((name, at) => name === before[at])).toEqual([])
   })
 
   it.prop("are the same for all ways to write a key", { key: FastCheck.fullUnicodeString() }, ({ key }) => {
@@ -47,6 +51,42 @@ describe("fences", () => {
     fences.written(key)
     expect(fences.holds(key, before)).toBe(false)
   })
+})
+
+describe("the history of writes", () => {
+  /** Well-mixed hashes, all different. */
+  const hashOf = (key: number) => {
+    const mixed = Math.imul(key ^ (key >>> 16), 0x85ebca6b)
+    return Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35) ^ (key >>> 31)
+  }
+  const written = (history: WriteHistory, from: number, since: number) =>
+    Array.from({ length: 10_000 }, (_, i) => from + i).filter((key) => history.isWritten(hashOf(key), since)).length
+
+  it("takes fewer than 1 % of other keys for written after a minute at 20,000 writes a second, and misses none", () => {
+    const history = new WriteHistory()
+    const minute = 60 * 20_000
+    for (let round = 0; round < 3; round++) {
+      const since = history.count
+      for (let i = 0; i < minute; i++) history.add(hashOf(since + i))
+      expect(written(history, -10_000, since)).toBeLessThan(100)
+      expect(written(history, since, since)).toBe(10_000)
+    }
+    // These have left the ring.
+    expect(written(history, 0, 0)).toBe(10_000)
+  })
+
+  const hash = FastCheck.tuple(FastCheck.nat(3), FastCheck.nat(1)).map(([high, low]) => (high << 16) | low)
+  it.prop(
+    "is exact for keys that share a bucket",
+    { hashes: FastCheck.array(hash), asked: hash },
+    ({ asked, hashes }) => {
+      const history = new WriteHistory()
+      for (const one of hashes) history.add(one)
+      for (let since = 0; since <= hashes.length; since++) {
+        expect(history.isWritten(asked, since)).toBe(hashes.includes(asked, since))
+      }
+    }
+  )
 })
 
 const bodyOf = (dialect: Dialect, key: string, value: unknown, fence?: string) => {

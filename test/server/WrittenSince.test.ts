@@ -43,7 +43,26 @@ const start = (folder: string) =>
     const send = (command: string, Key: string, Value?: unknown) =>
       node.handle(command, JSON.stringify({ Gobj: { Key, Value, TTL: -1 } }))
     const keys = Effect.map(node.entries, (entries) => entries.map(({ key, value }) => [key, JSON.parse(value)]).sort())
-    return { drops, snapshot, past, send, keys, flush: node.handle("flush", "{}"), stop: Scope.close(scope, Exit.void) }
+    const handover = (body: object) =>
+      Effect.map(node.handle("handover", JSON.stringify(body)), (reply) => JSON.parse(reply.body))
+    const deleteFor = (owner: string, Key: string) =>
+      Effect.zipRight(
+        handover({ Known: Number.MAX_SAFE_INTEGER }),
+        Effect.flatMap(handover({ Owner: owner, IsBack: true }), ({ Term }) =>
+          node.handle("delete", JSON.stringify({ Gobj: { Key }, Fence: "", Absent: `${owner} ${Term}` }))
+        )
+      )
+    return {
+      deleteFor,
+      handover,
+      drops,
+      snapshot,
+      past,
+      send,
+      keys,
+      flush: node.handle("flush", "{}"),
+      stop: Scope.close(scope, Exit.void)
+    }
   })
 
 /** What is left if the node is killed now. */
@@ -156,8 +175,65 @@ describe("a node that was killed", () => {
       const before = killed(folder)
       yield* node.send("put", "\u0001tag:a", { at: 1, id: "a" })
       yield* TestClock.adjust("1 minute")
-      expect((yield* start(before)).past).toMatchObject({ since: 0, standsInSince: 120_000 })
+      expect((yield* start(before)).past).toMatchObject({ since: 0 })
       expect((yield* start(killed(folder))).past).toMatchObject({ since: 120_000 })
+    })
+  )
+})
+
+describe("a node that restarts", () => {
+  it.effect("still has the keys that it wrote for another one, unless it was killed after writing them", () =>
+    Effect.gen(function* () {
+      const folder = yield* ended(entries)
+      const node = yield* start(folder)
+      const before = killed(folder)
+      yield* node.deleteFor("owner", "a")
+      const after = killed(folder)
+      yield* TestClock.adjust("1 minute")
+      yield* node.stop
+      const listIn = (folder: string) => Effect.flatMap(start(folder), ({ handover }) => handover({ Owner: "owner" }))
+      expect(yield* listIn(folder)).toMatchObject({ Known: 60_000, Written: ["a"] })
+      expect(yield* listIn(killed(folder))).toMatchObject({ Known: 60_000, Written: ["a"] })
+      expect(yield* listIn(before)).toMatchObject({ Known: 60_000, Written: [] })
+      expect(yield* listIn(after)).toMatchObject({ Known: 0, Written: [] })
+    })
+  )
+
+  it.effect("knows since when it is away, however often it is killed before it has caught up", () =>
+    Effect.gen(function* () {
+      yield* TestClock.adjust("1 minute")
+      let folder = yield* ended(entries)
+      for (const handover of [{ Written: ["a"] }, { Known: 0, Kept: {}, Unreached: { other: 0 } }]) {
+        yield* TestClock.adjust("1 minute")
+        yield* (yield* start(folder)).handover(handover)
+        folder = killed(folder)
+      }
+      const node = yield* start(folder)
+      expect(node.past.until).toBe(60_000)
+      yield* node.handover({ Known: 0, Kept: { other: 120_000 } })
+      expect(yield* node.keys).toEqual(entries.slice(1))
+      expect((yield* start(killed(folder))).past.until).toBeGreaterThan(60_000)
+    })
+  )
+
+  it.effect("keeps a stamp that only shares its bit of the record with a written key", () =>
+    Effect.gen(function* () {
+      const stamp = ["\u0001tag:a", { at: 1, id: "a" }] as const
+      const folder = yield* ended([...entries, stamp])
+      yield* start(folder)
+      const left = killed(folder)
+      const record = join(left, readdirSync(left).find((name) => name.endsWith(".written"))!)
+      writeFileSync(record, readFileSync(record).fill(0xff, 32))
+      expect(yield* (yield* start(left)).keys).toEqual([stamp])
+    })
+  )
+
+  it.effect("drops its entries if a client lost it before the restart, and the others' lists are younger", () =>
+    Effect.gen(function* () {
+      yield* TestClock.adjust("1 minute")
+      const node = yield* start(yield* ended(entries))
+      yield* node.handover({ Known: 10_000, Away: 30_000 })
+      expect(yield* node.keys).toEqual([])
     })
   )
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, TestClock } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import { Absences } from "../../src/server/node/Absences.js"
 import { stampedAt } from "../../src/server/node/Handover.js"
@@ -22,6 +22,25 @@ describe("what a node does for absent ones takes bounded memory", () => {
       expect(takeovers.at(-1)?.written?.size).toBe(1)
     })
   }
+
+  it.effect(
+    "a node that waits for another one gives its hidden entries up when it has lacked room for ten minutes",
+    () =>
+      Effect.gen(function* () {
+        const node = yield* CacheNode.make()
+        const long = (at: number) => `${at}${"k".repeat(500_000)}`
+        const isServed = (Key: string) =>
+          Effect.map(node.handle("get", JSON.stringify({ Gobj: { Key } })), ({ body }) => !body.includes("CACHE_MISS"))
+        yield* node.handle("put", put("hidden", 1))
+        yield* TestClock.adjust("1 second")
+        yield* node.handle("handover", JSON.stringify({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } }))
+        for (let at = 0; at < 10; at++) yield* node.handle("put", put(long(at), 1))
+        expect([yield* isServed(long(0)), yield* isServed(long(9)), yield* node.size]).toEqual([false, true, 11])
+        yield* TestClock.adjust("11 minutes")
+        yield* node.handle("put", put("last", 1))
+        expect([yield* isServed("hidden"), yield* isServed(long(9)), yield* node.size]).toEqual([false, true, 9])
+      })
+  )
 
   it("a long value is not read as a stamp", () => {
     expect(stampedAt("\u0001tag:a", '{"at":1}')).toBe(1)

@@ -5,6 +5,10 @@
  * that it knows of: `10.0.0.1:7991 0`. Their entries are kept apart, under keys that no later term uses. Once a client
  * has found an owner again, the node serves nobody for that term: whoever has not noticed the return is told. So no
  * key is served in two places, and the owner learns which of its keys were written meanwhile.
+ *
+ * A term outlives its outage if the clients that saw the outage end before the owner is back. So clients also say what
+ * they have seen of the owner. If that shows that it may have served in between, the term's entries are given up: a new
+ * epoch begins, of which clients need not know.
  */
 import * as Iterable from "effect/Iterable"
 import { Lru } from "../../runtime/Lru.js"
@@ -14,7 +18,7 @@ const maxOwners = 10_000
 
 /** How many owners of one request it reads, and how much of an address. */
 const maxNamed = 1024
-const maxAddressLength = 300
+export const maxAddressLength = 300
 
 /** The keys written for an owner; beyond these limits, all of them count as written. */
 const maxKeys = 100_000
@@ -33,6 +37,12 @@ const leaseFor = (characters: number): number => 200 + (2000 * characters) / max
 /** How often it asks a client to tell an owner what was written: the writer may have ended, or be cut off. */
 const reminderInterval = 500
 
+/** If an owner may be running, a term that nobody has used for so many milliseconds is not trusted by a new client. */
+const longestDisuse = 1000
+
+/** The room for the combinations of absent owners that have entries here, in characters. Beyond it, all are given up. */
+const maxPrefixCharacters = 1024 * 1024
+
 /** Begins the keys of all that a node keeps for others. As a key that was written, it stands for all of them. */
 export const keptForOthers = "\u0001absent:"
 
@@ -46,8 +56,14 @@ interface Keys {
 interface Owner extends Keys {
   /** About when the term began, in milliseconds since the epoch. */
   term: number
-  /** When the first request of this term came; undefined without one. */
+  /** Names the places of the entries. It changes with the term, and whenever the entries are given up. */
+  epoch: number
+  /** When the first request of this epoch came; undefined without one. */
   since: number | undefined
+  /** When the last one came. */
+  usedAt: number
+  /** Whether the client that began this epoch had no proof that the owner's process had ended. */
+  mayRun: boolean
   /** What a client is telling the owner. */
   lent: (Keys & { readonly id: number; readonly until: number }) | undefined
 }
@@ -58,7 +74,7 @@ export interface StandIn {
   readonly key: string
   /** Since when the node stands in for all of them, in milliseconds since the epoch. */
   readonly since: number
-  /** Their terms, in one word. */
+  /** Their epochs, in one word. */
   readonly terms: string
 }
 
@@ -68,10 +84,30 @@ export interface Takeover {
   readonly written: ReadonlySet<string> | null
 }
 
+/** The keys that each owner has still to be told, as a snapshot holds them; `null` for all. */
+export type Hints = ReadonlyArray<readonly [owner: string, keys: ReadonlyArray<string> | null]>
+
+/** What a client has seen of an absent owner, in milliseconds since the epoch. */
+interface Sighting {
+  /** When it began its last command that the owner answered. */
+  readonly heardAt: number
+  /** When its trouble with the owner began. */
+  readonly lostAt: number
+  /** Whether the owner refuses connections. Then it is down for everybody, and its return will end the term. */
+  readonly isDown: boolean
+}
+
+/** Whether the owner may have taken writes since entries of its epoch were stored here. */
+const mayHaveServed = ({ mayRun, since, usedAt }: Owner, { heardAt, isDown, lostAt }: Sighting): boolean =>
+  since !== undefined && (heardAt > since || (mayRun && (isDown || lostAt > usedAt + longestDisuse)))
+
 export class Absences {
   readonly #owners = new Lru<string, Owner>(maxOwners)
   /** The owners that have something to be told, in the order in which clients are reminded of them. */
   readonly #owed = new Set<string>()
+  /** The beginnings of the places that are in use, each with its owners and their epochs. */
+  readonly #prefixes = new Map<string, string>()
+  #prefixCharacters = 0
   #remindAt = 0
   /** The term of an owner that has not returned since this node did. */
   #firstTerm = 0
@@ -79,26 +115,63 @@ export class Absences {
   #lent = 0
   #unchecked = 0
 
-  /** The key whose place on this node this is; undefined if it served a term that is over. */
+  /** `onGiveUp` is told when entries are given up without a new term. */
+  constructor(private readonly onGiveUp: () => void = () => {}) {}
+
+  /** The key whose place on this node this is; undefined if it served an epoch that is over. */
   keyOf(place: string): string | undefined {
     if (!place.startsWith(keptForOthers)) return place
     const [absent = ""] = place.slice(keptForOthers.length).split("|", 1)
-    const isCurrent = read(absent).every(([address, term]) => this.#owner(address).term === term)
-    return isCurrent ? place.slice(`${keptForOthers}${absent}|`.length) : undefined
+    return this.#isCurrent(absent) ? place.slice(`${keptForOthers}${absent}|`.length) : undefined
+  }
+
+  #isCurrent(epochs: string): boolean {
+    return read(epochs).every(([address, epoch]) => this.#owner(address).epoch === epoch)
+  }
+
+  /** Whether it may hold entries for others. */
+  get isStandingIn(): boolean {
+    return this.#prefixes.size > 0
+  }
+
+  /** Every place where this node may hold a key for others, with the owners for {@link wrote}. */
+  placesOf(key: string): ReadonlyArray<readonly [place: string, absent: string]> {
+    return Array.from(this.#prefixes, ([prefix, epochs]) => [prefix + key, epochs])
   }
 
   /** The place of a key; or an owner that has returned, with its term and the age of that in milliseconds. */
-  serve(absent: string, key: string, now: number): StandIn | string {
-    let since = -Infinity
-    let terms = ""
+  serve(absent: string, seen: string | undefined, key: string, now: number): StandIn | string {
+    const owners: Array<readonly [address: string, owner: Owner]> = []
     for (const [address, term] of read(absent)) {
       const owner = this.#owner(address)
       if (owner.term !== term) return `${address} ${owner.term} ${now - owner.term}`
-      owner.since ??= now
-      since = Math.max(since, owner.since)
-      terms += `.${term.toString(36)}`
+      owners.push([address, owner])
     }
-    return { key: `${keptForOthers}${absent}|${key}`, since, terms }
+    if (this.#prefixCharacters > maxPrefixCharacters) {
+      this.#giveUp(
+        Array.from(this.#owners, ([, owner]) => owner),
+        now
+      )
+    }
+    const sightings = sightingsOf(seen, now)
+    let since = -Infinity
+    let terms = ""
+    for (const [at, [, owner]] of owners.entries()) {
+      const sighting = sightings[at]
+      if (sighting !== undefined && mayHaveServed(owner, sighting)) this.#giveUp([owner], now)
+      if (owner.since === undefined) owner.mayRun = sighting?.isDown === false
+      owner.since ??= now
+      owner.usedAt = now
+      since = Math.max(since, owner.since)
+      terms += `.${owner.epoch.toString(36)}`
+    }
+    const epochs = owners.map(([address, { epoch }]) => `${address} ${epoch}`).join(",")
+    const prefix = `${keptForOthers}${epochs}|`
+    if (!this.#prefixes.has(prefix)) {
+      this.#prefixes.set(prefix, epochs)
+      this.#prefixCharacters += sizeOf(prefix)
+    }
+    return { key: prefix + key, since, terms }
   }
 
   /** A key of the first owner was written. The others may have stood in for it. */
@@ -130,8 +203,44 @@ export class Absences {
     const owner = this.#owner(address)
     // Also without a request yet: the first one may come from a client that has not noticed the return.
     owner.term = this.#nextTerm(now)
-    owner.since = undefined
+    this.#beginEpoch(owner, owner.term)
+    this.#forgetPrefixes()
     return owner.term
+  }
+
+  #beginEpoch(owner: Owner, epoch: number): void {
+    owner.epoch = epoch
+    owner.since = undefined
+  }
+
+  #forgetPrefixes(): void {
+    for (const [prefix, epochs] of this.#prefixes) {
+      if (!this.#isCurrent(epochs) && this.#prefixes.delete(prefix)) this.#prefixCharacters -= sizeOf(prefix)
+    }
+  }
+
+  #giveUp(owners: Iterable<Owner>, now: number): void {
+    const epoch = this.#nextTerm(now)
+    for (const owner of owners) this.#beginEpoch(owner, epoch)
+    this.#forgetPrefixes()
+    this.onGiveUp()
+  }
+
+  /** All that owners have not confirmed yet. */
+  get hints(): Hints {
+    return Array.from(this.#owed, (address) => {
+      const { lent, written } = this.#owner(address)
+      return [address, written === null || lent?.written === null ? null : [...written, ...(lent?.written ?? [])]]
+    })
+  }
+
+  /** Takes over the {@link hints} of an earlier run. */
+  restore(hints: Hints, now: number): void {
+    for (const [address, keys] of hints) {
+      const owner = this.#owing(address, now)
+      if (keys === null) forget(owner)
+      else for (const key of keys) add(owner, key)
+    }
   }
 
   /** What an owner has to know; undefined while another client is telling it. */
@@ -175,8 +284,9 @@ export class Absences {
     this.#firstTerm = this.#nextTerm(now)
     for (const [, owner] of this.#owners) {
       owner.term = this.#firstTerm
-      owner.since = undefined
+      this.#beginEpoch(owner, owner.term)
     }
+    this.#forgetPrefixes()
   }
 
   /** Owners that have something to be told: at most so many, since each near cache is sent them again and again. */
@@ -204,7 +314,16 @@ export class Absences {
     const address = named.slice(0, maxAddressLength)
     let owner = this.#owners.use(address)
     if (owner === undefined) {
-      owner = { term: this.#firstTerm, since: undefined, written: new Set(), characters: 0, lent: undefined }
+      owner = {
+        term: this.#firstTerm,
+        epoch: this.#firstTerm,
+        since: undefined,
+        usedAt: 0,
+        mayRun: false,
+        written: new Set(),
+        characters: 0,
+        lent: undefined
+      }
       // A copy: a slice would keep all of its request in memory.
       this.#owners.set(structuredClone(address), owner)
     }
@@ -225,6 +344,13 @@ const add = (owner: Owner, key: string): void => {
   owner.characters += sizeOf(key)
   if (owner.written.add(key).size > maxKeys || owner.characters > maxCharacters) forget(owner)
 }
+
+/** Reads `<heard> <lost> <down>` for each owner: two ages in milliseconds, and 1 or 0. Earlier releases send none. */
+const sightingsOf = (seen: string | undefined, now: number): ReadonlyArray<Sighting> =>
+  (seen?.split(",", maxNamed) ?? []).map((one) => {
+    const [heard, lost, down] = one.split(" ", 3)
+    return { heardAt: now - Number(heard), lostAt: now - Number(lost), isDown: down === "1" }
+  })
 
 const read = (absent: string): ReadonlyArray<readonly [address: string, term: number]> =>
   absent.split(",", maxNamed).map((one) => {

@@ -9,7 +9,7 @@ import * as Runtime from "effect/Runtime"
 const explanations = {
   written_while_away: "their keys were written while the node was away",
   all_written_while_away: "while the node was away, the cache was flushed, or too many keys were written to list them",
-  stand_in_lost: "a node that may have served their keys meanwhile is down, or has lost its list of the writes",
+  stand_in_lost: "a node that may have served their keys meanwhile has lost its list of the writes, or stays away",
   written_since_snapshot: "the node did not stop cleanly, and their keys may have been written since the snapshot",
   record_lost:
     "the node did not stop cleanly, and its record of writes may be incomplete: " +

@@ -1,13 +1,15 @@
 /**
  * What a node knows of its last writes: whether a key was written since a fence was handed out. The value that a
  * program loaded meanwhile may then be an old one.
- *
- * It keeps a number for each group of keys, and no list of keys. If another key of the group was written, a value is
- * refused for nothing, and loaded once more.
  */
+import { Lru } from "../../runtime/Lru.js"
 import { KeyHash } from "./KeyHash.js"
+import { WriteHistory } from "./WriteHistory.js"
 
 const groups = 65_536
+
+/** For how many missing stamps a node keeps the name while other stamps are dropped. */
+const maxPinned = 100_000
 
 const encoder = new TextEncoder()
 
@@ -22,15 +24,18 @@ export interface WriteLog {
   readonly allWritten: () => void
   /** The entry that was written is a stamp. */
   readonly stamped: () => void
+  /** The entry was written in the place of another node. */
+  readonly stoodIn: () => void
+  /** The node may have missed writes from this time on; undefined when it has caught up. */
+  readonly behind: (since: number | undefined) => void
 }
 
 export class Fences {
-  /** The number of the last write of each group, in the order of all writes. */
-  readonly #written = new Float64Array(groups)
+  readonly #history = new WriteHistory()
   readonly #hash = new KeyHash(random(), random())
   #scratch = new Uint8Array(1024)
-  #count = 0
-  #flushedAt = 0
+  /** No fence from before the write with this number holds. */
+  #brokenAt = 0
   #run = ""
   #since = 0
   /** The latest stamp that was dropped. */
@@ -39,10 +44,15 @@ export class Fences {
   #era = ""
   /** How many stamps of each group were dropped in this era. */
   #dropped: Uint32Array | undefined
+  /**
+   * For the missing stamps that were read lately, by their hashes: their group's count when they were first read. They
+   * keep that name until they are dropped themselves, so that the stamps of other tags invalidate nothing.
+   */
+  readonly #pinned = new Lru<number, number>(maxPinned)
 
   constructor(
     since: number,
-    private readonly log?: WriteLog | undefined,
+    readonly log?: WriteLog | undefined,
     era?: string | undefined
   ) {
     this.restarted(since)
@@ -61,31 +71,44 @@ export class Fences {
 
   /** Names the lack of a stamp. Whoever finds the same name twice knows that there was no stamp in between. */
   lackOf(key: string): string {
-    return `${this.#era}${this.#dropped?.[this.#groupOf(key)] || ""}`
+    const hash = this.#hashOf(key)
+    let count = this.#pinned.use(hash)
+    if (count === undefined) {
+      count = this.#dropped?.[hash & (groups - 1)] ?? 0
+      this.#pinned.set(hash, count)
+    }
+    return `${this.#era}${count || ""}`
   }
 
   /** A fence for a value that is loaded from now on: `<since>-<run>-<number of the last write>`. */
   next(since = this.#since): string {
-    return `${Math.max(since, this.#lostAt + 1)}-${this.#run}-${this.#count}`
+    return `${Math.max(since, this.#lostAt + 1)}-${this.#run}-${this.#history.count}`
   }
 
   /** The key was stored or deleted by someone who had no fence. */
   written(key: string, isStamp = false): void {
     const length = this.#encode(key)
-    this.#written[this.#hash.of(this.#scratch, length) & (groups - 1)] = ++this.#count
+    this.#history.add(this.#hash.of(this.#scratch, length))
     this.log?.written(this.#scratch, length)
     if (isStamp) this.log?.stamped()
   }
 
+  /** Any key may have been written elsewhere, so no fence that was handed out until now holds. */
+  breakAll(): void {
+    this.#brokenAt = this.#history.skip()
+  }
+
   flushed(): void {
-    this.#flushedAt = ++this.#count
+    this.breakAll()
     this.#newEra()
     this.log?.allWritten()
   }
 
   /** A stamp is gone that had ended what was loaded until then. */
   dropped(key: string, at: number): void {
-    const group = this.#groupOf(key)
+    const hash = this.#hashOf(key)
+    const group = hash & (groups - 1)
+    this.#pinned.delete(hash)
     this.#dropped ??= new Uint32Array(groups)
     this.#dropped[group] = (this.#dropped[group] ?? 0) + 1
     this.log?.stamped()
@@ -109,19 +132,20 @@ export class Fences {
   holds(key: string, fence: string): boolean {
     const [, run, count] = fence.split("-")
     const at = Number(count)
-    if (run !== this.#run || !(at >= this.#flushedAt)) return false
-    return at >= (this.#written[this.#groupOf(key)] ?? 0)
+    if (run !== this.#run || !(at >= this.#brokenAt)) return false
+    return !this.#history.isWritten(this.#hashOf(key), at)
   }
 
   #newEra(): void {
     this.#era = randomName()
     this.#dropped = undefined
+    this.#pinned.clear()
   }
 
-  #groupOf(key: string): number {
+  #hashOf(key: string): number {
     // First, since it may replace the buffer.
     const length = this.#encode(key)
-    return this.#hash.of(this.#scratch, length) & (groups - 1)
+    return this.#hash.of(this.#scratch, length)
   }
 
   /** Puts the key into {@link #scratch}, and returns how many bytes it takes there. */

@@ -6,12 +6,13 @@
  * They speak of durations in milliseconds, so that no two clocks are compared.
  */
 import type { Dialect } from "../../model/Dialect.js"
-import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
+import { isRecord, jsonText, parse, stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
-import { Absences, keptForOthers } from "./Absences.js"
+import { Absences, type Hints, keptForOthers, maxAddressLength } from "./Absences.js"
 import type { OnDrop, Reason } from "./Drops.js"
 import type { Fences } from "./Fences.js"
 import type { Keyspace, Write } from "./Keyspace.js"
+import { Quarantine } from "./Quarantine.js"
 import type { RecentWrites } from "./RecentWrites.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
@@ -21,16 +22,30 @@ export interface Past {
   readonly since: number
   /** See `Fences`; absent if it may have lost a stamp. */
   readonly era?: string | undefined
-  /** When it stopped. Without this time, no lost stand-in empties the node: see `NodeSnapshot`. */
+  /** When it stopped, or earlier if it was behind then. Without this time, no lost stand-in empties the node: see `NodeSnapshot`. */
   readonly until?: number | undefined
   /** Since when it knows what it has written for others. */
   readonly standsInSince: number
+  /** What it has written for others since then, and they have not been told. */
+  readonly hints?: Hints | undefined
 }
 
 const replyWith = (document: object): NodeReply => ok(`${JSON.stringify(document)}\n`)
 
 /** Makes a client look after an owner before it asks again; without one, after this node. */
 export const returned = (owner = ""): NodeReply => replyWith({ Returned: owner })
+
+/** In place of an owner, it asks a client to try the nodes that a quarantine waits for. Earlier releases ignore it. */
+export const awaitedNodes = "?"
+
+/** After a pause of so many milliseconds, clients with the default timeouts have found a node dead. */
+export const longPause = 1500
+
+/** How many nodes of one report it reads. */
+const maxReported = 10_000
+
+/** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
+const maxRescuedBytes = 32 * 1024 * 1024
 
 /** Objects take up to fifty times the memory of their JSON: none are made of longer stamps, or of more values. */
 const maxStampLength = 1024
@@ -63,12 +78,30 @@ const atOf = (json: JsonText | undefined): number | undefined => {
   return isRecord(stamp) && typeof stamp.at === "number" ? stamp.at : undefined
 }
 
+/** Times by the address of a node, in milliseconds since the epoch. */
+type Times = ReadonlyArray<readonly [node: string, at: number]>
+
+/** What a client has learned from the other nodes, after it has passed on their lists. */
+interface Report {
+  /** The nodes that have answered, and since when their lists are complete. */
+  readonly kept: Times
+  /** The nodes that have not, and until when they may have stood in. */
+  readonly unreached: Times
+}
+
+const timesOf = (ages: unknown, now: number): Times =>
+  Object.entries(isRecord(ages) ? ages : {})
+    .slice(0, maxReported)
+    .flatMap(([node, age]) => (typeof age === "number" ? [[node.slice(0, maxAddressLength), now - age] as const] : []))
+
 export class Handover {
-  absences = new Absences()
+  absences = this.newAbsences()
+  /** Present while the node waits for the list of another one. */
+  quarantine: Quarantine | undefined
   /** When a client had last asked all other nodes. */
   private settledAt = -Infinity
 
-  /** `isSettled`: whether it knows all that was written for it while it was away. */
+  /** `isSettled`: whether a client has asked the other nodes since this one started or paused. */
   constructor(
     private readonly entries: Keyspace,
     private readonly fences: Fences,
@@ -77,27 +110,58 @@ export class Handover {
     private readonly onDrop: OnDrop,
     private past: Past,
     public isSettled: boolean
-  ) {}
+  ) {
+    this.absences.restore(past.hints ?? [], past.standsInSince)
+    this.past = { ...past, hints: undefined }
+  }
+
+  private newAbsences(): Absences {
+    return new Absences(() => this.endedStandingIn())
+  }
+
+  /** Loads that began on entries for others are refused, and near caches drop those entries. */
+  private endedStandingIn(): void {
+    this.fences.written(keptForOthers)
+    this.writes.allWritten()
+  }
+
+  /** From when on it may have missed writes; undefined if it has missed none. */
+  private get behindSince(): number | undefined {
+    const since = Math.min(this.past.until ?? Infinity, this.quarantine?.since ?? Infinity)
+    return since === Infinity ? undefined : since
+  }
 
   pastAt(now: number): Past {
-    const standsInSince = this.absences.isIdle ? this.past.standsInSince : now
-    return { since: this.fences.since, era: this.fences.era, until: this.past.until ?? now, standsInSince }
+    const { absences, fences, past } = this
+    const until = this.behindSince ?? now
+    return { since: fences.since, era: fences.era, until, standsInSince: past.standsInSince, hints: absences.hints }
   }
 
   stopped(now: number): void {
     this.past = { ...this.past, until: this.past.until ?? now }
+    this.fences.log?.behind(this.behindSince)
   }
 
   /** Whether it still was what it was: `keep`. */
   started(keep: boolean, now: number): void {
     this.isSettled = false
     if (keep) return
-    this.absences = new Absences()
+    this.absences = this.newAbsences()
+    this.quarantine = undefined
     this.past = { since: now, standsInSince: now }
   }
 
+  /**
+   * Its process has not run for a while, so clients may have turned to other nodes: it serves again after a handover.
+   * After a short pause, it takes what the others have written, but does not insist on hearing from all of them.
+   */
+  paused(since: number, now: number): void {
+    if (now - since >= longPause) this.stopped(since)
+    this.isSettled = false
+  }
+
   handle(body: JsonText, now: number): NodeReply {
-    const { Away, Id, IsBack, Known, Owner, Told, Written } = requestOf(body)
+    const { Away, Id, IsBack, Kept, Known, Owner, Told, Unreached, Written } = requestOf(body)
     const leftAt = typeof Away === "number" ? now - Away : undefined
     if (typeof Owner === "string") return this.lend(Owner, IsBack === true, now)
     if (typeof Told === "string") {
@@ -108,8 +172,20 @@ export class Handover {
       let dropped = 0
       for (const key of Written) if (this.forget(String(key), now)) dropped++
       this.onDrop("written_while_away", dropped)
-    } else if (typeof Known === "number") this.settle(now - Known, leftAt, now)
-    return replyWith({ IsBehind: this.isBehind(leftAt) })
+    } else if (Kept !== undefined) {
+      const report = { kept: timesOf(Kept, now), unreached: timesOf(Unreached, now) }
+      if (Known === undefined) this.hear(report.kept, report.unreached, now)
+      else this.settle(report, leftAt, now)
+    } else if (typeof Known === "number") {
+      // A client of an earlier release reports one time for all nodes, whether they have answered or not.
+      this.settle({ kept: [["", now - Known]], unreached: [] }, leftAt, now)
+    }
+    this.fences.log?.behind(this.behindSince)
+    return replyWith({ IsBehind: this.isBehind(leftAt), Awaits: this.awaited })
+  }
+
+  private get awaited(): ReadonlyArray<string> {
+    return [...(this.quarantine?.awaited.keys() ?? [])]
   }
 
   /** Whether nobody has asked the others since it started, or since a client has lost it. */
@@ -120,27 +196,104 @@ export class Handover {
   private lend(owner: string, isBack: boolean, now: number): NodeReply {
     const takeover = this.absences.lend(owner, now)
     if (takeover === undefined) return replyWith({ Busy: true })
-    if (isBack) {
-      this.fences.written(keptForOthers)
-      this.writes.allWritten()
-    }
+    if (isBack) this.endedStandingIn()
     return replyWith({
       Term: isBack ? this.absences.returned(owner, now) : undefined,
       Id: takeover.id,
       Known: now - this.past.standsInSince,
-      Written: takeover.written && [...takeover.written]
+      Written: takeover.written && [...takeover.written],
+      Awaits: this.awaited
     })
   }
 
-  /** It was told all that the others have written since a time. */
-  private settle(knownSince: number, leftAt: number | undefined, now: number): void {
+  /** A client has asked all other nodes. The node serves from now on, without what they may have replaced. */
+  private settle({ kept, unreached }: Report, leftAt: number | undefined, now: number): void {
+    this.hear(kept, [], now)
     if (!this.isBehind(leftAt)) return
+    const since = Math.min(leftAt ?? now, this.past.until ?? now)
+    const awaited = unreached.flatMap(([node, until]) => (until > since ? [node] : []))
     // Whoever served its keys then may have forgotten what was written.
-    if (knownSince > ((this.isSettled ? leftAt : this.past.until) ?? now)) this.forgetAll("stand_in_lost", now)
+    if (kept.some(([, from]) => from > since)) this.forgetAll("stand_in_lost", now)
+    else if (awaited.length > 0 && (leftAt ?? this.past.until) !== undefined) this.await(awaited, since, now)
     this.forget(keptForOthers, now)
     this.past = { ...this.past, until: undefined }
     this.isSettled = true
     this.settledAt = now
+  }
+
+  /** Hides all entries until these nodes have reported what they have written since a time. */
+  private await(nodes: ReadonlyArray<string>, since: number, now: number): void {
+    const awaited = new Map(this.quarantine?.awaited)
+    for (const node of nodes) awaited.set(node, Math.min(awaited.get(node) ?? since, since))
+    if (awaited.size > maxReported) {
+      this.forgetAll("stand_in_lost", now)
+      return
+    }
+    this.fences.breakAll()
+    this.quarantine = new Quarantine(now, awaited, (key) => {
+      if (isStamp(key)) this.fences.dropped(key, -Infinity)
+    })
+  }
+
+  /** Ends the wait for the nodes that have answered, and for those that were `down` before this node left. */
+  private hear(kept: Times, down: Times, now: number): void {
+    const { quarantine } = this
+    if (quarantine === undefined) return
+    const { awaited } = quarantine
+    if (kept.some(([node, from]) => from > (awaited.get(node) ?? Infinity))) {
+      this.dropHidden(quarantine, now)
+      return
+    }
+    for (const [node, at] of [...kept, ...down]) if (at <= (awaited.get(node) ?? -Infinity)) awaited.delete(node)
+    if (awaited.size > 0) return
+    this.quarantine = undefined
+    // Near caches may hold the missing stamps of the quarantine.
+    this.writes.allWritten()
+  }
+
+  /** Comes before each write of a key of its own: a hidden entry must not influence the answer, or be served after it. */
+  writing(key: string, now: number): void {
+    const { quarantine } = this
+    if (quarantine === undefined || !quarantine.hides(key)) return
+    if (this.entries.apply({ _tag: "Delete", key }, now) && isStamp(key)) this.fences.dropped(key, -Infinity)
+    quarantine.verify(key)
+    if (quarantine.isOverdue(now)) this.dropHidden(quarantine, now)
+  }
+
+  /** Gives a quarantine up: its hidden entries will never be known to be right. */
+  private dropHidden({ verified }: Quarantine, now: number): void {
+    const rescued: Array<Write> = []
+    let bytes = 0
+    for (const key of verified) {
+      const entry = this.entries.use(key, now)
+      if (entry === undefined) continue
+      bytes += entry.value.length
+      if (bytes > maxRescuedBytes) break
+      rescued.push({ _tag: "Put", key, entry: { value: jsonText(stringOf(entry.value)), expiresAt: entry.expiresAt } })
+    }
+    this.forgetAll("stand_in_lost", now, rescued.length)
+    for (const write of rescued.reverse()) this.entries.apply(write, now)
+  }
+
+  /**
+   * A client that knows nothing of stand-ins has written a key. What this node holds under that key for others is old
+   * now, and so is the owner's entry.
+   */
+  writtenPlainly(key: string, now: number): void {
+    if (!this.absences.isStandingIn) return
+    for (const [place, absent] of this.absences.placesOf(key)) {
+      this.fences.written(place)
+      if (!this.entries.apply({ _tag: "Delete", key: place }, now)) continue
+      if (isStamp(key)) this.fences.dropped(place, now)
+      this.wroteFor(absent, key, now)
+    }
+  }
+
+  /** A key of absent owners was written here; without a key, all of them were. */
+  wroteFor(absent: string, key: string | undefined, now: number): void {
+    this.fences.log?.stoodIn()
+    if (key === undefined) this.absences.wroteAll(absent, now)
+    else this.absences.wrote(absent, key, now)
   }
 
   /** A stamp in place of two, of which nobody can tell the later one: it ends what both did. */
@@ -161,12 +314,15 @@ export class Handover {
     }
     const write: Write = isStamp(key) ? this.nextStamp(key, now) : { _tag: "Delete", key }
     const isDone = this.entries.apply(write, now)
+    this.quarantine?.verify(key)
     this.writes.written(key, now)
     return isDone && write._tag === "Delete"
   }
 
-  private forgetAll(reason: Reason, now: number): void {
-    this.onDrop(reason, this.entries.size(now))
+  /** `rescued` entries are stored again afterwards, and are not reported as dropped. */
+  private forgetAll(reason: Reason, now: number, rescued = 0): void {
+    this.onDrop(reason, this.entries.size(now) - rescued)
+    this.quarantine = undefined
     this.fences.flushed()
     this.writes.allWritten()
     this.fences.lostStamps(now)

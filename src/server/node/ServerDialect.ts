@@ -59,6 +59,8 @@ export interface NodeRequest {
   readonly fence?: string | undefined
   /** The owners of the key that the client cannot reach, as `Absences` reads them. */
   readonly absent?: string | undefined
+  /** What the client has seen of those owners. */
+  readonly seen?: string | undefined
 }
 
 const everywhere = ["get", "put", "add", "delete", "flush", "ping"] as const
@@ -129,12 +131,15 @@ export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "
 export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
-export const names: Readonly<Record<"absent" | "fence" | "gobj" | "key" | "replaces" | "ttl" | "value", Uint8Array>> = {
+export const names: Readonly<
+  Record<"absent" | "fence" | "gobj" | "key" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
+> = {
   absent: nameOf("Absent"),
   fence: nameOf("Fence"),
   gobj: nameOf("Gobj"),
   key: nameOf("Key"),
   replaces: nameOf("Replaces"),
+  seen: nameOf("Seen"),
   ttl: nameOf("TTL"),
   value: nameOf("Value")
 }
@@ -160,10 +165,10 @@ export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** The members that only clients of this package send. */
-export const ownMembers = (): Pick<NodeRequest, "absent" | "fence"> => ({
-  absent: textOf(0, names.absent),
-  fence: textOf(0, names.fence)
-})
+export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "seen"> => {
+  const absent = textOf(0, names.absent)
+  return { absent, fence: textOf(0, names.fence), seen: absent === undefined ? undefined : textOf(0, names.seen) }
+}
 
 /** A whole number as Go parses it. */
 export const decimal = /^-?\d+$/

@@ -10,6 +10,8 @@ import { dirname } from "node:path"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../../model/Dialect.js"
 import * as Fibers from "../../runtime/Fibers.js"
@@ -76,6 +78,17 @@ const prepare = async (folder: string): Promise<void> => {
   await access(folder, constants.W_OK)
 }
 
+const decodeOwed = Schema.decodeUnknownOption(
+  Schema.Struct({
+    since: Schema.Number,
+    hints: Schema.Array(Schema.Tuple(Schema.String, Schema.NullOr(Schema.Array(Schema.String))))
+  })
+)
+
+/** What a snapshot says of a node's past. Earlier releases do not read `owed`, and must know that they lack it. */
+const aboutOf = ({ hints = [], ...past }: Past, now: number): object =>
+  hints.length === 0 ? past : { ...past, standsInSince: now, owed: { since: past.standsInSince, hints } }
+
 /**
  * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
  *
@@ -89,11 +102,13 @@ const pastOf = (
 ): Past => {
   const time = (member: unknown) => (typeof member === "number" ? member : undefined)
   const lostStamp = crash?.lostStamp === true
+  const owed = Option.getOrUndefined(decodeOwed(about.owed))
   return {
     since: lostStamp ? startedAt : (time(about.since) ?? 0),
     era: !lostStamp && typeof about.era === "string" ? about.era : undefined,
     until: crash?.until ?? time(about.until),
-    standsInSince: crash === undefined ? (time(about.standsInSince) ?? 0) : startedAt
+    standsInSince: crash?.hasAllHints === false ? startedAt : (owed?.since ?? time(about.standsInSince) ?? 0),
+    hints: owed?.hints
   }
 }
 
@@ -120,6 +135,8 @@ export const make = ({
     const startedAt = yield* Clock.currentTimeMillis
     let past: Past = { since: startedAt, standsInSince: startedAt }
     let known = (_: number): Past => past
+    /** From when on the node may have missed writes. Each record holds it, so that no number of crashes forgets it. */
+    let behindSince: number | undefined
     /** The name of the snapshot that is there. */
     let id: string | undefined
     /** What was written since that snapshot, and since any that may have taken its place. */
@@ -171,7 +188,7 @@ export const make = ({
     )
 
     const recordFor = (id: string) => {
-      const record = new WrittenSince.WrittenSince(file, id)
+      const record = new WrittenSince.WrittenSince(file, id, behindSince)
       records.add(record)
       return record
     }
@@ -186,8 +203,10 @@ export const make = ({
         yield* ready
         if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) yield* claim
         yield* checkOwner
-        const about = { id: randomUUID(), ...known(yield* Clock.currentTimeMillis) }
-        if (!isLast) yield* Effect.try({ try: () => recordFor(about.id), catch: (error) => error })
+        const [name, now] = [randomUUID(), yield* Clock.currentTimeMillis]
+        // The record begins first, so that no write for another node is missing from both it and the hints.
+        if (!isLast) yield* Effect.try({ try: () => recordFor(name), catch: (error) => error })
+        const about = { id: name, ...aboutOf(known(now), now) }
         const writing = Snapshot.write(file, entries, dialect, { about, limit, nodes: [node, ...others] })
         // An interruption keeps both records, since it may come after the file was replaced.
         const [time, written] = yield* Effect.tapError(Effect.timed(writing), () =>
@@ -221,6 +240,7 @@ export const make = ({
         id = typeof about.id === "string" ? about.id : "0"
         crash = WrittenSince.read(file, id)
         past = pastOf(about, crash, startedAt)
+        behindSince = past.until
         return crash?.isWritten
       }
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
@@ -269,6 +289,13 @@ export const make = ({
         },
         stamped: () => {
           for (const record of records) record.stamped()
+        },
+        stoodIn: () => {
+          for (const record of records) record.stoodIn()
+        },
+        behind: (since) => {
+          behindSince = since
+          for (const record of records) record.behind(since)
         }
       },
       begin: Effect.fnUntraced(function* (what) {

@@ -11,18 +11,45 @@ import { randomBytes } from "node:crypto"
 import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
+import { isStamp } from "../node/Handover.js"
 import { KeyHash } from "../node/KeyHash.js"
 import * as Folders from "./Folders.js"
 
 const bits = 2 ** 23
 
-/** Whether all keys were written, and whether a stamp was; the secret of the hash; the machine's boot. */
-const header = { all: 0, stamp: 1, low: 8, high: 12, boot: 16 } as const
+const decoder = new TextDecoder()
+
+/**
+ * Whether all keys were written, and whether a stamp was; the node's {@link Standing}; the secret of the hash; the
+ * machine's boot.
+ */
+const header = { all: 0, stamp: 1, standing: 2, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
 const size = headerBytes + bits / 8
 
 /** The bits of `header.all`, which say why all keys count as written. */
 const why = { flushed: 1, incomplete: 2 } as const
+
+/** What the node knew of the others. Earlier releases leave its bytes 0, which claims nothing. */
+interface Standing {
+  /** From when on it may have missed writes, in milliseconds since the epoch; undefined if it has missed none. */
+  readonly behindSince: number | undefined
+  /** Whether it has written nothing for other nodes since the snapshot, whose hints are then complete. */
+  readonly hasAllHints: boolean
+}
+
+/** A standing is one number: its lowest bit is `hasAllHints`, and the others are `behindSince + 1`. */
+const standingBytes = header.low - header.standing
+
+const standingOf = (bytes: Buffer): Standing => {
+  const number = bytes.readUIntLE(header.standing, standingBytes)
+  return { behindSince: number < 2 ? undefined : Math.floor(number / 2) - 1, hasAllHints: number % 2 === 1 }
+}
+
+const putStanding = (bytes: Buffer, { behindSince, hasAllHints }: Standing): void => {
+  const time = behindSince === undefined ? 0 : Math.min(Math.max(Math.floor(behindSince), 0) + 1, 2 ** 46)
+  bytes.writeUIntLE(2 * time + Number(hasAllHints), header.standing, standingBytes)
+}
 
 const bootIdBytes = headerBytes - header.boot
 
@@ -72,16 +99,20 @@ export class WrittenSince implements WriteLog {
   private readonly bytes: Buffer
   private readonly hash: KeyHash
   private readonly file: number
+  private standing: Standing
 
   /** Goes on with the file of a node that was killed. Throws if it cannot be written. */
   constructor(
     private readonly snapshot: string,
-    readonly id: string
+    readonly id: string,
+    behindSince?: number
   ) {
     this.path = pathOf(snapshot, id)
     const found = contentOf(this.path)
     this.bytes = found ?? Buffer.alloc(size)
     if (found === undefined) randomBytes(8).copy(this.bytes, header.low)
+    this.standing = { behindSince, hasAllHints: found === undefined || standingOf(found).hasAllHints }
+    putStanding(this.bytes, this.standing)
     bootId().copy(this.bytes, header.boot)
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
@@ -102,6 +133,14 @@ export class WrittenSince implements WriteLog {
     this.set(header.all, why.flushed)
   }
 
+  stoodIn(): void {
+    if (this.standing.hasAllHints) this.stand({ ...this.standing, hasAllHints: false })
+  }
+
+  behind(behindSince: number | undefined): void {
+    if (behindSince !== this.standing.behindSince) this.stand({ ...this.standing, behindSince })
+  }
+
   /** Makes the file survive a loss of power. Without it, its snapshot would count as that of a clean stop. */
   sync(): void {
     fs.fsyncSync(this.file)
@@ -118,8 +157,18 @@ export class WrittenSince implements WriteLog {
     const byte = this.bytes[at] ?? 0
     if ((byte & bit) !== 0) return
     this.bytes[at] = byte | bit
+    this.save(at, 1)
+  }
+
+  private stand(standing: Standing): void {
+    this.standing = standing
+    putStanding(this.bytes, standing)
+    this.save(header.standing, standingBytes)
+  }
+
+  private save(at: number, length: number): void {
     try {
-      fs.writeSync(this.file, this.bytes, at, 1, at)
+      fs.writeSync(this.file, this.bytes, at, length, at)
     } catch {
       // Without the record, the snapshot could bring back old values.
       fs.rmSync(this.snapshot, { force: true })
@@ -130,8 +179,10 @@ export class WrittenSince implements WriteLog {
 
 /** What a node that was killed had written since a snapshot. */
 export interface Found {
-  /** At least until then the node lived, in milliseconds since the epoch. */
+  /** At least until then the node knew of all writes to its keys, in milliseconds since the epoch. */
   readonly until: number
+  /** Whether the snapshot lists all that the node has written for others. */
+  readonly hasAllHints: boolean
   /** Whether a stamp was written, which may be lost. */
   readonly lostStamp: boolean
   /** Whether writes may be missing from the record, so that all keys count as written. */
@@ -144,13 +195,18 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   const bytes = contentOf(pathOf(snapshot, id))
   if (bytes === undefined) return undefined
   const hash = hashOf(bytes)
+  const { behindSince, hasAllHints } = standingOf(bytes)
+  const lostStamp = bytes[header.stamp] !== 0 || bytes[header.all] !== 0
   return {
-    until: fs.statSync(pathOf(snapshot, id)).mtimeMs,
-    lostStamp: bytes[header.stamp] !== 0 || bytes[header.all] !== 0,
+    until: behindSince ?? fs.statSync(pathOf(snapshot, id)).mtimeMs,
+    hasAllHints,
+    lostStamp,
     isIncomplete: ((bytes[header.all] ?? 0) & why.incomplete) !== 0,
     isWritten: (key, length) => {
       const { at, bit } = placeOf(hash, key, length)
-      return bytes[header.all] !== 0 || ((bytes[at] ?? 0) & bit) !== 0
+      if (bytes[header.all] === 0 && ((bytes[at] ?? 0) & bit) === 0) return false
+      // If no stamp was written, this one only shares its bit with another key. Without it, what it ended would be back.
+      return lostStamp || !isStamp(decoder.decode(key.subarray(0, length)))
     }
   }
 }

@@ -140,7 +140,7 @@ export const bugs: ReadonlyArray<Bug> = [
     changes: [
       {
         file: "src/server/node/Fences.ts",
-        find: "if (run !== this.#run || !(at >= this.#flushedAt)) return false",
+        find: "if (run !== this.#run || !(at >= this.#brokenAt)) return false",
         put: "if (run !== '') return true"
       }
     ]
@@ -155,7 +155,7 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff(
     "a stand-in does not record writes",
     "src/server/CacheNode.ts",
-    "handover.absences.wrote(absent, key, now)",
+    "handover.wroteFor(absent, key, now)",
     "void 0"
   ),
   switchedOff(
@@ -175,6 +175,42 @@ export const bugs: ReadonlyArray<Bug> = [
     "src/cache/tags/SeenVersions.ts",
     "compare(entry.seen[at],",
     "compare(undefined,"
+  ),
+  switchedOff(
+    "a node drops its entries if another one cannot be asked",
+    "src/server/node/Handover.ts",
+    "this.await(awaited, since, now)",
+    'this.forgetAll("stand_in_lost", now)'
+  ),
+  switchedOff(
+    "a node serves its entries though another one could not be asked",
+    "src/server/node/Handover.ts",
+    "this.await(awaited, since, now)",
+    "void 0"
+  ),
+  switchedOff(
+    "nobody makes up for a node that could not be asked",
+    "src/cluster/Handover.ts",
+    "source.isReached || isRefusing(other)",
+    "false"
+  ),
+  switchedOff(
+    "a node goes on after a pause as if nothing had happened",
+    "src/server/CacheNode.ts",
+    "handover.paused(sinceMillis, nowMillis)",
+    "void 0"
+  ),
+  switchedOff(
+    "a stand-in serves the entries of an earlier outage",
+    "src/server/node/Absences.ts",
+    "mayHaveServed(owner, sighting)",
+    "false"
+  ),
+  switchedOff(
+    "the write of any key in its bucket refuses a loaded value",
+    "src/server/node/WriteHistory.ts",
+    "steps === maxSteps",
+    "steps === 0"
   ),
   switchedOff(
     "callers share a load whose tag has expired",
