@@ -9,6 +9,8 @@ export interface ClientPlan {
   readonly dialect?: Dialect
   readonly name: string
   readonly startsAt: number
+  /** Whether it is closed as soon as its first operation has ended, as a command line or a scheduled job is. */
+  readonly isJob?: boolean
   readonly attemptTimeout: number
   readonly deadline: number
   readonly failureThreshold: number
@@ -53,6 +55,8 @@ export type Command =
   /** Reads a version of a source through the cache, which takes so long to load, or changes it: see `fresh/ways.ts`. */
   | { readonly _tag: "read"; readonly of: number; readonly way: string; readonly takes: number }
   | { readonly _tag: "change"; readonly of: number; readonly way: string }
+  /** Reads entries that nobody replaces, and answers the keys of those that are missing. */
+  | { readonly _tag: "recall"; readonly keys: ReadonlyArray<string> }
 
 /** Where a command runs: normally, in an uninterruptible region, or in a finalizer. */
 export type Region = "plain" | "uninterruptible" | "finalizer"
@@ -74,6 +78,8 @@ export interface Operation {
 export type Fault = { readonly at: number; readonly until: number } & (
   | { readonly _tag: "down"; readonly node: string; readonly keep: boolean }
   | { readonly _tag: "frozen"; readonly node: string }
+  /** Other programs write so many other keys while the node's {@link Scenario.kept} entries are loaded again. */
+  | { readonly _tag: "busy"; readonly node: string; readonly writes: number }
   | { readonly _tag: "slow"; readonly node: string; readonly latency: number }
   | { readonly _tag: "paced"; readonly node: string; readonly serviceTime: number }
   | {
@@ -120,6 +126,10 @@ export interface Scenario {
   /** The timing in milliseconds of the raft group, which has all raft nodes. */
   readonly raft: { readonly electionTime: number; readonly leaseTime: number; readonly replicationDelay: number }
   readonly nodes: ReadonlyArray<{ readonly address: string; readonly dialect: Dialect }>
+  /** How many entries a node holds, if they are to be few. */
+  readonly keyspaceSize?: number | undefined
+  /** The keys of entries that their owners have from the beginning, and that nobody replaces. */
+  readonly kept?: ReadonlyArray<string>
   readonly clients: ReadonlyArray<ClientPlan>
   readonly operations: ReadonlyArray<Operation>
   readonly faults: ReadonlyArray<Fault>

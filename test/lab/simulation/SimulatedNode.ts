@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { CacheNode, type Dialect, type RaftGroup } from "effect-ghostdb"
+import { shortestPause } from "../../../src/server/production/Pauses.js"
 import type { Socket } from "./Network.js"
 import type { Random } from "./Random.js"
 import { phase, type VirtualTime } from "./VirtualTime.js"
@@ -82,6 +83,7 @@ interface Document extends Keyed {
   readonly Gobj?: Keyed
   readonly Message?: string
   readonly Returned?: string
+  readonly Fence?: string
 }
 
 /** The parts of a request or a reply that the invariants need. */
@@ -147,6 +149,7 @@ export interface NodeOptions {
   readonly address: string
   readonly dialect: Dialect
   readonly raftGroup: RaftGroup.RaftGroup
+  readonly keyspaceSize: number | undefined
 }
 
 /** A node of the world. */
@@ -167,6 +170,8 @@ export class SimulatedNode {
   readonly lostMemoryAt: Array<number> = []
   /** The connection that has waited longest for its turn comes first. */
   private readonly connections = new Set<ServerConnection>()
+  /** When it was frozen, by its clock. */
+  private frozenAt = 0
   private busy = false
   private generation = 0
 
@@ -181,13 +186,13 @@ export class SimulatedNode {
   ) {}
 
   static make(
-    { address, dialect, raftGroup }: NodeOptions,
+    { address, dialect, keyspaceSize, raftGroup }: NodeOptions,
     time: VirtualTime,
     random: Random,
     clock: Clock.Clock,
     executed: (execution: Execution) => void
   ): SimulatedNode {
-    const make = CacheNode.make({ dialect, raftGroup, raftHost: hostOf(address) })
+    const make = CacheNode.make({ dialect, keyspaceSize, raftGroup, raftHost: hostOf(address) })
     const cache = Effect.runSync(Effect.withClock(make, clock))
     return new SimulatedNode(address, time, random, clock, raftGroup, executed, cache)
   }
@@ -239,7 +244,44 @@ export class SimulatedNode {
     })
   }
 
+  // Called by programs outside the world
+
+  private handle(command: string, Key: string, Fence?: string): Document {
+    const pair = { Key, Value: "1", TTL: -1 }
+    const body = JSON.stringify({ ...(this.dialect === "v1" ? pair : { Gobj: pair }), Fence })
+    return read(this.cache.unsafeHandle(command, body, this.clock.unsafeCurrentTimeMillis()).body)
+  }
+
+  store(key: string): void {
+    this.handle("put", key)
+  }
+
+  /** Loads its entries with these keys again, while so many other keys are written. */
+  reloadAmong(keys: ReadonlyArray<string>, writes: number): void {
+    const { Fence } = this.handle("get", "no key", "")
+    if (!this.up || Fence === undefined) return
+    const fences = keys.map((key) => {
+      this.handle("delete", key)
+      return this.handle("get", key, "").Fence
+    })
+    for (let at = 0; at < writes; at++) this.handle("delete", `busy-${at}`)
+    // One refusal may be chance, which the promise allows: the next load stores that value.
+    const refused = keys.filter((key, at) => this.handle("put", key, fences[at]).Fence !== undefined)
+    if (refused.length === 1) for (const key of refused) this.store(key)
+  }
+
   // Faults
+
+  freeze(): void {
+    if (this.frozen++ === 0) this.frozenAt = this.clock.unsafeCurrentTimeMillis()
+  }
+
+  /** It notices the pause, as a node for production does. */
+  thaw(): void {
+    const now = this.clock.unsafeCurrentTimeMillis()
+    if (--this.frozen === 0 && this.up && now - this.frozenAt >= shortestPause)
+      this.cache.unsafePaused(this.frozenAt, now)
+  }
 
   /** Ends its process, which also breaks its connections. */
   stop(): void {

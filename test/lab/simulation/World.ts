@@ -23,6 +23,7 @@ import {
   type GhostDBService,
   NearCache,
   RaftGroup,
+  Ring,
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
@@ -326,9 +327,10 @@ class World {
   run(): void {
     const { scenario, time } = this
     for (const { address, dialect } of scenario.nodes) {
-      const options = { address, dialect, raftGroup: this.raftGroup }
+      const options = { address, dialect, keyspaceSize: scenario.keyspaceSize, raftGroup: this.raftGroup }
       this.nodes.set(address, SimulatedNode.make(options, time, this.random, this.clock, this.onExecution))
     }
+    for (const node of this.nodes.values()) for (const key of this.keptOn(node)) node.store(key)
     this.observeLeader()
     for (const plan of scenario.clients) {
       const member = new Member(plan, this)
@@ -350,6 +352,12 @@ class World {
       }
     })
     time.runUntil(scenario.closedAt + lastWords + 100)
+  }
+
+  private keptOn({ address }: SimulatedNode): ReadonlyArray<string> {
+    const { kept = [], replicas } = this.scenario
+    const ring = Ring.make([...this.nodes.keys()], { replicas })
+    return kept.filter((key) => Ring.owner(ring, key) === address)
   }
 
   /** Replaces Node.js for the processes. */
@@ -431,6 +439,7 @@ class World {
         this.mark(`${process.name} ${operation.id} ${result}`)
         this.trace(process.name, () => `#${operation.id} ${show(entry.operation.command)} -> ${result}`)
       }
+      if (member.plan.isJob === true) this.close(member)
     })
     if (operation.interruptAfter === undefined) return
     process.after(operation.interruptAfter, phase.io, () => this.interrupt(entries, fiber))
@@ -498,6 +507,8 @@ class World {
             : stores.exact.getOrElseMany(keys, loader, { lock, staleFor })
         return Effect.provideService(lookup, GhostDB, db)
       }
+      case "recall":
+        return Effect.filter(command.keys, (key) => Effect.map(db.get(key), Option.isNone))
       case "clear":
         return Effect.provideService(stores.clearable.clear, GhostDB, db)
       case "expireTags":
@@ -698,14 +709,17 @@ class World {
         this.observeLeader()
         return () => node.start(fault.keep)
       case "frozen": {
-        node.frozen++
+        node.freeze()
         const rejoin = this.cutOff(node)
         return () => {
-          node.frozen--
+          node.thaw()
           rejoin()
           node.work()
         }
       }
+      case "busy":
+        node.reloadAmong(this.keptOn(node), fault.writes)
+        return undefined
       case "slow":
         node.latency += fault.latency
         return () => {
@@ -831,7 +845,7 @@ const outcomeOfPart = (exit: Exit.Exit<unknown, unknown>, key: string): Outcome 
 
 /** A command in one line. */
 export const show = (command: Command): string =>
-  "keys" in command || "entries" in command
+  ("keys" in command && command._tag !== "recall") || "entries" in command
     ? `${command._tag} ${partsOf(command).map(keyOf).join(" ")}`
     : "way" in command
       ? `${command._tag} ${command.of} by ${command.way}`

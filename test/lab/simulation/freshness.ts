@@ -34,9 +34,75 @@ const troublesOf = (seed: number, { clients, nodes }: Pick<Scenario, "clients" |
   return faults
 }
 
+type Cast = Pick<Scenario, "clients" | "nodes">
+
+const bothWays = ["request", "reply"] as const
+
+/** In some worlds, one trouble of a kind that needs several faults to agree. `clients` includes the jobs. */
+const plotOf = (seed: number, { clients, nodes }: Cast, span: number): ReadonlyArray<Fault> => {
+  const random = Random.make(seed, "plot")
+  const at = random.between(0, 0.3 * span)
+  const later = (from: number) => random.between(from, span)
+  const [{ address: node }, { name: client }] = [random.pick(nodes), random.pick(clients.filter(({ isJob }) => !isJob))]
+  return random.weighted<() => ReadonlyArray<Fault>>([
+    [3, () => []],
+    // A client loses its network, and gets it back node by node.
+    [
+      2,
+      () =>
+        nodes.map(({ address: node }) => ({
+          _tag: "cut",
+          at,
+          until: later(0.7 * span),
+          client,
+          node,
+          directions: bothWays
+        }))
+    ],
+    // All nodes stop, and start in turn.
+    [
+      2,
+      () =>
+        nodes.map(({ address: node }) => ({
+          _tag: "down",
+          at: at + random.between(0, 100),
+          until: later(at + 100),
+          node,
+          keep: true
+        }))
+    ],
+    [2, () => [{ _tag: "frozen", at, until: later(0.8 * span), node }]],
+    // Jobs cannot reach a node that others use, and that ends later.
+    [
+      2,
+      () => [
+        ...clients.flatMap(
+          ({ isJob, name: client }): Array<Fault> =>
+            isJob ? [{ _tag: "cut", at: 0, until: 0.6 * span, client, node, directions: bothWays }] : []
+        ),
+        { _tag: "down", at: later(0.6 * span), until: span + 400, node, keep: true }
+      ]
+    ],
+    [0.3, () => [{ _tag: "busy", at, until: at, node, writes: 20_000 }]]
+  ])()
+}
+
+/** A client that lives for one operation. */
+const jobOf = (like: ClientPlan, name: string, startsAt: number): ClientPlan => ({
+  ...like,
+  name,
+  startsAt,
+  isJob: true,
+  attemptTimeout: 200,
+  deadline: 1000,
+  onRevival: "keep",
+  nearCache: undefined,
+  failover: "standIn"
+})
+
 const operationsOf = (
   seed: number,
-  { name, startsAt }: ClientPlan,
+  { isJob, name, startsAt }: ClientPlan,
   keys: ReadonlyArray<number>,
   span: number,
   firstId: number
@@ -46,7 +112,7 @@ const operationsOf = (
   for (let at = startsAt; at < span; at += random.between(0, span / 14)) {
     const of = random.pick(keys)
     const { reads, writes } = familyOf(of)
-    const isRead = random.chance(isSweeping(of) ? 0.98 : 0.8)
+    const isRead = random.chance(isSweeping(of) ? 0.98 : isJob ? 0.5 : 0.8)
     operations.push({
       id: firstId + operations.length,
       client: name,
@@ -58,6 +124,7 @@ const operationsOf = (
       interruptAfter: random.chance(0.05) ? random.between(0, 100) : undefined,
       healed: false
     })
+    if (isJob) break
   }
   return operations
 }
@@ -101,10 +168,16 @@ export const generate = (seed: number): Scenario => {
   // Few keys, so that clients meet.
   const keys = Array.from({ length: random.int(1, 3) }, () => random.int(0, keyCount - 1))
   const operations: Array<Operation> = []
-  for (const client of clients) operations.push(...operationsOf(seed, client, keys, span, operations.length))
+  const jobs = Array.from({ length: random.pick([0, 3, 8]) }, (_, at) =>
+    jobOf(random.pick(clients), `job-${at + 1}`, random.between(0, span))
+  )
+  for (const client of [...clients, ...jobs])
+    operations.push(...operationsOf(seed, client, keys, span, operations.length))
   const healedAt = span + 500
   const worksAt = healedAt + Math.max(...clients.map((client) => revivalTakes(client) + client.deadline)) + 1000
-  operations.push(...healedOperations(clients, worksAt, operations.length))
+  const keyspaceSize = random.chance(0.1) ? random.int(5, 8) : undefined
+  // A full node may evict what these have just stored.
+  if (keyspaceSize === undefined) operations.push(...healedOperations(clients, worksAt, operations.length))
   // Any reads let a node remind a client of what it has written for one that has ended.
   const others = Array.from({ length: 6 * nodes.length }, (_, i) => `other-${i}`)
   for (const [at, { name: client }] of clients.entries()) {
@@ -120,9 +193,27 @@ export const generate = (seed: number): Scenario => {
     })
   }
   operations.push(...lastReads(clients, [...new Set(keys)], worksAt, operations.length))
+  // The first job lets nodes that wait for others catch up. The second one must then find all entries.
+  const kept = Array.from({ length: 4 * nodes.length }, (_, at) => `kept-${at}`)
+  const recallers = [0, 1000].map((after, at) => jobOf(random.pick(clients), `recaller-${at + 1}`, worksAt + after))
+  for (const { name: client, startsAt: at } of recallers) {
+    const command = { _tag: "recall", keys: kept } as const
+    operations.push({
+      id: operations.length,
+      client,
+      at,
+      command,
+      region: "plain",
+      interruptAfter: undefined,
+      healed: false
+    })
+  }
+  const plot = plotOf(seed, { clients: [...clients, ...jobs], nodes }, span)
+  const isPlotAlone = plot.length > 0 && random.chance(0.5)
   const faults = [
-    ...troublesOf(seed, { clients, nodes }, span),
-    ...(random.chance(0.5) ? faultsOf(seed, nodes, clients, healedAt) : [])
+    ...plot,
+    ...(isPlotAlone ? [] : troublesOf(seed, { clients, nodes }, span)),
+    ...(!isPlotAlone && random.chance(0.5) ? faultsOf(seed, nodes, clients, healedAt) : [])
   ]
   const isDialectFixed = faults.every(({ _tag }) => _tag !== "upgraded")
   return {
@@ -130,7 +221,11 @@ export const generate = (seed: number): Scenario => {
     replicas: 20,
     raft: { electionTime: 1000, leaseTime: 500, replicationDelay: 20 },
     nodes,
-    clients: clients.map((plan) => (isDialectFixed && random.chance(0.2) ? { ...plan, dialect } : plan)),
+    keyspaceSize,
+    kept,
+    clients: [...clients, ...jobs, ...recallers].map((plan) =>
+      isDialectFixed && random.chance(0.2) ? { ...plan, dialect } : plan
+    ),
     operations,
     faults,
     healedAt,

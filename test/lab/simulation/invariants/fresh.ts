@@ -1,4 +1,5 @@
 /** The promise about old values, of all processes together. */
+import { longPause } from "../../../../src/server/node/Handover.js"
 import { describe, Judge, type Old } from "../../fresh/judge.js"
 import type { Fault } from "../Scenario.js"
 import type { History } from "../World.js"
@@ -15,13 +16,15 @@ const divisionsOf = ({ scenario: { clients, faults }, views }: History, client: 
     topology.dead.flatMap(({ node }) => {
       const until = all[at + 1]?.time ?? Number.POSITIVE_INFINITY
       const back = all.slice(at).find(({ topology }) => topology.live.some((live) => live.node === node))?.time
-      const isHidden = faults.some(
+      const hidden = faults.filter(
         (fault) =>
           fault.at <= until &&
           (!("client" in fault) || fault.client === client) &&
           ("node" in fault ? fault.node === node && hiding.has(fault._tag) : fault._tag === "no files")
       )
-      return isHidden ? [{ from: time, until, back }] : []
+      // A node notices a long pause of its own, and catches up before it serves.
+      const isNoticed = hidden.every(({ _tag, at, until }) => _tag === "frozen" && until - at > longPause)
+      return hidden.length > 0 ? [{ from: time, until, back, isNoticed }] : []
     })
   )
 }
@@ -47,7 +50,7 @@ const isExcused = (history: History, { age, read: [, , , readAt, reader], write:
     faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until) ||
     divisionsOf(history, reader).some((one) => one.from <= until && from <= one.until) ||
     // If the writer has ended, others tell the node.
-    divisionsOf(history, writer).some((one) => one.from <= writtenAt && from < (one.back ?? worksAt))
+    divisionsOf(history, writer).some((one) => !one.isNoticed && one.from <= writtenAt && from < (one.back ?? worksAt))
   )
 }
 

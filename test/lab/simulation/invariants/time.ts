@@ -21,7 +21,7 @@ import {
 
 /** Whether an operation is a single command. The others, such as `getOrElse`, run several, and an effect. */
 const isOneCommand = ({ operation: { command } }: Entry): boolean =>
-  !["getOrElse", "expireTags", "clear", "read", "change"].includes(command._tag)
+  !["getOrElse", "expireTags", "clear", "read", "change", "recall"].includes(command._tag)
 
 export const everyCommandEndsByItsDeadline: Invariant = (history) =>
   history.entries.filter(isOneCommand).flatMap((entry) => {

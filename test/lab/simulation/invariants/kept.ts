@@ -1,0 +1,30 @@
+/** The promise about needless loss. */
+import type { History } from "../World.js"
+import { type Invariant, ownerByFile } from "./common.js"
+
+/** Whether a node may have lost entries, or may rightly believe that they were replaced. */
+const mayHaveLost = ({ executions, nodes, scenario, views }: History, owner: string): boolean => {
+  const lostMemory = [...nodes.values()].filter(({ lostMemoryAt }) => lostMemoryAt.length > 0)
+  const wasAway =
+    scenario.faults.some((fault) => (fault._tag === "down" || fault._tag === "frozen") && fault.node === owner) ||
+    [...views.values()].flat().some(({ topology }) => topology.dead.some(({ node }) => node === owner))
+  return (
+    scenario.keyspaceSize !== undefined ||
+    executions.some(
+      ({ command, node, handover }) => node === owner && (command === "flush" || handover?.Written === null)
+    ) ||
+    // A node that has lost its memory may have stood in.
+    lostMemory.some(({ address }) => address === owner || wasAway)
+  )
+}
+
+/** An entry that nobody replaced, and whose node kept it, is served again once the trouble is over. */
+export const whatNobodyReplacedIsServedAgain: Invariant = (history) => {
+  const last = history.entries.findLast(({ operation }) => operation.command._tag === "recall")
+  if (last === undefined) return []
+  if (last.outcome?._tag !== "ok" || !Array.isArray(last.outcome.answer)) return ["the kept entries could not be read"]
+  return last.outcome.answer.flatMap((key) => {
+    const owner = ownerByFile(history, key) ?? ""
+    return mayHaveLost(history, owner) ? [] : [`${key} is missing on ${owner}`]
+  })
+}
