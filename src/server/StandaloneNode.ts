@@ -163,7 +163,8 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     const moved = Garbage.keepWithin(entryBytes + unfinishedBytes + usualBytes)
     const lookForPause = yield* Pauses.watch((millis) => {
       const now = clock.unsafeCurrentTimeMillis()
-      node.unsafePaused(now - millis, now)
+      // The pause is measured by the system's clock, which need not be the node's.
+      node.unsafePaused(Math.max(now - millis, startedAt), now)
     })
     const answer = (command: string, body: JsonText): Answer => {
       lookForPause()

@@ -156,7 +156,7 @@ export class Handover {
    * After a short pause, it takes what the others have written, but does not insist on hearing from all of them.
    */
   paused(since: number, now: number): void {
-    if (now - since >= longPause) this.stopped(since)
+    if (now - since >= longPause) this.stopped(Math.max(since, this.settledAt))
     this.isSettled = false
   }
 
