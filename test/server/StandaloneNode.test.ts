@@ -222,7 +222,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("wakes up once a second when it is idle", () =>
+  it.scopedLive("does its chores once a second when it is idle", () =>
     Effect.gen(function* () {
       const sleeps: Array<number> = []
       const clock = Clocks.make({
