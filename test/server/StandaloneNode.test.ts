@@ -330,7 +330,7 @@ describe("a node for production", () => {
         [
           ["null", "Pong!"],
           ["null", "STORED"],
-          ['{"name":"é","price":3107.3}', "OK"],
+          ['{"price": 3107.3, "name": "\\u00e9"}', "OK"],
           ["null", "NOT_STORED"],
           ["1", "OK"],
           ["null", "REMOVED"],

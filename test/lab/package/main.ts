@@ -182,7 +182,7 @@ const programs = async () => {
   await succeed(join(folder, "node_modules", ".bin", "tsc"), [...strict, "--types", "node", "typed.ts"])
   for (const file of ["first.js", "typed.js"]) {
     match(await succeed(process.execPath, [file]), support.firstOutput)
-    await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"price":3107\.3,"symbol":"AMZN"\}/)
+    await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
     await prints(["delete", "quote:AMZN"], 0, /^REMOVED$/m)
   }
 }
