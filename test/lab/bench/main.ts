@@ -116,10 +116,13 @@ const runTable = Effect.gen(function* () {
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
-  const caller = scriptIn(yield* compiled(root), "calls/caller")
+  const directory = yield* compiled(root)
+  const caller = scriptIn(directory, "calls/caller")
   const table = yield* Calls.make({ caller, rounds, millis, warmUpMillis: 1.5 * warmUpMillis })
   const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}.`
-  const text = [Calls.legend, table, `${machine} The method is in \`test/lab/bench/README.md\`.`].join("\n\n")
+  // Each of these rounds takes five seconds a server.
+  const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))
+  const text = [Calls.legend, table, ofNode, `${machine} The method is in \`test/lab/bench/README.md\`.`].join("\n\n")
   yield* Console.log(text)
   if (args.page) yield* Effect.sync(() => Page.writeCalls(text))
 }).pipe(Effect.scoped)
