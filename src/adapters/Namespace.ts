@@ -21,6 +21,7 @@ import * as FailOpen from "../backend/FailOpen.js"
 import * as Outage from "../backend/Outage.js"
 import type * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
+import { expiryOf } from "../cache/entry/EntryFormat.js"
 import * as SafeDecode from "../cache/entry/SafeDecode.js"
 import * as Fill from "../cache/flight/Fill.js"
 import type { TagState } from "../cache/tags/TagState.js"
@@ -130,7 +131,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Re
     const entryKeys = keys.map(space.entry)
     const get = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       const all = [space.generation, ...entryKeys]
-      const results = Batch.zip(all, yield* backend.getMany(all))
+      const results = Batch.zip(all, yield* backend.getMany(all, { expiryOf }))
       const [outage, ...others] = failsOpen ? [...results.values()].filter(Outage.isOutageResult) : []
       if (outage !== undefined) yield* Outage.record(context, outage.left, others.length + 1)
       const found = (key: string) => {

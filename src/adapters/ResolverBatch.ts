@@ -130,7 +130,7 @@ const direct = <A, R, K>(
     keyOf,
     isExact,
     lookUp: Effect.fnUntraced(function* (requests) {
-      const found = yield* Entries.findMany(backend, entries, requests.map(keyOf))
+      const found = yield* Entries.findMany(backend, entries, requests.map(keyOf), settings.fixedTags)
       const values = yield* Reads.make(entries).valuesOf(backend, yield* Effect.clock, found)
       return values.map((value, at) => {
         const read = found[at]?._tag === "Right" ? found[at].right : undefined

@@ -12,6 +12,7 @@ import type * as Answer from "../model/Answer.js"
 import type { Fence } from "../model/Fence.js"
 import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.js"
+import type { Json } from "../model/Json.js"
 import type { Ttl } from "../model/Ttl.js"
 import type { Reply } from "../model/Wire.js"
 import type { ClientContext } from "./ClientContext.js"
@@ -32,6 +33,14 @@ export interface Commands {
    * until the load is over.
    */
   readonly fences: (keys: ReadonlyArray<Located>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
+  /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
+  readonly holds: (fenced: ReadonlyArray<Fenced>) => Effect.Effect<ReadonlyArray<boolean>>
+}
+
+/** A key with the fence that was taken for it. */
+export interface Fenced {
+  readonly key: string
+  readonly fence: Fence
 }
 
 export interface Backend extends Commands {
@@ -67,6 +76,10 @@ export interface ReadOptions extends Options {
   readonly fresh?: boolean | undefined
   /** A near cache holds the value for at most this many milliseconds. A store passes its TTL here. */
   readonly holdFor?: number | undefined
+  /** If values carry their own expiry, this tells a near cache that time, in milliseconds since 1970. */
+  readonly expiryOf?: ((value: Json) => number) | undefined
+  /** A hit says how long its entry has left, if the server can tell. */
+  readonly withTimeLeft?: boolean | undefined
 }
 
 export interface ReadManyOptions extends ReadOptions {
@@ -109,7 +122,14 @@ export interface Located {
   readonly origin?: Origin | undefined
 }
 
-export type Hit = Answer.Hit & Pick<Located, "origin">
+/** A near cache that shares decoded values gives each entry this slot, which the store that reads it fills. */
+export interface Decoded {
+  /** The value belongs to the store with this identity. */
+  store: object | undefined
+  value: unknown
+}
+
+export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }
 export type Miss = Answer.Miss & Pick<Located, "origin">
 export type Read = Hit | Miss
 

@@ -6,39 +6,41 @@ import { miss, type Written } from "../model/Answer.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
-import type { Backend, Options, Read, Results } from "./Backend.js"
+import * as Fibers from "../runtime/Fibers.js"
+import type { Backend, KeyResult, Options, Read, Results } from "./Backend.js"
 import { aroundWrites } from "./Middleware.js"
 import * as Outage from "./Outage.js"
+
+/** Puts the answer in place of each outage among the results, and records those. */
+export const orElse = <A>({ context }: Backend, answer: A, results: ReadonlyArray<KeyResult<A>>): Results<A> => {
+  const outages = results.filter(Outage.isOutageResult)
+  if (outages[0] === undefined) return Fibers.succeed(results)
+  const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer) : result))
+  return Effect.as(Outage.record(context, outages[0].left, outages.length), answers)
+}
 
 /** The back end that never fails with `NoMoreServers`, unless a command is `strict`. It records each outage. */
 export const failOpen = (backend: Backend): Backend => {
   const { admin, context } = backend
-  const orElse = <A, E>(answer: A, command: Effect.Effect<A, E | NoMoreServers>) =>
+  const otherwise = <A, E>(answer: A, command: Effect.Effect<A, E | NoMoreServers>) =>
     Effect.catchIf(command, Outage.isOutage, (error) => Effect.as(Outage.record(context, error), answer))
   const eachOrElse = <A>(answer: A, options: Options | undefined, command: Results<A>): Results<A> =>
-    options?.strict === true
-      ? command
-      : Effect.flatMap(command, (results) => {
-          const outages = results.filter(Outage.isOutageResult)
-          if (outages[0] === undefined) return Effect.succeed(results)
-          const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer) : result))
-          return Effect.as(Outage.record(context, outages[0].left, outages.length), answers)
-        })
+    options?.strict === true ? command : Effect.flatMap(command, (results) => orElse(backend, answer, results))
   return {
     ...backend,
     failsOpen: true,
     get: (key, options) =>
-      options?.strict === true ? backend.get(key, options) : orElse(miss, backend.get(key, options)),
+      options?.strict === true ? backend.get(key, options) : otherwise(miss, backend.get(key, options)),
     getMany: (keys, options) => eachOrElse<Read>(miss, options, backend.getMany(keys, options)),
     put: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.put(entries, options)),
     add: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.add(entries, options)),
     delete: (keys, options) => eachOrElse<DeleteResult>("NOT_FOUND", options, backend.delete(keys, options)),
     admin: {
       ...admin,
-      flush: orElse<FlushResult, never>("ERR_FLUSH", admin.flush),
-      nodeSize: (node) => orElse<Option.Option<number>, never>(Option.none(), admin.nodeSize(node)),
-      getSnitchMetrics: orElse<Metrics<SnitchMetrics>, never>({ metrics: [] }, admin.getSnitchMetrics),
-      getWatchdogMetrics: orElse<Metrics<WatchdogMetrics>, never>({ metrics: [] }, admin.getWatchdogMetrics)
+      flush: otherwise<FlushResult, never>("ERR_FLUSH", admin.flush),
+      nodeSize: (node) => otherwise<Option.Option<number>, never>(Option.none(), admin.nodeSize(node)),
+      getSnitchMetrics: otherwise<Metrics<SnitchMetrics>, never>({ metrics: [] }, admin.getSnitchMetrics),
+      getWatchdogMetrics: otherwise<Metrics<WatchdogMetrics>, never>({ metrics: [] }, admin.getWatchdogMetrics)
     }
   }
 }

@@ -63,7 +63,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
               })
             : fencesAt(origin, isExact),
         { concurrency }
-      )
+      ),
+    holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency })
   })
 }
 
@@ -90,13 +91,13 @@ const read = Effect.fnUntraced(function* (
   service: GhostDBService,
   spreads: Backend | undefined,
   key: string,
-  { fresh, holdFor, strict }: ReadOptions = {}
+  options: ReadOptions | undefined
 ) {
   const places: Array<Place> = []
   let answer: Read | undefined
   const get: Interception.Interceptor["get"] = (backend, key) => {
     places.push({ backend, key })
-    return Effect.tap(backend.get(key, { fresh, holdFor, strict }), (read) => {
+    return Effect.tap(backend.get(key, options), (read) => {
       answer = read
     })
   }
@@ -107,7 +108,8 @@ const read = Effect.fnUntraced(function* (
   }
   const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
   const origin = { name: isDirect ? "" : JSON.stringify(places.map(nameOf)), places }
-  if (Option.isSome(found)) return Object.assign(new Hit(found.value), { origin })
+  if (Option.isSome(found))
+    return Object.assign(new Hit(found.value, answer?._tag === "Hit" ? answer.timeLeft : undefined), { origin })
   const fence = places.length === 1 && answer?._tag === "Miss" ? answer.fence : undefined
   return Object.assign(new Miss(fence && combine(places, [fence])), { origin })
 })
@@ -125,6 +127,12 @@ const fencesAt = (origin: Origin | undefined, isExact: boolean): Effect.Effect<F
   const places = origin?.places ?? []
   const asked = Effect.forEach(places, ({ backend, key }) => backend.fences([{ key }], isExact))
   return Effect.map(asked, (fences) => combine(places, fences.flat()))
+}
+
+const holdsEverywhere = ({ places }: Fences): Effect.Effect<boolean> => {
+  if (places === undefined) return Effect.succeed(false)
+  const answers = Effect.forEach(places, ({ backend, fence, key }) => backend.holds(fence ? [{ key, fence }] : []))
+  return Effect.map(answers, (all) => all.flat().every((holds) => holds))
 }
 
 const store = Effect.fnUntraced(function* (

@@ -63,6 +63,7 @@ const guessPrefix = Effect.fnUntraced(function* (
 
 const stateOf = Effect.fnUntraced(function* (
   backend: Backend,
+  key: string,
   entry: EntryFormat.StoredEntry,
   prefix: string | undefined
 ) {
@@ -84,7 +85,7 @@ const stateOf = Effect.fnUntraced(function* (
     const at = read !== undefined && Either.isRight(read) && read.right._tag !== "Missing" ? read.right.at : null
     return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
   })
-  const found = { ...all, _tag: "Found" as const, json: null, entry: Either.right(entry) }
+  const found = { ...all, _tag: "Found" as const, key, json: null, entry: Either.right(entry) }
   const patient = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
   return { state: _tag === "Expired" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
@@ -106,7 +107,7 @@ export const explain = Effect.fnUntraced(function* (
     const entry = Either.getOrUndefined(format.read(part))
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
     const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, entry))) : undefined
-    all.push({ version, isExact, entry, ...(yield* stateOf(backend, entry, own)) })
+    all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, own)) })
   }
   return all
 })

@@ -60,14 +60,15 @@ export const commands = (env: Environment): Commands => {
     })
 
   return {
-    get: (key, options) => runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key)),
+    get: (key, options) =>
+      runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key, options)),
     getMany: (keys, options) =>
       run<Read>(toRead(options), {
         operation: "get",
         access: "read",
         keys,
         onResult: options?.onResult,
-        toRequest: (protocol, index) => protocol.get(keys[index] ?? "")
+        toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),
     put: (entries, options) => store("put", entries, options),
     add: (entries, options) => store("add", entries, options),
@@ -78,7 +79,22 @@ export const commands = (env: Environment): Commands => {
         keys,
         toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
       }),
-    fences: fences(env)
+    fences: fences(env),
+    holds: (fenced) =>
+      Effect.map(
+        run<Read>(onLeader, {
+          operation: "get",
+          access: "read",
+          keys: fenced.map(({ key }) => key),
+          toRequest: (protocol, index) => protocol.get(fenced[index]?.key ?? "", fenced[index])
+        }),
+        (results) =>
+          results.map((result, index) => {
+            const text = result._tag === "Right" && result.right._tag === "Miss" ? result.right.fence?.text : undefined
+            // An older node ignores the question. It hands out the same fence again if nothing at all was written.
+            return text === Fence.stillHolds || text === fenced[index]?.fence.text
+          })
+      )
   }
 }
 

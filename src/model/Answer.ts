@@ -8,7 +8,11 @@ import type { Json } from "./Json.js"
 export class Hit {
   readonly _tag = "Hit"
 
-  constructor(readonly value: Json) {}
+  /** If the read asked for it and the server says it, the entry expires in `timeLeft` milliseconds. */
+  constructor(
+    readonly value: Json,
+    readonly timeLeft?: number | undefined
+  ) {}
 }
 
 /** The server has no entry for the key. */

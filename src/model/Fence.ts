@@ -17,6 +17,9 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
+/** A `get` that carries a fence asks only whether that still holds. It is answered by a miss with this text if so. */
+export const stillHolds = "holds"
+
 /** A gateway answers a ping with this text, because it has a fence for each key and none for all. */
 export const byKey = "by key"
 

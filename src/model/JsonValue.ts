@@ -11,6 +11,22 @@ export const freeze = (json: Json): void => {
   }
 }
 
+/**
+ * Freezes a decoded value that several callers share: its arrays and plain objects. It leaves instances of classes
+ * alone, because Effect's own fill in members lazily, such as their hash.
+ */
+export const freezeData = (value: unknown): void => {
+  const open = [value]
+  while (open.length > 0) {
+    const next = open.pop()
+    if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue
+    const isData = Array.isArray(next) || Object.getPrototypeOf(next) === Object.prototype
+    if (!isData) continue
+    Object.freeze(next)
+    for (const member of Object.values(next)) open.push(member)
+  }
+}
+
 /** Whether JSON that was read equals an encoded value. Servers keep no order of members, nor undefined ones. */
 export const isSame = (stored: unknown, json: unknown): boolean => {
   if (typeof stored !== "object" || typeof json !== "object" || stored === null || json === null) return stored === json

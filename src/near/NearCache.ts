@@ -14,13 +14,12 @@ import * as ClientContext from "../backend/ClientContext.js"
 import { aroundWrites } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
-import * as EntryFormat from "../cache/entry/EntryFormat.js"
 import { GhostDB } from "../GhostDB.js"
 import { Hit, miss } from "../model/Answer.js"
 import { unknownOptions } from "../model/GhostDBConfig.js"
 import * as JsonValue from "../model/JsonValue.js"
 import { logWarnings } from "../model/misuse.js"
-import { illegal } from "../model/shown.js"
+import { illegal, shown } from "../model/shown.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
 import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -46,12 +45,19 @@ export interface NearCacheOptions {
   readonly maxBytes?: number | undefined
   /**
    * How long a value is held, and so how stale it may be: writes of other processes are not seen earlier. A Duration is
-   * not rounded. An entry is not held beyond its own expiry, if that is known: from the entry (`expiry: "exact"`), from
-   * this process's `put`, or from the `ttl` of the store that reads it.
+   * not rounded. An entry is not held beyond its own expiry, if that is known: from the server, from the entry
+   * (`expiry: "exact"`), from this process's `put`, or from the `ttl` of the store that reads it.
    */
   readonly ttl: Ttl | ShortText
   /** How long the absence of a value is held. Default: not at all. */
   readonly absenceTtl?: Ttl | ShortText | undefined
+  /**
+   * Whether a store decodes a held entry once, and gives the same frozen value to all its callers. That saves the
+   * schema's time on each hit. Such an entry counts twice towards `maxBytes`. Default: each caller gets a copy.
+   *
+   * @since 0.2.0
+   */
+  readonly shareValues?: boolean | undefined
   /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
   readonly invalidations?: Invalidations | undefined
 }
@@ -145,15 +151,17 @@ const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
   maxBytes: true,
   ttl: true,
   absenceTtl: true,
+  shareValues: true,
   invalidations: true
 }
 
 /** The options with times in milliseconds. Throws on an invalid option. */
-const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, ttl }: NearCacheOptions) => {
+const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, shareValues = false, ttl }: NearCacheOptions) => {
   if (!Number.isSafeInteger(capacity) || capacity < 1) {
     throw illegal(`capacity must be a whole number, 1 or more, not ${capacity}`)
   }
   if (!(maxBytes > 0)) throw illegal(`maxBytes must be more than 0, not ${maxBytes}`)
+  if (typeof shareValues !== "boolean") throw illegal(`shareValues must be true or false, not ${shown(shareValues)}`)
   return {
     capacity,
     maxBytes,
@@ -165,23 +173,30 @@ const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, ttl }: NearCacheOp
 /** The entries of this process, the requests that load them, and the counters. */
 const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, options: NearCacheOptions) => {
   const settings = resolve(options)
-  const entries = NearEntries.make(settings, () => Fibers.now(clock))
+  const now = () => Fibers.now(clock)
+  const entries = NearEntries.make(settings, now)
   const { deadline, registry } = context
   let hits = 0
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
 
-  const requests = new NearRequests(context, (key, read, holdFor) => {
+  const requests = new NearRequests(context)
+  const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
     if (!isNotified) return
-    if (read._tag === "Hit") {
-      JsonValue.freeze(read.value)
-      const rest = EntryFormat.expiryOf(read.value) - clock.unsafeCurrentTimeMillis()
-      entries.hold(key, new Hit(read.value), Math.min(settings.lifetime, holdFor, rest))
-    } else if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
-    // The miss is held without its fence, which would be too old for a load that begins later.
-    else entries.hold(key, miss, settings.absenceLifetime)
-  })
+    if (read._tag === "Miss") {
+      // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
+      if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
+      else entries.hold(key, miss, settings.absenceLifetime)
+      return
+    }
+    JsonValue.freeze(read.value)
+    const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
+    const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
+    const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
+    const held = Object.assign(new Hit(read.value), { decoded })
+    entries.hold(key, held, Math.min(settings.lifetime, holdFor, onServer, byItself))
+  }
   const drop = (key: string) => {
     requests.write(key)
     entries.drop(key)
@@ -203,6 +218,8 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   return {
     nearCache,
     requests,
+    hold,
+    now,
     drop,
     dropAll,
     setNotified,

@@ -74,7 +74,9 @@ export const make = (
       // Real servers expire late. If they still have the entry, this read has restarted its TTL.
       if (end <= time) ends.delete(key)
       const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
-      const bytes = overhead + 2 * key.length + (value._tag === "Hit" ? sizeOf(value.value) : 0)
+      // A decoded value takes about as much memory as its JSON.
+      const size = value._tag === "Hit" ? sizeOf(value.value) * (value.decoded === undefined ? 1 : 2) : 0
+      const bytes = overhead + 2 * key.length + size
       if (expiresAt > time) held.set(key, { value, expiresAt, bytes })
       else held.delete(key)
     },

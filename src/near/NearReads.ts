@@ -13,6 +13,9 @@ export interface Tier {
   readonly requests: NearRequests
   /** The held value of a key; counts a hit if there is one. */
   readonly find: (key: string) => Read | undefined
+  /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
+  readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
+  readonly now: () => number
   /** Counts keys that must be read from nodes. Returns the total so far. */
   readonly missed: (count: number) => number
 }
@@ -24,20 +27,19 @@ export const make = (backend: Backend, tier: Tier): Pick<Commands, "get" | "getM
   const held = (key: string, options: ReadOptions | undefined) =>
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key)
 
-  const fetch = (
-    keys: ReadonlyArray<string>,
-    { fresh, holdFor = Infinity, strict }: ReadOptions = {}
-  ): Results<Read> => {
+  const fetch = (keys: ReadonlyArray<string>, options: ReadOptions = {}): Results<Read> => {
+    const { fresh, strict } = options
+    const sentAt = tier.now()
     const misses = tier.missed(keys.length)
     const results = tier.requests.get(keys, {
       // A fresh read must not share an older request, and a strict one must not share one that fails open.
       variant: fresh === true ? `fresh ${misses}` : strict === true ? "strict" : "",
-      holdFor,
+      hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
         const onResult: typeof report = (index, result) => (Either.isRight(result) ? report(index, result) : undefined)
-        return Effect.map(backend.getMany(asked, { fresh, holdFor, strict, onResult }), (results) =>
+        return Effect.map(backend.getMany(asked, { ...options, withTimeLeft: true, onResult }), (results) =>
           results.forEach((result, at) => report(at, result))
         )
       }

@@ -35,14 +35,11 @@ interface NearRequest {
   found: GetResult | undefined
 }
 
-/** Holds what a request has found, for at most `holdFor` milliseconds. */
-type Hold = (key: string, read: Read, holdFor: number) => void
-
 /** How to read keys from nodes. */
 export interface NearQuery {
   readonly variant: string
-  /** The maximum number of milliseconds that a result is held. */
-  readonly holdFor: number
+  /** Holds what a request has found, unless its key was written meanwhile. */
+  readonly hold: (key: string, read: Read) => void
   /** Reads keys from nodes and reports each result, possibly more than once. */
   readonly ask: (keys: ReadonlyArray<string>, onFound: (index: number, found: GetResult) => void) => Effect.Effect<void>
 }
@@ -53,14 +50,11 @@ const closed: GetResult = Exit.fail(new NoMoreServers({ failures: [] }))
 export class NearRequests {
   readonly #requests = new Map<string, ReadonlyArray<NearRequest>>()
 
-  constructor(
-    private readonly context: ClientContext.ClientContext,
-    private readonly hold: Hold
-  ) {}
+  constructor(private readonly context: ClientContext.ClientContext) {}
 
   /** The results for the keys, in their order. Joins requests in flight; all other keys are read together. */
-  get(keys: ReadonlyArray<string>, { ask, holdFor, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
-    const { context, hold } = this
+  get(keys: ReadonlyArray<string>, { ask, hold, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
+    const { context } = this
     // Where work can vanish with the request that started it, nothing is shared.
     const { isolatesCallers } = context
     return Effect.uninterruptibleMask((restore) => {
@@ -76,7 +70,7 @@ export class NearRequests {
         const others = (this.#requests.get(request.key) ?? []).filter((other) => other !== request)
         if (others.length === 0) this.#requests.delete(request.key)
         else this.#requests.set(request.key, others)
-        if (Exit.isSuccess(found) && !request.detached) hold(request.key, found.value, holdFor)
+        if (Exit.isSuccess(found) && !request.detached) hold(request.key, found.value)
         for (const listener of request.listeners) listener(request)
       }
       const run = ask(

@@ -70,6 +70,9 @@ return found`)
 const fill = new Script(`${look}
 if found ~= ARGV[1] then return 0 end${store}`)
 
+const check = new Script(`${look}
+return found == ARGV[1] and 1 or 0`)
+
 const addOverClaim = new Script(`${look}
 if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end${store}`)
 
@@ -131,6 +134,13 @@ export class Claims {
         onReply(fault, reply === 0 ? null : reply)
       )
     }
+  }
+
+  /** Asks whether {@link fill} would store a value. The reply is 1 if so. */
+  check(connection: ServerConnection, key: string, fence: Fence, onReply: OnReply): void {
+    const [, client, run, , found] = fence.text.split(" ")
+    if (found === undefined || (client === this.client && Number(run) !== this.run)) setImmediate(onReply, undefined, 0)
+    else check.run(connection, key, [found], onReply)
   }
 
   /** Stores an entry where there is nothing but a claim. The reply is null if there is more. */

@@ -14,7 +14,7 @@ const requestsOf = <A, E, R>(command: Effect.Effect<A, E, R>) =>
 
 for (const [name, tags, expected] of [
   ["only the commands themselves", [], { miss: 2, hit: 1, put: 1, delete: 1 }],
-  ["one more for the stamp of its tag", ["tag"], { miss: 3, hit: 2, put: 2, delete: 1 }]
+  ["one more for the version of its tag", ["tag"], { miss: 3, hit: 2, put: 2, delete: 1 }]
 ] as const) {
   it.effect(`a store sends ${name}`, () =>
     Effect.gen(function* () {

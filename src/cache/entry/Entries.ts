@@ -5,15 +5,19 @@ import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { Backend, CommandError, KeyResult, Miss, Read, ReadOptions } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
+import * as FailOpen from "../../backend/FailOpen.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { miss } from "../../model/Answer.js"
 import type { Json } from "../../model/Json.js"
 import * as Losses from "../../model/Losses.js"
 import { shown } from "../../model/shown.js"
+import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
 import type { Name } from "../stats/StoreStats.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
-import type { Format, Found } from "./EntryFormat.js"
+import * as TagVersions from "../tags/TagVersions.js"
+import { expiryOf, type Format, type Found } from "./EntryFormat.js"
 import * as SafeDecode from "./SafeDecode.js"
 import * as SchemaKey from "./SchemaKey.js"
 
@@ -29,7 +33,7 @@ export interface Entries<A, R> {
   /** Fails if JSON cannot represent the value exactly, with an error that names the key and the path. */
   readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
   readonly decode: (json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>
-  /** An ordinary read of the store has these options. */
+  /** An ordinary read of the store has these options, which tell a near cache how long its entries live. */
   readonly readOptions: ReadOptions
 }
 
@@ -52,7 +56,7 @@ export const make = <A, I, R>(
       shape ??= `${format.isExact}:${format.version}:${SchemaKey.of(schema.ast)}`
       return shape
     },
-    tagKeys: (tags) => (tags.length === 0 ? ownKeys : [...tags.map(ReservedKeys.tag), ...ownKeys]),
+    tagKeys: (tags) => (tags.length === 0 || !format.isExact ? ownKeys : [...tags.map(ReservedKeys.tag), ...ownKeys]),
     encode: (key, value) => {
       const check = (json: I): Effect.Effect<Json, ParseResult.ParseError> => {
         const wrong = Losses.unstorable(json)
@@ -66,43 +70,66 @@ export const make = <A, I, R>(
       return result?._tag === "Right" ? check(result.right) : Effect.flatMap(SafeDecode.withoutValue(encoded), check)
     },
     decode: SafeDecode.decoder(schema),
-    // An entry that the server expires does not contain its expiry, so a near cache has to be told.
-    readOptions: format.isExact ? {} : { holdFor: settings.longest }
+    readOptions: format.isExact ? { expiryOf } : { holdFor: settings.longest }
   }
 }
 
-/** Reads the entry of a key, and checks it against its tags. */
+/** A miss, with the states of the tags that were read beside it. */
+export type Missed = Miss & { readonly compared?: SeenVersions.Compared | undefined }
+
+/** Reads the entry of a key, and checks it against its tags. Those that are `expected` are read along with it. */
 export const find = <A, R>(
   backend: Backend,
   entries: Entries<A, R>,
   key: string,
+  expected: ReadonlyArray<string>,
   options = entries.readOptions
-): Effect.Effect<Found | Miss, CommandError> =>
-  Effect.flatMap(backend.get(key, options), (read) => {
-    const found = parse(entries, read)
+): Effect.Effect<Found | Missed, CommandError> => {
+  if (entries.tagKeys(expected).length > 0) return Batch.only(findMany(backend, entries, [key], expected, options))
+  return Effect.flatMap(backend.get(key, options), (read) => {
+    const found = parse(entries, key, read)
     return taggedOf(entries, found) === undefined
       ? Effect.succeed(found)
       : Batch.only(checkTags(backend, entries, [Either.right(found)]))
   })
+}
 
 /** {@link find} for many keys, in their order. */
 export const findMany = <A, R>(
   backend: Backend,
   entries: Entries<A, R>,
-  keys: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<KeyResult<Found | Miss>>> =>
-  Effect.flatMap(backend.getMany(keys, entries.readOptions), (results) =>
-    checkTags(
-      backend,
-      entries,
-      results.map((result) => Either.map(result, (read) => parse(entries, read)))
+  keys: ReadonlyArray<string>,
+  expected: ReadonlyArray<string>,
+  options = entries.readOptions
+): Effect.Effect<ReadonlyArray<KeyResult<Found | Missed>>> => {
+  const check = (reads: ReadonlyArray<KeyResult<Read>>, states?: TagVersions.States) => {
+    // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
+    const compared = states === undefined || backend.isNear ? undefined : { states }
+    const found = reads.map((result, at) =>
+      Either.map(result, (read) => parse(entries, keys[at] ?? "", read, compared))
+    )
+    return checkTags(backend, entries, found, states)
+  }
+  // A user's wrapper may hide a near cache or a client that fails open, which treat entries and tags differently.
+  const tagKeys = keys.length === 0 || backend.wrapper !== undefined ? [] : entries.tagKeys(expected)
+  if (tagKeys.length === 0) return Effect.flatMap(backend.getMany(keys, options), (reads) => check(reads))
+  return Effect.flatMap(TagVersions.readBeside(backend, keys, tagKeys, options), ({ reads, states }) =>
+    Eager.flatMap(backend.failsOpen ? FailOpen.orElse<Read>(backend, miss, reads) : Fibers.succeed(reads), (reads) =>
+      check(reads, states)
     )
   )
+}
 
-const parse = <A, R>({ format }: Entries<A, R>, read: Read): Found | Miss => {
-  if (read._tag === "Miss") return read
-  const { origin, value: json } = read
-  return { _tag: "Found", json, entry: format.read(json), origin, isInvalidated: false, staleSince: Infinity }
+const parse = <A, R>(
+  { format }: Entries<A, R>,
+  key: string,
+  read: Read,
+  compared?: SeenVersions.Compared
+): Found | Missed => {
+  if (read._tag === "Miss") return compared === undefined ? read : { ...read, compared }
+  const { decoded, origin, value: json } = read
+  const entry = format.read(json)
+  return { _tag: "Found", key, json, entry, origin, decoded, compared, isInvalidated: false, staleSince: Infinity }
 }
 
 /** What the entry has recorded of its tags; undefined if no tag can invalidate it. */
@@ -116,12 +143,13 @@ const taggedOf = <A, R>(entries: Entries<A, R>, found: Found | Miss): SeenVersio
 const checkTags = <A, R>(
   backend: Backend,
   entries: Entries<A, R>,
-  results: ReadonlyArray<KeyResult<Found | Miss>>
-): Effect.Effect<ReadonlyArray<KeyResult<Found | Miss>>> => {
+  results: ReadonlyArray<KeyResult<Found | Missed>>,
+  known?: TagVersions.States
+): Effect.Effect<ReadonlyArray<KeyResult<Found | Missed>>> => {
   const tagged = results.map((result) => (Either.isRight(result) ? taggedOf(entries, result.right) : undefined))
   const toCheck = tagged.filter((one) => one !== undefined)
-  if (toCheck.length === 0) return Effect.succeed(results)
-  return Effect.map(SeenVersions.check(backend, toCheck), (checked) => {
+  if (toCheck.length === 0) return Fibers.succeed(results)
+  return Eager.map(SeenVersions.check(backend, toCheck, known), (checked) => {
     const validities = Batch.zip<SeenVersions.Tagged | undefined, (typeof checked)[number]>(toCheck, checked)
     return results.map((result, at) => {
       const validity = validities.get(tagged[at])

@@ -12,7 +12,7 @@
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
-import type { Origin } from "../../backend/Backend.js"
+import type { Decoded, Origin } from "../../backend/Backend.js"
 import type { Json } from "../../model/Json.js"
 import { Ttl, ttlForServer } from "../../model/Ttl.js"
 import * as Withheld from "../../telemetry/Withheld.js"
@@ -32,7 +32,9 @@ export interface StoredEntry extends Seen {
 /** What a read has found under a key, and what its tags have done to it. */
 export interface Found extends Validity {
   readonly _tag: "Found"
+  readonly key: string
   readonly origin?: Origin | undefined
+  readonly decoded?: Decoded | undefined
   readonly json: Json
   /** The entry, or why it is not valid. */
   readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
@@ -152,10 +154,7 @@ export const membersOf = (json: Json | undefined): Members =>
 /** The entries of the versions in an entry, by name. */
 export const versionsIn = (json: Json): Members => membersOf(membersOf(json).versions)
 
-/**
- * When the last part of JSON ends that looks like an exact entry; otherwise `Infinity`. A cheap check for callers that
- * do not know the store.
- */
+/** When the last of the versions in an exact entry expires, in milliseconds since 1970. */
 export const expiryOf = (json: Json): number => {
   const own = (json: Json) => {
     const { expiresAt, absentUntil: end = expiresAt } = membersOf(json)

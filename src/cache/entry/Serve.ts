@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import * as Random from "effect/Random"
 import type { Backend } from "../../backend/Backend.js"
+import * as JsonValue from "../../model/JsonValue.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
@@ -39,9 +40,9 @@ export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Ef
     const freshness = Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings, random)
     switch (freshness._tag) {
       case "Fresh":
-        return hit(reader, "Hit", freshness.entry, freshness.isDue)
+        return hit(reader, found, "Hit", freshness.entry, freshness.isDue)
       case "Stale":
-        return hit(reader, "Stale", freshness.entry, true)
+        return hit(reader, found, "Stale", freshness.entry, true)
       case "Failure":
         if (settings.failures === undefined) return miss
         // A cached failure that does not decode is a miss, since the effect will give a new one.
@@ -61,13 +62,32 @@ export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Ef
 /** This is the one step that follows every hit: of `get` and `getOrElse`, of one key or many, shared or not. */
 const hit = <A, F, R>(
   { entries, settings }: Reader<A, F, R>,
+  found: Found,
   _tag: "Hit" | "Stale",
   entry: StoredEntry,
   needsRefresh: boolean
 ): Effect.Effect<Served<A, F>, ParseError, R> =>
-  Eager.map(recover(settings.onDecodeError, entries.decode(entry.json)), (value) =>
+  Eager.map(recover(settings.onDecodeError, decode(entries, found, entry)), (value) =>
     Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous: needsRefresh ? entry : undefined }
   )
+
+/** Decodes a value, or takes it from the slot of a near cache that shares values. */
+const decode = <A, R>(
+  entries: Entries<A, R>,
+  { decoded }: Found,
+  { json }: StoredEntry
+): Effect.Effect<A, ParseError, R> => {
+  // The slot was filled by this store, so its value has the store's type.
+  if (decoded?.store === entries) return Fibers.succeed(decoded.value as A)
+  const value = entries.decode(json)
+  // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
+  const result = decoded === undefined ? undefined : Fibers.resultOf(value)
+  if (decoded !== undefined && result !== undefined && Either.isRight(result)) {
+    JsonValue.freezeData(result.right)
+    Object.assign(decoded, { store: entries, value: result.right })
+  }
+  return value
+}
 
 /** Gives none if decoding fails or throws, unless `onDecodeError` is `"fail"`. */
 export const recover = <A, R>(

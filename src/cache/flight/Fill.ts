@@ -29,7 +29,10 @@ export const run = <A, E, R>(
   compute: (fill: Fill) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   watching(backend, targets, (watched) =>
-    Effect.flatMap(withFences(backend, watched, isExact), (fenced) => compute(new Fill(backend, kind, fenced)))
+    Effect.flatMap(withFences(backend, watched, isExact), (fenced) => {
+      const fill = new Fill(backend, kind, fenced)
+      return Effect.tap(compute(fill), () => fill.checkUnstored())
+    })
   )
 
 /** The first half of {@link run}, for a program that computes its values outside this package. */
@@ -77,6 +80,8 @@ const watching = <A, E, R>(
 export class Fill {
   readonly #targets: ReadonlyMap<string, Watched>
   readonly #flights: SingleFlight.SingleFlight
+  /** The server has accepted the fences of these keys. */
+  readonly #stored = new Set<string>()
 
   constructor(
     private readonly backend: Backend,
@@ -96,6 +101,7 @@ export class Fill {
         const answers = new Map<string, KeyResult<Written>>(entries.map(({ key }) => [key, Either.right("REFUSED")]))
         for (const [{ key }, result] of Batch.zip(wanted, results)) {
           answers.set(key, result)
+          if (Either.isRight(result) && result.right === "STORED") this.#stored.add(key)
           // After an error, no server has said whether the key was written.
           if (Either.isLeft(result) || result.right === "REFUSED") this.refuse(key)
         }
@@ -109,6 +115,20 @@ export class Fill {
     return Effect.suspend(() => {
       const wanted = keys.filter((key) => this.#beginWrite(key))
       return Effect.asVoid(this.backend.delete(wanted, { fill: this.kind }))
+    })
+  }
+
+  /**
+   * Callers that joined a load late may have begun after a write. If the load stored nothing, as after a failure, no
+   * refusal would show that write. So the server is asked whether their fences still hold.
+   */
+  checkUnstored(): Effect.Effect<void> {
+    const unchecked = [...this.#targets.values()].flatMap(({ fence, flight, key }) =>
+      fence !== undefined && flight.hasLateCallers && !this.#stored.has(key) && this.isWanted(key) ? { key, fence } : []
+    )
+    if (unchecked.length === 0) return Effect.void
+    return Effect.map(this.backend.holds(unchecked), (answers) => {
+      for (const [{ key }, holds] of Batch.zip(unchecked, answers)) if (!holds) this.refuse(key)
     })
   }
 

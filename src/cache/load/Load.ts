@@ -65,7 +65,7 @@ export const refresh = <A, E, R>(
   const { key, previous } = old
   const joinableFor = Math.max(previous.expiresAt + settings.staleFor - clock.unsafeCurrentTimeMillis(), 0)
   const underLock = (options: Lock.LockSettings, compute: Effect.Effect<Outcome<A, E>, never, R>) => {
-    const newer = Effect.map(Entries.find(backend, entries, key, { fresh: true }), (found) => {
+    const newer = Effect.map(Entries.find(backend, entries, key, settings.fixedTags, fresh(entries)), (found) => {
       const freshness = found._tag === "Found" ? Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings) : found
       return freshness._tag === "Fresh" && freshness.entry.expiresAt !== previous.expiresAt
         ? Option.some(found)
@@ -102,7 +102,14 @@ const fork = <A, E, R>(
   )
 }
 
-const failed = <A, E>(error: LookupError): Outcome<A, E> => ({ _tag: "Failed", cause: Cause.fail(error) })
+const failed = <A, E>(error: LookupError): Outcome<A, E> => ({
+  _tag: "Failed",
+  cause: Cause.fail(error),
+  of: "settings"
+})
+
+/** Under a lock, the entry is read past near caches, since another process may just have stored it. */
+const fresh = <A, R>({ readOptions }: Entries.Entries<A, R>) => ({ ...readOptions, fresh: true })
 
 /** Loads a key when it is this process's turn, unless another process has stored an answer meanwhile. */
 const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<Outcome<A, E>, never, R> => {
@@ -111,19 +118,22 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
   if (lock === undefined || one.outage !== undefined) return runOne(lookup, one)
   // The entry may have changed while this process waited, so the load goes on from the latest read.
   let latest = one
-  const answered = Effect.flatMap(Entries.find(backend, entries, one.key, { fresh: true }), (found) => {
-    const { origin } = found
-    if (found._tag === "Miss") {
-      latest = { ...one, origin, fence: found.fence, found: undefined }
-      return Effect.succeedNone
+  const answered = Effect.flatMap(
+    Entries.find(backend, entries, one.key, settings.fixedTags, fresh(entries)),
+    (found) => {
+      const { compared, origin } = found
+      if (found._tag === "Miss") {
+        latest = { ...one, origin, compared, fence: found.fence, found: undefined }
+        return Effect.succeedNone
+      }
+      latest = { ...one, origin, compared, fence: undefined, found }
+      return Effect.map(Serve.serve(lookup, found), ({ _tag }) =>
+        _tag === "Hit" || _tag === "Failure" || (_tag === "Absence" && source.isMany)
+          ? Option.some<Outcome<A, E>>(found)
+          : Option.none()
+      )
     }
-    latest = { ...one, origin, fence: undefined, found }
-    return Effect.map(Serve.serve(lookup, found), ({ _tag }) =>
-      _tag === "Hit" || _tag === "Failure" || (_tag === "Absence" && source.isMany)
-        ? Option.some<Outcome<A, E>>(found)
-        : Option.none()
-    )
-  })
+  )
   const locked = Lock.withLock({
     backend,
     key: one.key,
@@ -143,118 +153,145 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
 const runOne = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading, awaitsStore = true) =>
   Effect.map(run(lookup, [one], awaitsStore), ([outcome]): Outcome<A, E> => outcome ?? { _tag: "Absent" })
 
-/** Runs the effect or the loader inside a fill, and stores what it gives. The outcomes are in the order of the keys. */
+/** Loads keys inside a fill. The outcomes are in the order of the keys. */
 const run = <A, E, R>(
   lookup: Lookup<A, E, R>,
   led: ReadonlyArray<Loading>,
   awaitsStore = true
 ): Effect.Effect<ReadonlyArray<Outcome<A, E>>, never, R> => {
-  const { backend, clock, entries, flights, settings, source, stats } = lookup
-  const { isExact } = entries.format
+  // A key whose lookup met an outage is loaded, but not stored.
   const keys = led.filter(({ outage }) => outage === undefined)
-  const unreachable = led.filter(({ outage }) => outage !== undefined)
-  const isStored = settings.longest > 0 || settings.absenceLifetime > 0 || settings.failures !== undefined
-
-  const load = Effect.fnUntraced(function* (fill: Fill.Fill) {
-    if (unreachable[0]?.outage !== undefined && settings.onOutage === "run") {
-      for (const { key } of unreachable) stats.report("Outage", key, clock)
-      yield* Outage.record(backend.context, unreachable[0].outage, unreachable.length)
-    }
-    // The versions of tags are read before the effect runs, for the same reason as the fences are taken before.
-    const replaced = keys.map(({ found }) => found)
-    const hasTags = isStored && isExact && keys.length > 0
-    const start = hasTags
-      ? yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags), replaced)
-      : undefined
-
-    const own = led.map(({ flight }) => flight)
-    const isRefresh = own[0]?.kind === "refresh"
-    const isAlone = isRefresh || settings.lock !== undefined || Number.isFinite(settings.hard)
-    const startedAt = Fibers.now(clock)
-    const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone ? led[0] : undefined)))
-    const took = Fibers.now(clock) - startedAt
-    // An interruption is no outcome, because the waiting callers were not interrupted.
-    if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt
-    for (const flight of own) flights.loaded(flight)
-    stats.loaded(led.length, took)
-    // No server can say whether these keys were written during the load.
-    for (const { flight } of unreachable) flights.refuse(flight)
-
-    const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, start, took, isRefresh })
-    const stored = awaitsStore ? yield* storing(fill) : yield* Effect.as(fill.inBackground(storing), undefined)
-    return led.map(({ key, outage }): Outcome<A, E> => {
-      if (Exit.isFailure(exit)) return { _tag: "Failed", cause: exit.cause, isOfMany: !source.isOwnFailure }
-      if (!exit.value.has(key)) return { _tag: "Absent" }
-      // The map has the key, so its value has the type `A`.
-      return stored?.get(key) ?? { _tag: "Loaded", value: exit.value.get(key) as A, outage }
-    })
-  })
-
-  // A store that keeps nothing only shares its loads, and has no use for fences.
-  return isStored ? Fill.run(backend, keys, { kind: "load", isExact }, load) : Fill.resume(backend, keys, "load", load)
+  const options = { kind: "load", isExact: lookup.entries.format.isExact } as const
+  return Fill.run(lookup.backend, keys, options, (fill) => loadAndStore(lookup, fill, led, keys, awaitsStore))
 }
+
+// The generators of a miss stand at the top level, because V8 is slow to run one that is created for each call.
+
+const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
+  lookup: Lookup<A, E, R>,
+  fill: Fill.Fill,
+  led: ReadonlyArray<Loading>,
+  keys: ReadonlyArray<Loading>,
+  awaitsStore: boolean
+) {
+  const { backend, clock, entries, flights, settings, source, stats } = lookup
+  const unreachable = led.filter(({ outage }) => outage !== undefined)
+  if (unreachable[0]?.outage !== undefined && settings.onOutage === "run") {
+    for (const { key } of unreachable) stats.report("Outage", key, clock)
+    yield* Outage.record(backend.context, unreachable[0].outage, unreachable.length)
+  }
+  // The versions of tags are read before the effect runs, for the same reason as the fences are taken before.
+  const lookups = keys.map(({ compared }) => compared)
+  const hasTags = entries.format.isExact && keys.length > 0
+  const start = hasTags ? yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags), lookups) : undefined
+
+  const own = led.map(({ flight }) => flight)
+  const isRefresh = own[0]?.kind === "refresh"
+  const isAlone = isRefresh || settings.lock !== undefined || Number.isFinite(settings.hard)
+  const startedAt = Fibers.now(clock)
+  const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone ? led[0] : undefined)))
+  const took = Fibers.now(clock) - startedAt
+  // An interruption is no outcome, because the waiting callers were not interrupted.
+  if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt
+  for (const flight of own) flights.loaded(flight)
+  stats.loaded(led.length, took)
+  // No server can say whether these keys were written during the load.
+  for (const { flight } of unreachable) flights.refuse(flight)
+
+  const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, start, took, isRefresh })
+  const stored = awaitsStore ? yield* storing(fill) : yield* Effect.as(fill.inBackground(storing), undefined)
+  const culprit = !source.isMany ? "effect" : source.isOwnFailure ? "loader" : "batch"
+  return led.map(({ key, outage }): Outcome<A, E> => {
+    if (Exit.isFailure(exit)) return { _tag: "Failed", cause: exit.cause, of: culprit }
+    if (!exit.value.has(key)) return { _tag: "Absent" }
+    const error = stored?.unencodable.get(key)
+    if (error !== undefined) return { _tag: "Failed", cause: Cause.die(error), of: "key" }
+    // The map has the key, so its value has the type `A`.
+    const value = exit.value.get(key) as A
+    const json = stored?.writes.get(key)?.json
+    return { _tag: "Loaded", value, json, outage: outage ?? outageOf(stored?.answers.get(key)) }
+  })
+})
 
 // Storing
 
-/** Stores the values, absences or failure of a load. It gives the outcome of each key whose value had to be encoded. */
-const store = <A, E, R>(
+/** The entries of a load, with the server's answers by key. */
+interface Stored extends LoadedEntries.LoadedEntries {
+  readonly answers: ReadonlyMap<string, KeyResult<Written>>
+}
+
+/** Stores the values, absences or failure of a load. */
+const store = Effect.fnUntraced(function* <A, E, R>(
   lookup: Lookup<A, E, R>,
   fill: Fill.Fill,
   load: LoadedEntries.Loaded<A, E>
-): Effect.Effect<ReadonlyMap<string, Outcome<A, E>>, never, R> =>
-  Effect.gen(function* () {
-    const { backend, clock, entries, settings, stats } = lookup
-    const { exit, isRefresh, keys, took } = load
-    const { unencodable, writes } = yield* LoadedEntries.prepare(lookup, load)
+) {
+  const { backend, entries, settings } = lookup
+  const { unencodable, writes } = yield* LoadedEntries.prepare(lookup, load)
+  const invalid = yield* invalidated(lookup, load, writes)
+  // An invalid entry would take the place of a later load's, unless it is partial and tells that load its tags.
+  const useful = [...writes.values()].filter((write) => !invalid.has(write.key) || SeenVersions.isPartial(write))
+  const { version } = entries.format
+  const merged =
+    version === undefined ? useful : yield* Versions.besideOthers(backend, version, useful, settings.staleFor, true)
+  const answers = yield* fill.store(merged.map(({ entry }) => entry))
+  for (const key of invalid) fill.refuse(key)
 
-    const invalid = yield* invalidated(lookup, writes)
-    // An invalid entry would take the place of a later load's, unless it is partial and tells that load its tags.
-    const useful = writes.filter((write) => !invalid.includes(write) || SeenVersions.isPartial(write))
-    const { version } = entries.format
-    const merged =
-      version === undefined ? useful : yield* Versions.besideOthers(backend, version, useful, settings.staleFor, true)
-    const answers = yield* fill.store(merged.map(({ entry }) => entry))
-    for (const { key } of invalid) fill.refuse(key)
+  const outages = [...answers.values()].flatMap((answer) => outageOf(answer) ?? [])
+  if (outages[0] !== undefined && settings.onOutage === "run") {
+    yield* Outage.record(backend.context, outages[0], outages.length)
+  }
+  const stored: Stored = { answers, unencodable, writes }
+  const unreplaced = report(lookup, load, stored)
+  // After a refresh, an old value that nothing has replaced would go on being served.
+  if (load.isRefresh && unreplaced.length > 0) yield* fill.remove(unreplaced)
+  return stored
+})
 
-    const outages = [...answers.values()].flatMap((answer) => outageOf(answer) ?? [])
-    if (outages[0] !== undefined && settings.onOutage === "run") {
-      yield* Outage.record(backend.context, outages[0], outages.length)
+/** Reports what became of each value. It returns the keys that were loaded without an error, and got no new entry. */
+const report = <A, E, R>(
+  { clock, stats }: Lookup<A, E, R>,
+  { exit, keys, took }: LoadedEntries.Loaded<A, E>,
+  { answers, unencodable, writes }: Stored
+): ReadonlyArray<string> => {
+  const unreplaced: Array<string> = []
+  if (Exit.isFailure(exit)) return unreplaced
+  for (const one of keys) {
+    const { key } = one
+    const [write, answer] = [writes.get(key), answers.get(key)]
+    if (!exit.value.has(key) && write === undefined) unreplaced.push(key)
+    if (!exit.value.has(key) || unencodable.has(key)) continue
+    const isUnchanged = write && sameAsBefore(one, write.json)
+    if (isUnchanged !== undefined) stats.reloaded(isUnchanged)
+    if (outageOf(answer) !== undefined) stats.report("Outage", key, clock)
+    else if (answer?._tag === "Right" && answer.right === "STORED") {
+      stats.report("Stored", key, clock, { took, isUnchanged })
+    } else {
+      stats.report("NotStored", key, clock, { took })
+      unreplaced.push(key)
     }
+  }
+  return unreplaced
+}
 
-    const outcomes = new Map<string, Outcome<A, E>>()
-    if (Exit.isFailure(exit)) return outcomes
-    const written = new Map(writes.map((write) => [write.key, write]))
-    const unreplaced: Array<string> = []
-    for (const { key } of keys) {
-      const [write, answer, error] = [written.get(key), answers.get(key), unencodable.get(key)]
-      if (error !== undefined) outcomes.set(key, { _tag: "Failed", cause: Cause.die(error) })
-      else if (!exit.value.has(key)) unreplaced.push(...(write === undefined ? [key] : []))
-      else {
-        const outage = outageOf(answer)
-        const isUnchanged = write && sameAsBefore(write)
-        if (isUnchanged !== undefined) stats.reloaded(isUnchanged)
-        if (outage !== undefined) stats.report("Outage", key, clock)
-        else if (answer?._tag === "Right" && answer.right === "STORED")
-          stats.report("Stored", key, clock, { took, isUnchanged })
-        else {
-          stats.report("NotStored", key, clock, { took })
-          unreplaced.push(key)
-        }
-        // The map has the key, so its value has the type `A`.
-        if (write) outcomes.set(key, { _tag: "Loaded", value: exit.value.get(key) as A, json: write.json, outage })
-      }
-    }
-    // After a refresh, an old value that nothing has replaced would go on being served.
-    if (isRefresh && unreplaced.length > 0) yield* fill.remove(unreplaced)
-    return outcomes
-  })
-
-/** Finds the entries whose tags were expired during the load. Only callers that joined late have to know of that. */
-const invalidated = <A, E, R>({ backend }: Lookup<A, E, R>, writes: ReadonlyArray<LoadedEntries.Write>) => {
-  const shared = writes.filter(({ flight, tagKeys }) => flight.hasLateCallers && tagKeys.length > 0)
-  if (shared.length === 0) return Effect.succeed(shared)
-  return Effect.map(SeenVersions.check(backend, shared), (checked) =>
-    shared.filter((_, at) => checked[at]?._tag !== "Right" || checked[at].right.isInvalidated)
+/** Finds the keys whose tags were expired during the load. Only callers that joined late have to know of that. */
+const invalidated = <A, E, R>(
+  { backend, entries, settings }: Lookup<A, E, R>,
+  { keys, start }: LoadedEntries.Loaded<A, E>,
+  writes: Stored["writes"]
+): Effect.Effect<ReadonlySet<string>> => {
+  const shared = keys.filter(({ flight }) => flight.hasLateCallers)
+  if (shared.length === 0 || start === undefined) return Effect.succeed(new Set())
+  // A key that gets no entry, as after a failure, still has the tags that do not depend on a value.
+  const tagKeys = entries.tagKeys(settings.fixedTags)
+  const unwritten = { ...SeenVersions.of(start, tagKeys), tagKeys }
+  const records = shared.map(({ key }) => writes.get(key) ?? unwritten)
+  return Effect.map(
+    SeenVersions.check(backend, records),
+    (checked) =>
+      new Set(
+        shared.flatMap(({ key }, at) => (checked[at]?._tag !== "Right" || checked[at].right.isInvalidated ? key : []))
+      )
   )
 }
 
@@ -262,7 +299,7 @@ const outageOf = (answer: KeyResult<Written> | undefined) =>
   answer !== undefined && Either.isLeft(answer) && Outage.isOutage(answer.left) ? answer.left : undefined
 
 /** Whether a value equals the one it replaces. That only counts if the old one expired by age, as a TTL can change. */
-const sameAsBefore = ({ found, json, previous }: LoadedEntries.Write): boolean | undefined =>
+const sameAsBefore = ({ found, previous }: Loading, json: unknown): boolean | undefined =>
   previous === undefined || found === undefined || found.isInvalidated || Number.isFinite(found.staleSince)
     ? undefined
     : JsonValue.isSame(previous.json, json)

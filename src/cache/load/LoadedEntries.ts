@@ -18,10 +18,10 @@ export interface Loaded<A, E> extends Prepare.LoadTime {
 }
 
 /** A key with its entry. */
-export interface Write extends Loading, Prepare.Prepared {}
+export interface Write extends Pick<Loading, "key" | "found">, Prepare.Prepared {}
 
 export interface LoadedEntries {
-  readonly writes: ReadonlyArray<Write>
+  readonly writes: ReadonlyMap<string, Write>
   /** These keys have a value that the schema cannot encode, which is a defect for their callers. */
   readonly unencodable: ReadonlyMap<string, ParseError>
 }
@@ -32,29 +32,50 @@ export const prepare = <A, E, R>(
 ): Effect.Effect<LoadedEntries, never, R> =>
   Exit.isSuccess(load.exit)
     ? ofValues(lookup, load, load.exit.value)
-    : Effect.map(ofFailure(lookup, load, load.exit.cause), (writes) => ({ writes, unencodable: new Map() }))
+    : Effect.map(ofFailure(lookup, load, load.exit.cause), (writes) => ({
+        writes: byKey(writes),
+        unencodable: new Map()
+      }))
 
-const ofValues = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>, values: ReadonlyMap<string, A>) =>
-  Effect.gen(function* () {
-    const { backend, entries, settings, source } = lookup
-    const present = load.keys.filter(({ key }) => values.has(key))
-    // The map has these keys, so their values have the type `A`.
-    const keyed = present.map(({ key }) => ({ key, id: source.idOf(key), value: values.get(key) as A }))
-    const writes: Array<Write> = []
-    const unencodable = new Map<string, ParseError>()
-    for (const [one, exit] of Batch.zip(present, yield* Prepare.values(backend, entries, keyed, settings, load))) {
-      if (Exit.isSuccess(exit)) {
-        if (exit.value !== undefined) writes.push({ ...one, ...exit.value })
-        continue
-      }
-      const error = Cause.failureOption(exit.cause)
-      if (Option.isSome(error)) unencodable.set(one.key, error.value)
-      else yield* Outage.recordNotStored(backend.context, one.key, exit.cause)
+const writeOf = ({ found, key }: Loading, { entry, json, loadedAt, seen, tagKeys }: Prepare.Prepared): Write => ({
+  key,
+  found,
+  entry,
+  json,
+  loadedAt,
+  seen,
+  tagKeys
+})
+
+const byKey = (writes: ReadonlyArray<Write>) => new Map(writes.map((write) => [write.key, write]))
+
+const ofValues = Effect.fnUntraced(function* <A, E, R>(
+  lookup: Lookup<A, E, R>,
+  load: Loaded<A, E>,
+  values: ReadonlyMap<string, A>
+) {
+  const { backend, entries, settings, source } = lookup
+  const present = load.keys.filter(({ key }) => values.has(key))
+  // The map has these keys, so their values have the type `A`.
+  const keyed = present.map(({ key }) => ({ key, id: source.idOf(key), value: values.get(key) as A }))
+  const writes: Array<Write> = []
+  const unencodable = new Map<string, ParseError>()
+  for (const [one, exit] of Batch.zip(present, yield* Prepare.values(backend, entries, keyed, settings, load))) {
+    if (Exit.isSuccess(exit)) {
+      if (exit.value !== undefined) writes.push(writeOf(one, exit.value))
+      continue
     }
-    const absent = settings.absenceLifetime === 0 ? [] : load.keys.filter(({ key }) => !values.has(key))
-    const absence = { _tag: "Absence", json: null, lifetime: settings.absenceLifetime } as const
-    return { writes: writes.concat(withoutValues(lookup, { ...load, keys: absent }, absence)), unencodable }
-  })
+    const error = Cause.failureOption(exit.cause)
+    if (Option.isSome(error)) unencodable.set(one.key, error.value)
+    else yield* Outage.recordNotStored(backend.context, one.key, exit.cause)
+  }
+  const absent = settings.absenceLifetime === 0 ? [] : load.keys.filter(({ key }) => !values.has(key))
+  const absence = { _tag: "Absence", json: null, lifetime: settings.absenceLifetime } as const
+  return {
+    writes: byKey(writes.concat(absent.length === 0 ? [] : withoutValues(lookup, { ...load, keys: absent }, absence))),
+    unencodable
+  }
+})
 
 /** A failure is cached only if the settings say so, and never in place of a value that may still be served. */
 const ofFailure = <A, E, R>(
@@ -88,8 +109,5 @@ const withoutValues = <A, E, R>(
   content: Pick<Prepare.Content, "_tag" | "json" | "lifetime">
 ): ReadonlyArray<Write> => {
   const whole = { ...content, tags: settings.fixedTags, staleFor: 0, took: 0 }
-  return keys.map((one) => ({
-    ...one,
-    ...Prepare.wrap(entries, one.key, whole, start, clock.unsafeCurrentTimeMillis())
-  }))
+  return keys.map((one) => writeOf(one, Prepare.wrap(entries, one.key, whole, start, clock.unsafeCurrentTimeMillis())))
 }

@@ -2,14 +2,16 @@
 import type * as Cause from "effect/Cause"
 import type * as Effect from "effect/Effect"
 import type { ParseError } from "effect/ParseResult"
-import type { Located, Miss } from "../../backend/Backend.js"
+import type { Located } from "../../backend/Backend.js"
 import type { Fence } from "../../model/Fence.js"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { Json } from "../../model/Json.js"
+import type { Missed } from "../entry/Entries.js"
 import type { Found, StoredEntry } from "../entry/EntryFormat.js"
 import type { Reader } from "../entry/Serve.js"
 import type { Asker, Flight, SingleFlight } from "../flight/SingleFlight.js"
 import type { Recorder } from "../stats/StoreStats.js"
+import type { Compared } from "../tags/SeenVersions.js"
 import type { LoadTimeout } from "./LoadTimeout.js"
 
 /** One call of `getOrElse` or `getOrElseMany`. */
@@ -34,15 +36,26 @@ export interface Source<A, E, R> {
 /** These errors can occur besides the effect's own. The options decide which of them do. */
 export type LookupError = KeyError | NoMoreServers | ParseError | LoadTimeout
 
+/**
+ * A failure is shared only with callers whose types allow it. One of the `key` concerns every caller. Those of an `effect`
+ * and of a `loader` have different types, and that of a `batch` may be due to any of the loader's keys. One that comes
+ * from the leader's `settings`, such as `onOutage: "fail"`, is the leader's alone.
+ */
+export type Culprit = "key" | "effect" | "loader" | "batch" | "settings"
+
 /** The result of a flight. Each caller that shares it applies its own schema and settings to it. */
 export type Outcome<A, E> =
   | Found
-  | Miss
+  | Missed
   | { readonly _tag: "Outage"; readonly error: NoMoreServers }
   /** The value has `json` if it was encoded to be stored, and `outage` if the cache did not answer. */
-  | { readonly _tag: "Loaded"; readonly value: A; readonly json?: Json; readonly outage?: NoMoreServers | undefined }
-  /** With `isOfMany`, the loader was asked for several keys, any of which may have caused the failure. */
-  | { readonly _tag: "Failed"; readonly cause: Cause.Cause<E | LookupError>; readonly isOfMany?: boolean }
+  | {
+      readonly _tag: "Loaded"
+      readonly value: A
+      readonly json?: Json | undefined
+      readonly outage?: NoMoreServers | undefined
+    }
+  | { readonly _tag: "Failed"; readonly cause: Cause.Cause<E | LookupError>; readonly of: Culprit }
   /** The loader has no value for the key. */
   | { readonly _tag: "Absent" }
 
@@ -56,6 +69,8 @@ export interface Missing extends Located {
   readonly outage?: NoMoreServers | undefined
   /** The server may have handed out a fence with the miss. */
   readonly fence?: Fence | undefined
+  /** The lookup may have read the versions of tags. */
+  readonly compared?: Compared | undefined
 }
 
 /** A key that this caller loads. */

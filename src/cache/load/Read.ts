@@ -10,7 +10,7 @@ import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import type { Backend, KeyResult, Miss } from "../../backend/Backend.js"
+import type { Backend, KeyResult } from "../../backend/Backend.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { Json } from "../../model/Json.js"
 import * as JsonValue from "../../model/JsonValue.js"
@@ -26,7 +26,7 @@ import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
-import type { Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
+import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
 
 /** A lookup, with the state that only its caller needs. It is a class for the same reason as a flight is. */
 export class Caller<A, E, R> implements Lookup<A, E, R> {
@@ -125,50 +125,45 @@ const answer = <A, E>(exit: Exit.Exit<A, E | LookupError>): Next<A, E, never> =>
 const toLoad = (missing: Missing): Next<never, never, never> => Fibers.succeed({ _tag: "Load", missing })
 
 /** Takes keys from a first step to their answers. A key goes round again if the flight it joined was of no use. */
-const find = <A, E, R>(
-  caller: Caller<A, E, R>,
-  keys: Iterable<string>,
-  first: Step<A, E>
-): Effect.Effect<Map<string, Exit.Exit<A, E | LookupError>>, never, R> =>
-  Effect.gen(function* () {
-    const answers = new Map<string, Exit.Exit<A, E | LookupError>>()
-    const [unread, missing, awaited]: [Array<string>, Array<Missing>, Array<Awaited<A>>] = [[], [], []]
-    const take = (key: string, step: Step<A, E>) => {
-      if (step._tag === "Read") unread.push(key)
-      else if (step._tag === "Load") missing.push(step.missing)
-      else if (step._tag === "Wait") awaited.push(step.awaited)
-      else if (step.exit !== undefined) answers.set(key, step.exit)
-    }
-    for (const key of keys) take(key, first)
+const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys: Iterable<string>, first: Step<A, E>) {
+  const answers = new Map<string, Exit.Exit<A, E | LookupError>>()
+  const [unread, missing, awaited]: [Array<string>, Array<Missing>, Array<Awaited<A>>] = [[], [], []]
+  const take = (key: string, step: Step<A, E>) => {
+    if (step._tag === "Read") unread.push(key)
+    else if (step._tag === "Load") missing.push(step.missing)
+    else if (step._tag === "Wait") awaited.push(step.awaited)
+    else if (step.exit !== undefined) answers.set(key, step.exit)
+  }
+  for (const key of keys) take(key, first)
 
-    while (unread.length + missing.length + awaited.length > 0) {
-      if (unread.length > 0) {
-        const { joined, led } = yield* read(caller, unread.splice(0))
-        for (const one of joined) awaited.push({ ...one, until: waitUntil(caller, one), isShared: true })
-        for (const { key, result } of led) {
-          const next = after(caller, key, result, true)
-          take(key, Eager.valueOf(next) ?? (yield* next))
-        }
-      }
-
-      if (missing.length > 0) {
-        const { joined, led } = yield* load(caller, missing.splice(0))
-        for (const one of joined) awaited.push({ ...one, until: waitUntil(caller, one) })
-        for (const { key, result } of led) {
-          // A load that waited for a lock may have found another process's value, which is not this caller's own.
-          const next = after(caller, key, result, result._tag === "Loaded")
-          take(key, Eager.valueOf(next) ?? (yield* next))
-        }
-      }
-
-      if (awaited.length > 0) yield* caller.flights.join(caller.clock, awaited)
-      for (const one of awaited.splice(0)) {
-        const next = afterWaiting(caller, one)
-        take(one.flight.key, Eager.valueOf(next) ?? (yield* next))
+  while (unread.length + missing.length + awaited.length > 0) {
+    if (unread.length > 0) {
+      const { joined, led } = yield* read(caller, unread.splice(0))
+      for (const one of joined) awaited.push({ ...one, until: waitUntil(caller, one), isShared: true })
+      for (const { key, result } of led) {
+        const next = after(caller, key, result, true)
+        take(key, Eager.valueOf(next) ?? (yield* next))
       }
     }
-    return answers
-  })
+
+    if (missing.length > 0) {
+      const { joined, led } = yield* load(caller, missing.splice(0))
+      for (const one of joined) awaited.push({ ...one, until: waitUntil(caller, one) })
+      for (const { key, result } of led) {
+        // A load that waited for a lock may have found another process's value, which is not this caller's own.
+        const next = after(caller, key, result, result._tag === "Loaded")
+        take(key, Eager.valueOf(next) ?? (yield* next))
+      }
+    }
+
+    if (awaited.length > 0) yield* caller.flights.join(caller.clock, awaited)
+    for (const one of awaited.splice(0)) {
+      const next = afterWaiting(caller, one)
+      take(one.flight.key, Eager.valueOf(next) ?? (yield* next))
+    }
+  }
+  return answers
+})
 
 const findOne = <A, E, R>(caller: Caller<A, E, R>, key: string, first: Step<A, E>) =>
   first._tag === "Answer" && first.exit !== undefined
@@ -191,7 +186,9 @@ const read = <A, E, R>(
     keys.map((key) => ({ key })),
     (led) => {
       const keys = led.map(({ key }) => key)
-      return Effect.map(Entries.findMany(caller.backend, caller.entries, keys), (all) => all.map(outcomeOf<A, E>))
+      return Effect.map(Entries.findMany(caller.backend, caller.entries, keys, caller.settings.fixedTags), (all) =>
+        all.map(outcomeOf<A, E>)
+      )
     }
   )
 
@@ -207,7 +204,7 @@ const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect
       if (step?._tag === "Answer") return findOne(caller, key, step)
       return restore(Effect.flatMap(next, (step) => findOne(caller, key, step)))
     }
-    return Effect.matchCauseEffect(restore(Entries.find(backend, entries, key)), {
+    return Effect.matchCauseEffect(restore(Entries.find(backend, entries, key, caller.settings.fixedTags)), {
       onSuccess: proceed,
       onFailure: (cause) => {
         const error = Cause.failureOrCause(cause)
@@ -218,10 +215,10 @@ const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect
     })
   })
 
-const outcomeOf = <A, E>(result: KeyResult<Found | Miss>): Outcome<A, E> => {
+const outcomeOf = <A, E>(result: KeyResult<Found | Entries.Missed>): Outcome<A, E> => {
   if (Either.isRight(result)) return result.right
   const error = result.left
-  return error._tag === "KeyError" ? { _tag: "Failed", cause: Cause.fail(error) } : { _tag: "Outage", error }
+  return error._tag === "KeyError" ? { _tag: "Failed", cause: Cause.fail(error), of: "key" } : { _tag: "Outage", error }
 }
 
 // Answering
@@ -236,10 +233,10 @@ const after = <A, E, R>(
   const { entries, settings } = caller
   switch (outcome._tag) {
     case "Found":
-      return afterFound(caller, key, outcome, isOwn)
+      return afterFound(caller, outcome, isOwn)
     case "Miss":
       if (isOwn) caller.report("Miss", key)
-      return toLoad({ key, fence: outcome.fence, origin: outcome.origin })
+      return toLoad({ key, fence: outcome.fence, origin: outcome.origin, compared: outcome.compared })
     case "Outage":
       if (isOwn) caller.stats.looked(false)
       return settings.onOutage === "fail" ? answer(Exit.fail(outcome.error)) : toLoad({ key, outage: outcome.error })
@@ -254,22 +251,22 @@ const after = <A, E, R>(
   }
 }
 
-const afterFound = <A, E, R>(caller: Caller<A, E, R>, key: string, found: Found, isOwn: boolean): Next<A, E, R> => {
+const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boolean): Next<A, E, R> => {
   const { clock, settings, source } = caller
   if (!isOwn) JsonValue.freeze(found.json)
   const next = (served: Serve.Served<A, E>): Next<A, E, R> => {
-    const { origin } = found
+    const { compared, key, origin } = found
     // Only a loader of many keys may leave a key out. The effect of `getOrElse` has to give a value.
     if (served._tag === "Miss" || (served._tag === "Absence" && !source.isMany)) {
       if (isOwn) caller.report("Miss", key)
-      return toLoad({ key, origin, found, previous: served._tag === "Miss" ? served.previous : undefined })
+      return toLoad({ key, origin, compared, found, previous: served._tag === "Miss" ? served.previous : undefined })
     }
     if (isOwn) caller.report(served._tag === "Failure" || served._tag === "Absence" ? "NegativeHit" : served._tag, key)
     if (served._tag === "Absence") return Fibers.succeed({ _tag: "Answer" })
     if (served._tag === "Failure") return answer(Exit.fail(served.error))
     const { previous, value } = served
     if (previous === undefined) return answer(Exit.succeed(value))
-    return Effect.flatMap(Load.refresh(caller, { key, origin, found, previous }), (joined): Next<A, E, R> => {
+    return Effect.flatMap(Load.refresh(caller, { key, origin, compared, found, previous }), (joined): Next<A, E, R> => {
       if (served._tag === "Hit" || settings.soft === 0) return answer(Exit.succeed(value))
       return Fibers.succeed({
         _tag: "Wait",
@@ -288,7 +285,7 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, key: string, found: Found,
 const copyOf = <A, R>(
   entries: Entries.Entries<A, R>,
   key: string,
-  loaded: { readonly value: A; readonly json?: Json }
+  loaded: { readonly value: A; readonly json?: Json | undefined }
 ) =>
   Effect.flatMap(
     loaded.json === undefined ? entries.encode(key, loaded.value) : Effect.succeed(loaded.json),
@@ -307,7 +304,10 @@ const load = <A, E, R>(
 ): Effect.Effect<SingleFlight.Leading<Outcome<A, E>>, never, R> => {
   if (!Number.isFinite(caller.settings.hard)) return Load.inCaller(caller, missing)
   if (!caller.loadsItself) return Effect.map(Load.inBackground(caller, missing), (joined) => ({ led: [], joined }))
-  const tooLate = ({ key }: Missing) => ({ key, result: { _tag: "Failed", cause: timedOut(caller, key) } as const })
+  const tooLate = ({ key }: Missing) => ({
+    key,
+    result: { _tag: "Failed", cause: timedOut(caller, key), of: "settings" } as const
+  })
   return Effect.map(
     Fibers.timeoutOption(Load.inCaller(caller, missing), (caller.deadline ?? 0) - Fibers.now(caller.clock)),
     Option.getOrElse(() => ({ led: missing.map(tooLate), joined: [] }))
@@ -366,7 +366,13 @@ const isOutdated = ({ flight: { state }, since }: SingleFlight.Joined): boolean 
 const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: SingleFlight.Joined, outcome: Outcome<A, E>): boolean => {
   if (one.since === "start") return false
   if (one.since === "after" || outcome._tag === "Absent") return true
-  if (outcome._tag === "Failed" && outcome.isOfMany === true) return caller.source.isOwnFailure
+  if (outcome._tag === "Failed" && !canShare(caller.source, outcome.of)) return true
   // A load that waited for a lock may have read the other process's value before this caller joined.
   return one.flight.kind !== "lookup" && outcome._tag === "Found" ? one.since !== "earlier" : isOutdated(one)
+}
+
+const canShare = <A, E, R>({ isMany, isOwnFailure }: Source<A, E, R>, culprit: Culprit): boolean => {
+  if (culprit === "key" || culprit === "settings") return culprit === "key"
+  if (culprit === "effect") return !isMany
+  return isMany && (culprit === "loader" || !isOwnFailure)
 }

@@ -142,19 +142,29 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
 }
 
 /** The options of a call, with the store's as defaults, also for undefined ones. The extra tags of both count. */
-export const ofCall = <A, F, R>(store: AnyOptions<A, F, R>, call: AnyOptions<A, F, R>): Settings<A, F, R> => {
-  const given = Object.entries(call).filter(([name, option]) => option !== undefined && name !== "extraTags")
-  const own = resolve<A, F, R>({ ...store, ...Object.fromEntries(given) })
-  return call.extraTags === undefined ? own : { ...own, ...tagsIn(own, { extraTags: call.extraTags }) }
+export const ofCall = <A, F, R>(
+  store: AnyOptions<A, F, R>,
+  usual: Settings<A, F, R>,
+  call: AnyOptions<A, F, R>
+): Settings<A, F, R> => {
+  const { extraTags, tags, ...others } = call
+  const given = Object.entries(others).filter(([, option]) => option !== undefined)
+  // Many calls give only tags, and resolving all other options again would cost as much as the rest of a hit.
+  const own = given.length === 0 ? usual : resolve<A, F, R>({ ...store, ...Object.fromEntries(given) })
+  if (tags === undefined && extraTags === undefined) return own
+  const { fixedTags, tagsOf } = tagsIn(tags === undefined ? own : tagsIn(own, { tags, extraTags: store.extraTags }), {
+    extraTags
+  })
+  return { ...own, fixedTags, tagsOf }
 }
 
 /** The options of a write, whose `ttl` cannot be 0. */
 export const ofWrite = <A, F, R>(
   store: AnyOptions<A, F, R>,
-  usual: Settings<A>,
+  usual: Settings<A, F, R>,
   { extraTags, tags, ttl }: PutOptions<A, "exact", unknown>
 ): Settings<A> => {
-  const own = tags === undefined && extraTags === undefined ? usual : ofCall(store, { extraTags, tags })
+  const own = ofCall(store, usual, { extraTags, tags })
   return withTtl(own, ttl)
 }
 

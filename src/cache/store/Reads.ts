@@ -36,8 +36,12 @@ export const make = <A, R>(entries: Entries.Entries<A, R>) => {
   return {
     valuesOf,
     get: (backend: Backend, key: string, clock: Clock.Clock): Effect.Effect<Option.Option<A>, ReadError, R> =>
-      Effect.flatMap(Entries.find(backend, entries, key), (found) => valueOf(backend, clock, found)),
+      Effect.flatMap(Entries.find(backend, entries, key, settings.fixedTags), (found) =>
+        valueOf(backend, clock, found)
+      ),
     getMany: (backend: Backend, keys: ReadonlyArray<string>, clock: Clock.Clock) =>
-      Effect.flatMap(Entries.findMany(backend, entries, keys), (results) => valuesOf(backend, clock, results))
+      Effect.flatMap(Entries.findMany(backend, entries, keys, settings.fixedTags), (results) =>
+        valuesOf(backend, clock, results)
+      )
   }
 }

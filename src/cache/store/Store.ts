@@ -183,7 +183,7 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       ? run(settings)
       : misuse.checked(name, typeof id === "string" ? keyOf(id) : undefined, () => {
           const ignored = ignoredIn(given, call).filter((option) => !reported.has(option))
-          const ran = run(Settings.ofCall(given, call))
+          const ran = run(Settings.ofCall(given, settings, call))
           if (ignored.length === 0) return ran
           for (const option of ignored) reported.add(option)
           const names = ignored.map(escaped).join(", ")

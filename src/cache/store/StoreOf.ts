@@ -203,7 +203,8 @@ export interface StoreOf<
   >
   /**
    * Runs the effect at once, and stores its value in place of the cached one, which readers get until then. If the
-   * effect fails, the old value stays. If the key is written meanwhile, nobody knows which is newer: it is removed.
+   * effect fails, the old value stays. If the key is written meanwhile, nobody knows which is newer: the
+   * entry is removed, unless it has the same value.
    */
   readonly refresh: <E2, R2, V extends A = A>(
     key: K,

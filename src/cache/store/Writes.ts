@@ -14,6 +14,7 @@ import { fromEither } from "../../model/fromEither.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
 import type { Json } from "../../model/Json.js"
+import * as JsonValue from "../../model/JsonValue.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
@@ -78,7 +79,7 @@ export const add: typeof put = (backend, entries, values, settings) =>
       return result?._tag === "Right" && result.right === "NOT_STORED" ? [{ ...one, at }] : []
     })
     if (refused.length === 0) return results
-    const found = yield* Entries.findMany(backend, entries, keysOf(refused))
+    const found = yield* Entries.findMany(backend, entries, keysOf(refused), settings.fixedTags)
     const now = yield* Clock.currentTimeMillis
     const expired = refused.filter(({ at }, i) => {
       const one = found[i]
@@ -146,11 +147,25 @@ export const refresh = <A, E, R>(
     const took = Fibers.now(clock) - startedAt
     StoreStats.of(backend.context, entries.name).loaded(1, took)
     const [prepared] = yield* Prepare.values(backend, entries, [{ key, id, value }], settings, { start, took })
-    return { value, entry: prepared && (yield* Effect.orDie(prepared))?.entry }
+    const own = prepared && (yield* Effect.orDie(prepared))
+    return { value, json: own?.json, entry: own?.entry }
   })
-  return Effect.flatMap(replace(backend, key, entries.format.isExact, load), ({ isStored, value }) =>
-    isStored ? Effect.succeed(value) : Effect.as(remove(backend, key), value)
-  )
+  const { format } = entries
+  return Effect.gen(function* () {
+    const { entry, isStored, json, value } = yield* replace(backend, key, format.isExact, load)
+    if (isStored) return value
+    // Another writer may have stored the same value, as a second refresh does. That value is right, and stays.
+    const ifSame = Effect.map(backend.get(key, { fresh: true }), (read) => {
+      const stored = read._tag === "Hit" ? Either.getOrUndefined(format.read(read.value)) : undefined
+      return { entry: stored?._tag === "Value" && JsonValue.isSame(stored.json, json) ? entry : undefined }
+    })
+    for (let attempt = 0; entry !== undefined && attempt < attempts; attempt++) {
+      const again = yield* replace(backend, key, format.isExact, ifSame)
+      if (again.isStored) return value
+      if (again.entry === undefined) break
+    }
+    return yield* Effect.as(remove(backend, key), value)
+  })
 }
 
 /** An entry is read and rewritten this often while others write its key. After that it is removed instead. */

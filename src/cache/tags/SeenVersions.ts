@@ -5,10 +5,13 @@
  * Times decide only where there is no such record: for entries of the first release, and for a tag that is known only
  * from the loaded value.
  */
+import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Backend, KeyResult } from "../../backend/Backend.js"
+import * as Eager from "../../runtime/Eager.js"
+import * as Fibers from "../../runtime/Fibers.js"
 import * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"
 
@@ -33,8 +36,14 @@ export interface Validity {
   readonly isInvalidated: boolean
   /** This is when a tag was expired with `keepStale`, in milliseconds since 1970, or else `Infinity`. */
   readonly staleSince: number
-  /** A load that replaces the entry begins with what was compared, and need not read those versions again. */
-  readonly compared?: { readonly entry: Tagged; readonly states: TagVersions.States }
+  readonly compared?: Compared | undefined
+}
+
+/** What a lookup has learned of tags. A load that follows it need not read those versions again. */
+export interface Compared {
+  readonly states: TagVersions.States
+  /** This is the record of the entry that was found, if it has tags. */
+  readonly entry?: Tagged | undefined
 }
 
 /** What was known of tags when a load began. */
@@ -55,19 +64,21 @@ export const given: Effect.Effect<LoadStart> = /* @__PURE__ */ Effect.map(Clock.
   onOwners: new Map()
 }))
 
-/** Runs before a load. It reads the versions with these keys, unless the lookups of the `replaced` entries have. */
+/** Runs before a load. It reads the versions with these keys, unless the lookups have. */
 export const begin = (
   backend: Backend,
   keys: ReadonlyArray<string>,
-  replaced: ReadonlyArray<Validity | undefined> = []
+  lookups: ReadonlyArray<Compared | undefined> = []
 ): Effect.Effect<LoadStart> =>
   Effect.flatMap(given, (start) => {
-    for (const { entry, states } of replaced.flatMap((validity) => validity?.compared ?? [])) {
-      for (const [at, key] of entry.tagKeys.entries()) {
-        const [state, text] = [states.get(key), entry.seen[at]]
+    for (const { entry, states } of lookups.filter((compared) => compared !== undefined)) {
+      for (const key of entry === undefined ? keys : keys.concat(entry.tagKeys)) {
+        const state = states.get(key)
         if (state?._tag === "Right") start.states.set(key, state.right)
-        const seen = text === undefined ? undefined : TagState.parseSeen(text)
-        if (seen !== undefined) start.onOwners.set(key, seen.onOwner ?? seen.state.id)
+      }
+      for (const [key, text] of Arr.zip(entry?.tagKeys ?? [], entry?.seen ?? [])) {
+        const { onOwner, state } = TagState.parseSeen(text)
+        start.onOwners.set(key, onOwner ?? state.id)
       }
     }
     return Effect.map(complete(backend, start, keys), () => ({
@@ -104,13 +115,14 @@ export const of = ({ at, onOwners, states }: LoadStart, keys: ReadonlyArray<stri
 /** Whether a version was unknown before the load. Such an entry is invalid, but tells the next load its tags. */
 export const isPartial = ({ seen }: Seen): boolean => seen.includes(TagState.unknown.id)
 
-/** Compares what an entry has recorded of one tag with the tag's state now. */
-const compare = (text: string | undefined, loadedAt: number, now: TagState.TagState): "valid" | "stale" | "invalid" => {
+/** Compares what an entry has recorded of one tag with the tag's state now. A number is the time it became stale. */
+const compare = (text: string | undefined, loadedAt: number, now: TagState.TagState): "valid" | "invalid" | number => {
   if (text === now.id) return "valid"
   const seen = text === undefined ? undefined : TagState.parseSeen(text)
   if (seen?.state.id === now.id || seen?.onOwner === now.id) return "valid"
   if (seen !== undefined && isComparable(seen.state, now)) {
-    return now._tag === "KeptStale" && now.base === TagState.baseOf(seen.state) ? "stale" : "invalid"
+    const isKept = now._tag === "KeptStale" && now.base === TagState.baseOf(seen.state)
+    return isKept ? TagState.staleSince(now, seen.state, loadedAt) : "invalid"
   }
   // A version that only may have been lost does not invalidate an entry without a time.
   return now.at >= loadedAt && (Number.isFinite(loadedAt) || now._tag !== "Missing") ? "invalid" : "valid"
@@ -127,7 +139,7 @@ const validityOf = (entry: Tagged, states: TagVersions.States, failsOpen: boolea
     const state = states.get(key)
     if (state?._tag === "Right") {
       const result = compare(entry.seen[at], entry.loadedAt, state.right)
-      if (result === "stale") staleSince = Math.min(staleSince, state.right.at)
+      if (typeof result === "number") staleSince = Math.min(staleSince, result)
       isInvalidated ||= result === "invalid"
     } else if (state === undefined || (failsOpen && state.left._tag === "NoMoreServers")) isInvalidated = true
     else return Either.left(state.left)
@@ -136,23 +148,35 @@ const validityOf = (entry: Tagged, states: TagVersions.States, failsOpen: boolea
 }
 
 /**
- * Checks entries against their tags, and reads each version once. If one cannot be read, its entries get the error, or
- * count as invalid if the back end fails open.
+ * Checks entries against their tags. It reads each version once, unless that is among the `known` ones. If a version
+ * cannot be read, its entries get the error, or count as invalid if the back end fails open.
  */
 export const check = (
   backend: Backend,
-  entries: ReadonlyArray<Tagged>
+  entries: ReadonlyArray<Tagged>,
+  known: TagVersions.States = new Map()
 ): Effect.Effect<ReadonlyArray<KeyResult<Validity>>> => {
-  const keys = [...new Set(entries.flatMap(({ tagKeys }) => tagKeys))]
-  const checked = (fresh: boolean) =>
-    Effect.map(TagVersions.read(backend, keys, fresh), (states) =>
-      entries.map((entry) => validityOf(entry, states, backend.failsOpen))
+  const keysOf = (entries: ReadonlyArray<Tagged>) => [...new Set(entries.flatMap(({ tagKeys }) => tagKeys))]
+  const validities = (states: TagVersions.States) =>
+    entries.map((entry) => validityOf(entry, states, backend.failsOpen))
+  const isKnown = entries.every(({ tagKeys }) => tagKeys.every((key) => known.has(key)))
+  const states = isKnown
+    ? Fibers.succeed(known)
+    : Effect.map(
+        TagVersions.read(
+          backend,
+          keysOf(entries).filter((key) => !known.has(key)),
+          false
+        ),
+        (read) => new Map([...known, ...read])
+      )
+  return Eager.flatMap(states, (states) => {
+    const all = validities(states)
+    const differs = all.some(
+      (one) => Either.isRight(one) && (one.right.isInvalidated || Number.isFinite(one.right.staleSince))
     )
-  if (!backend.isNear) return checked(false)
-  // An entry may be newer than the version that the near cache holds, so a mismatch is checked again on the server.
-  return Effect.flatMap(checked(false), (all) =>
-    all.some((one) => Either.isRight(one) && (one.right.isInvalidated || Number.isFinite(one.right.staleSince)))
-      ? checked(true)
-      : Effect.succeed(all)
-  )
+    if (!backend.isNear || !differs) return Fibers.succeed(all)
+    // An entry may be newer than the version that the near cache holds, so a mismatch is checked again on the server.
+    return Effect.map(TagVersions.read(backend, keysOf(entries), true), validities)
+  })
 }

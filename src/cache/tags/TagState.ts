@@ -2,8 +2,9 @@
  * What is known of a tag's version. Servers and entries hold it as an `id`, whose punctuation is part of the stored
  * format. Only this module reads and writes that punctuation.
  */
-import type { Fence } from "../../model/Fence.js"
-import { epochOf } from "../../model/Fence.js"
+import { epochOf, type Fence } from "../../model/Fence.js"
+import type { Json } from "../../model/Json.js"
+import { isRecord } from "../../model/JsonCodec.js"
 
 /** Two states are the same if their ids are. `at` orders them, in milliseconds since 1970. */
 export type TagState = { readonly id: string; readonly at: number } & (
@@ -17,15 +18,25 @@ export type TagState = { readonly id: string; readonly at: number } & (
   /** The tag was expired at `at`. */
   | { readonly _tag: "Expired" }
   /** The tag was expired with `keepStale`. Entries that were valid under the id `base` are stale, not invalid. */
-  | { readonly _tag: "KeptStale"; readonly base: string }
+  | { readonly _tag: "KeptStale"; readonly base: string; readonly ends: Ends | undefined }
 )
+
+/**
+ * An entry is stale from the end of the state that it has seen, however many states followed. So a `KeptStale` state
+ * lists when the first and the latest states before it ended, each by the last characters of its id.
+ */
+export type Ends = ReadonlyArray<readonly [id: string, at: number]>
+
+const maxEnds = 8
+
+const shortened = (id: string) => id.slice(-8)
 
 export const unknown: TagState = { _tag: "Unknown", id: "", at: -Infinity }
 
-export const parse = (id: string, at = -Infinity): TagState => {
+export const parse = (id: string, at = -Infinity, ends?: Ends): TagState => {
   if (id === unknown.id) return unknown
   const [base = "", own] = id.split("~", 2)
-  if (own !== undefined) return { _tag: "KeptStale", id, at, base }
+  if (own !== undefined) return { _tag: "KeptStale", id, at, base, ends }
   if (!id.startsWith("?")) return { _tag: "Expired", id, at }
   return { _tag: "Missing", id, at, hasEpoch: id !== "?", isOnFallback: id.includes(".") }
 }
@@ -40,8 +51,36 @@ export const missing = (fence?: Fence): TagState => {
 export const baseOf = (state: TagState): string => (state._tag === "KeptStale" ? state.base : state.id)
 
 /** A new version. With `kept`, it makes the entries stale that are valid in that state. */
-export const make = (at: number, kept?: TagState): TagState =>
-  parse(kept === undefined ? crypto.randomUUID() : `${baseOf(kept)}~${crypto.randomUUID()}`, at)
+export const make = (at: number, kept?: TagState): TagState => {
+  if (kept === undefined) return parse(crypto.randomUUID(), at)
+  const ends: Ends = [...(kept._tag === "KeptStale" ? (kept.ends ?? []) : []), [shortened(kept.id), at]]
+  return parse(`${baseOf(kept)}~${crypto.randomUUID()}`, at, ends.length > maxEnds ? ends.toSpliced(1, 1) : ends)
+}
+
+/**
+ * Since when an entry is stale that has seen an earlier state with the same base. If that state's end is forgotten, the
+ * entry's load is the earliest time that it can have been. Release 0.1.0 records no ends.
+ */
+export const staleSince = (now: TagState, seen: TagState, loadedAt: number): number => {
+  if (now._tag !== "KeptStale" || now.ends === undefined) return now.at
+  return now.ends.find(([id]) => id === shortened(seen.id))?.[1] ?? Math.min(loadedAt, now.at)
+}
+
+/** A version as servers hold it. */
+export const toJson = (state: TagState): Json =>
+  state._tag === "KeptStale" && state.ends !== undefined
+    ? { at: state.at, id: state.id, ends: state.ends }
+    : { at: state.at, id: state.id }
+
+/** Anything but a version counts as a missing one. */
+export const fromJson = (json: Json): TagState => {
+  const { at, ends, id } = isRecord(json) ? json : {}
+  if (typeof at !== "number" || typeof id !== "string") return missing()
+  return parse(id, at, isEnds(ends) ? ends : undefined)
+}
+
+const isEnds = (ends: unknown): ends is Ends =>
+  Array.isArray(ends) && ends.every((end) => typeof end?.[0] === "string" && typeof end[1] === "number")
 
 export const isLater = (one: TagState, other: TagState): boolean =>
   one.at > other.at || (one.at === other.at && one.id > other.id)

@@ -11,12 +11,11 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import type { Backend, CommandError, Entry, KeyResult, Read } from "../../backend/Backend.js"
+import type { Backend, CommandError, Entry, KeyResult, Read, ReadOptions } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import { Hit } from "../../model/Answer.js"
 import { fromEither } from "../../model/fromEither.js"
-import { isRecord } from "../../model/JsonCodec.js"
 import { Ttl } from "../../model/Ttl.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import { Lru } from "../../runtime/Lru.js"
@@ -75,11 +74,9 @@ class Memory {
 
   /** The state that a server has answered with. It is remembered if it is later than the known one. */
   see(key: string, read: Read): State {
-    if (read._tag === "Miss") return TagState.missing(read.fence)
-    const { at, id } = isRecord(read.value) ? read.value : {}
-    if (typeof at !== "number" || typeof id !== "string") return TagState.missing()
-    const state = TagState.parse(id, at)
-    if (TagState.isLater(state, this.latest(key) ?? TagState.unknown)) this.remember(key, state)
+    const state = read._tag === "Miss" ? TagState.missing(read.fence) : TagState.fromJson(read.value)
+    if (state._tag !== "Missing" && TagState.isLater(state, this.latest(key) ?? TagState.unknown))
+      this.remember(key, state)
     return state
   }
 }
@@ -88,31 +85,41 @@ export const memoryOf: (context: ClientContext.ClientContext) => Memory = /* @__
   () => new Memory()
 )
 
-const entryOf = (key: string, { at, id }: State): Entry => ({ key, value: { at, id }, ttl: Ttl.forever })
+const entryOf = (key: string, state: State): Entry => ({ key, value: TagState.toJson(state), ttl: Ttl.forever })
 
-/** Reads what the servers hold. The read is strict, because an outage must not pass for a missing version. */
-const fetch = (backend: Backend, keys: ReadonlyArray<string>, fresh: boolean): Effect.Effect<States> =>
-  Effect.map(backend.getMany(keys, { fresh, strict: true }), (results) => {
-    const memory = memoryOf(backend.context)
-    return Batch.zip(
-      keys,
-      results.map((result, at) => Either.map(result, (read) => memory.see(keys[at] ?? "", read)))
-    )
-  })
+const statesOf = (memory: Memory, keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<Read>>): States =>
+  Batch.zip(
+    keys,
+    results.map((result, at) => Either.map(result, (read) => memory.see(keys[at] ?? "", read)))
+  )
 
 /** The latest states of tags. With `fresh`, they come neither from a near cache nor from a raft follower. */
 export const read = (backend: Backend, keys: ReadonlyArray<string>, fresh: boolean): Effect.Effect<States> =>
+  Effect.map(readBeside(backend, [], keys, { fresh }), ({ states }) => states)
+
+/**
+ * Reads entries and the states of tags in one round trip. The read is strict for all of them, because an outage must not
+ * pass for a missing version.
+ */
+export const readBeside = (
+  backend: Backend,
+  entryKeys: ReadonlyArray<string>,
+  keys: ReadonlyArray<string>,
+  options: ReadOptions
+): Effect.Effect<{ readonly reads: ReadonlyArray<KeyResult<Read>>; readonly states: States }> =>
   Effect.suspend(() => {
     const memory = memoryOf(backend.context)
     const { order } = memory
-    return Effect.flatMap(fetch(backend, keys, fresh), (states) => {
+    return Effect.flatMap(backend.getMany(entryKeys.concat(keys), { ...options, strict: true }), (results) => {
+      const reads = results.slice(0, entryKeys.length)
+      const states = statesOf(memory, keys, results.slice(entryKeys.length))
       const behind = keys.filter((key) => {
         const state = states.get(key)
         return state?._tag === "Right" && memory.isBehind(key, state.right)
       })
-      if (behind.length === 0) return Effect.succeed(states)
-      const later = fresh ? repair(backend, behind, order) : read(backend, behind, true)
-      return Effect.map(later, (later) => new Map([...states, ...later]))
+      if (behind.length === 0) return Effect.succeed({ reads, states })
+      const later = options.fresh === true ? repair(backend, behind, order) : read(backend, behind, true)
+      return Effect.map(later, (later) => ({ reads, states: new Map([...states, ...later]) }))
     })
   })
 
@@ -188,7 +195,7 @@ const writeVersions = Effect.fnUntraced(function* (
 ) {
   const { context, failsOpen } = backend
   const memory = memoryOf(context)
-  const states = yield* fetch(backend, keys, true)
+  const states = statesOf(memory, keys, yield* backend.getMany(keys, { fresh: true, strict: true }))
   const now = yield* Clock.currentTimeMillis
   const [hard, soft]: [Array<Entry>, Array<Entry>] = [[], []]
   for (const [key, state] of states) {

@@ -50,7 +50,7 @@ export const lookUp = <A, E, R>(
     const { backend, entries, settings, source } = caller
     const values = new Map<string, A>()
     const missing: Array<Missing> = []
-    for (const [key, found] of Batch.zip(keys, yield* Entries.findMany(backend, entries, keys))) {
+    for (const [key, found] of Batch.zip(keys, yield* Entries.findMany(backend, entries, keys, settings.fixedTags))) {
       if (Either.isLeft(found)) {
         if (!Outage.isOutage(found.left) || settings.onOutage === "fail") return yield* Effect.fail(found.left)
         caller.report("Outage", key)

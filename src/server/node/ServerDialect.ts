@@ -37,6 +37,12 @@ export class FoundReply {
 /** A node's answer, from which {@link replyOf} makes a reply. */
 export type Answer = NodeReply | FoundReply
 
+/** Adds the milliseconds that the entry has left to the reply of a `get`, if the client has asked and it expires. */
+export const withTimeLeft = (request: NodeRequest, reply: FoundReply, millis: number | undefined): FoundReply =>
+  request.left === undefined || millis === undefined || !Number.isFinite(millis)
+    ? reply
+    : new FoundReply(reply.before, reply.value, reply.after.replace(/\}\n$/, `,"Left":${Math.floor(millis)}}\n`))
+
 export const replyOf = (answer: Answer): NodeReply =>
   answer instanceof FoundReply ? ok(answer.before + stringOf(answer.value) + answer.after) : answer
 
@@ -61,6 +67,8 @@ export interface NodeRequest {
   readonly absent?: string | undefined
   /** What the client has seen of those owners. */
   readonly seen?: string | undefined
+  /** If this is present, the client asks how long the entry has left. */
+  readonly left?: string | undefined
 }
 
 const everywhere = ["get", "put", "add", "delete", "flush", "ping"] as const
@@ -132,12 +140,13 @@ export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
 export const names: Readonly<
-  Record<"absent" | "fence" | "gobj" | "key" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
+  Record<"absent" | "fence" | "gobj" | "key" | "left" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
 > = {
   absent: nameOf("Absent"),
   fence: nameOf("Fence"),
   gobj: nameOf("Gobj"),
   key: nameOf("Key"),
+  left: nameOf("Left"),
   replaces: nameOf("Replaces"),
   seen: nameOf("Seen"),
   ttl: nameOf("TTL"),
@@ -165,9 +174,10 @@ export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** The members that only clients of this package send. */
-export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "seen"> => {
+export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen"> => {
   const absent = textOf(0, names.absent)
-  return { absent, fence: textOf(0, names.fence), seen: absent === undefined ? undefined : textOf(0, names.seen) }
+  const seen = absent === undefined ? undefined : textOf(0, names.seen)
+  return { absent, fence: textOf(0, names.fence), left: textOf(0, names.left), seen }
 }
 
 /** A whole number as Go parses it. */

@@ -88,7 +88,9 @@ const ghostdb = async ({ port, row, tags }: Setup): Promise<Caller> => {
   const { schema }: Shape = shapes[row.shape]
   const store = GhostDB.forSchema(schema, { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact" })
   const layer =
-    row.call === "near" ? Layer.provide(NearCache.layer({ capacity, ttl: `${ttl} millis` }), client) : client
+    row.call === "near"
+      ? Layer.provide(NearCache.layer({ capacity, ttl: `${ttl} millis`, shareValues: row.sharesValues }), client)
+      : client
   return withEffect(
     layer,
     row.hasTags

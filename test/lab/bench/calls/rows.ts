@@ -12,6 +12,7 @@ export interface Row {
   readonly call: "hit" | "miss" | "near" | "limit"
   readonly shape: keyof typeof shapes
   readonly hasTags?: true
+  readonly sharesValues?: true
   readonly beside: ReadonlyArray<(typeof others)[number]>
 }
 
@@ -26,5 +27,12 @@ export const rows: ReadonlyArray<Row> = [
   { label: "miss with two tags", call: "miss", shape: "record", hasTags: true, beside: ["bentocache"] },
   { label: "near hit of a record", call: "near", shape: "record", beside: others },
   { label: "near hit of a list", call: "near", shape: "list", beside: others },
+  {
+    label: "near hit of a list, with `shareValues`",
+    call: "near",
+    shape: "list",
+    sharesValues: true,
+    beside: ["Effect"]
+  },
   { label: "rate limit", call: "limit", shape: "record", beside: ["Effect"] }
 ]
