@@ -1,8 +1,10 @@
 /** What a full node for production keeps. The requests are those that clients send. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Layer, Schema } from "effect"
+import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import { standalone } from "../support/standalone.js"
 
 const keys = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 
@@ -112,3 +114,22 @@ for (const [limit, options] of Object.entries(limits)) {
     })
   })
 }
+
+it.scopedLive("a store's scan leaves what the store has read or put", () =>
+  Effect.gen(function* () {
+    const { address } = yield* standalone({ entries: 100 })
+    const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: "1 hour" })
+    const load = (keys: ReadonlyArray<string>) =>
+      Effect.forEach(keys, (key) => store.getOrElse(key, Effect.succeed(key)))
+    const [hot, sessions] = [keys("hot", 50), keys("session", 20)]
+    const found = yield* Effect.gen(function* () {
+      yield* Effect.forEach(sessions, (key) => store.put(key, key))
+      yield* load([...hot, ...hot, ...keys("scan", 200)])
+      yield* store.getOrElseMany(keys("batch", 200), { rows: Effect.succeed, key: (row: string) => row })
+      return yield* store.getMany([...hot, ...sessions])
+    }).pipe(
+      Effect.provide(Layer.provide(Client.layer({ nodes: [address], deadline: "1 minute" }), SocketTransport.layer))
+    )
+    expect(found.size).toBe(70)
+  })
+)
