@@ -19,6 +19,10 @@ export const counter = (name: string, description: string, labels: Labels = {}):
 export const upDownCounter = (name: string, description: string, labels: Labels): Metric.Metric.Counter<number> =>
   Metric.fromMetricKey(MetricKey.counter(name, { description }).pipe(labelled(labels)))
 
+/** A number that is set. */
+export const gauge = (name: string, description: string, labels: Labels): Metric.Metric.Gauge<number> =>
+  Metric.fromMetricKey(MetricKey.gauge(name, { description }).pipe(labelled(labels)))
+
 /**
  * The boundaries of a histogram. Reuse the same object: equal boundaries in different objects make different metrics.
  */

@@ -15,6 +15,10 @@ export const counter = (name: string, description: string, labels: Labels = {}):
 export const upDownCounter = (name: string, description: string, labels: Labels): Metric.Counter<number> =>
   Metric.counter(name, { description, attributes: labelled(labels) })
 
+/** A number that is set. */
+export const gauge = (name: string, description: string, labels: Labels): Metric.Gauge<number> =>
+  Metric.gauge(name, { description, attributes: labelled(labels) })
+
 /** The boundaries of a histogram. */
 export const boundaries: (values: Iterable<number>) => ReadonlyArray<number> = Metric.boundariesFromIterable
 

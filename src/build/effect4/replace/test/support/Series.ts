@@ -6,7 +6,7 @@ import * as Metric from "effect/Metric"
 export interface Series {
   readonly name: string
   readonly labels: Readonly<Record<string, string>>
-  /** The count of a counter; the number of observations of a histogram. */
+  /** The count of a counter, the value of a gauge, or the number of observations of a histogram. */
   readonly count: number
 }
 
@@ -15,6 +15,6 @@ export const all: Effect.Effect<ReadonlyArray<Series>> = Effect.map(Metric.snaps
   series.map(({ attributes, id, state }) => ({
     name: id,
     labels: { ...attributes },
-    count: "count" in state ? Number(state.count) : 0
+    count: "count" in state ? Number(state.count) : "value" in state ? Number(state.value) : 0
   }))
 )

@@ -1,0 +1,37 @@
+/**
+ * `LISTEN`, if the client is that of `@effect/sql-pg`. Replaced because the driver for Effect 4 gives a queue and not a
+ * stream, and takes the connection from its pool.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import type * as Scope from "effect/Scope"
+import type * as SqlClient from "effect/sql/SqlClient"
+
+interface Listening {
+  readonly config: { readonly maxConnections?: number | undefined }
+  readonly listen: (channel: string) => Effect.Effect<Queue.Dequeue<unknown, unknown>, unknown, Scope.Scope>
+  /** Early versions of the driver lack this. */
+  readonly poolStats?: Effect.Effect<{ readonly max: number }>
+}
+
+const canListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening =>
+  "listen" in sql && "config" in sql
+
+/**
+ * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: a connection can be
+ * lost without an error. Never ends if the client cannot listen, or if that would take its only connection.
+ */
+export const untilSilent = (
+  sql: SqlClient.SqlClient,
+  channel: string,
+  silence: number,
+  wake: Effect.Effect<unknown>
+): Effect.Effect<void, unknown> =>
+  Effect.gen(function* () {
+    if (!canListen(sql)) return yield* Effect.never
+    const connections = sql.poolStats === undefined ? sql.config.maxConnections : (yield* sql.poolStats).max
+    if (connections === 1) return yield* Effect.never
+    const notifications = yield* sql.listen(channel)
+    while (Option.isSome(yield* Effect.timeoutOption(Queue.takeAll(notifications), silence))) yield* wake
+  }).pipe(Effect.scoped)

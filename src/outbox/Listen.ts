@@ -1,0 +1,22 @@
+/** `LISTEN`, if the client is that of `@effect/sql-pg`. The package knows that client by its shape alone. */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+
+interface Listening {
+  readonly listen: (channel: string) => Stream.Stream<unknown, unknown>
+}
+
+const canListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening => "listen" in sql
+
+/**
+ * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: the driver does not
+ * tell when its connection is lost. Never ends if the client cannot listen.
+ */
+export const untilSilent = (
+  sql: SqlClient.SqlClient,
+  channel: string,
+  silence: number,
+  wake: Effect.Effect<unknown>
+): Effect.Effect<void, unknown> =>
+  canListen(sql) ? Stream.runForEach(Stream.timeout(sql.listen(channel), silence), () => wake) : Effect.never

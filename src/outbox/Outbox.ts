@@ -1,0 +1,186 @@
+/**
+ * Invalidation from PostgreSQL's own commits. Triggers note each changed row in the row's transaction, and any process
+ * removes the entries that the notes stand for. So it does not matter who wrote, or whether the writer is still alive.
+ *
+ * @since 0.2.0
+ */
+import * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlError from "@effect/sql/SqlError"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import type { GhostDB } from "../GhostDB.js"
+import * as misuse from "../model/misuse.js"
+import { illegal, quoted, shown } from "../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as Drain from "./Drain.js"
+import * as Listen from "./Listen.js"
+import * as Migration from "./Migration.js"
+import * as Notes from "./Notes.js"
+import type { Columns, Rule, RuleOptions } from "./Rule.js"
+import * as Rules from "./Rule.js"
+
+export type { Columns, Entries, Row, Rule, RuleOptions, Target } from "./Rule.js"
+
+/**
+ * The options that {@link migration} and {@link layer} share. Give both the same.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface OutboxOptions {
+  /** The existing schema that gets the table `ghostdb_outbox` and the trigger functions. Default `"public"`. */
+  readonly schema?: string | undefined
+  /**
+   * Whether commits wake the layer, by `NOTIFY` and `LISTEN`. Turn it off behind a pooler in transaction mode, or for
+   * prepared transactions; the layer then only polls. Default true.
+   */
+  readonly listen?: boolean | undefined
+}
+
+/**
+ * The options of {@link layer}.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface LayerOptions extends OutboxOptions {
+  /** How often the layer looks for notes when nothing wakes it. Default 200 milliseconds. */
+  readonly pollInterval?: DurationLike | ShortText | undefined
+  /** A client of each replica that values are loaded from. A note stays until it was applied after all of them had it. */
+  readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined
+}
+
+/**
+ * The database lacks the triggers of these rules, or the triggers do not note all of their columns.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class NotMigrated extends Schema.TaggedError<NotMigrated>("effect-ghostdb/NotMigrated")("NotMigrated", {
+  rules: Schema.Array(Schema.String)
+}) {
+  override get message(): string {
+    const names = this.rules.map(quoted).join(", ")
+    return `the outbox's triggers are missing, disabled or out of date for ${names}: run the SQL of Outbox.migration`
+  }
+}
+
+/**
+ * Says which keys and tags a changed row invalidates. `keys` and `tags` get the row as it was and as it is, so a changed
+ * key invalidates both entries. Throws if the options are invalid.
+ *
+ * @example
+ * import { Schema } from "effect"
+ * import { GhostDB } from "effect-ghostdb"
+ * import * as Outbox from "effect-ghostdb/Outbox"
+ *
+ * const names = GhostDB.forSchema(Schema.String, { prefix: "name:", key: Schema.Number, ttl: "1 hour" })
+ *
+ * const rule = Outbox.rule({
+ *   name: "names",
+ *   table: "users",
+ *   columns: { id: Schema.NumberFromString, team: Schema.String },
+ *   store: names,
+ *   keys: (row) => [row.id],
+ *   tags: (row) => [`team:${row.team}`]
+ * })
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export const rule = <C extends Columns = Record<never, never>, K = never>(options: RuleOptions<C, K>): Rule =>
+  misuse.named("Outbox.rule", options.name, () => Rules.make(options))
+
+const schemaOf = ({ schema = "public" }: OutboxOptions): string => {
+  Rules.checkName("schema", schema)
+  return schema
+}
+
+const checkRules = (rules: ReadonlyArray<Rule>): void => {
+  if (!Array.isArray(rules) || !rules.every((rule) => typeof rule?.entriesOf === "function")) {
+    throw illegal("it takes an array of what Outbox.rule returns")
+  }
+  const twice = rules.find(({ name }, at) => rules.findIndex((other) => other.name === name) < at)
+  if (twice !== undefined) throw illegal(`two rules have the name ${quoted(twice.name)}`)
+}
+
+/**
+ * One SQL statement that creates the table of notes and the triggers of the rules. It can be run again, also by several
+ * processes at once, and it leaves the triggers of other rules alone.
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export const migration = (rules: ReadonlyArray<Rule>, options: OutboxOptions = {}): string =>
+  misuse.named("Outbox.migration", undefined, () => {
+    checkRules(rules)
+    return Migration.up(schemaOf(options), rules, options.listen !== false)
+  })
+
+/**
+ * One SQL statement that drops the triggers and the notes of the rule with this name. Run it when no process uses the
+ * rule any more: until then its notes pile up.
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export const removal = (name: string, options: OutboxOptions = {}): string =>
+  misuse.named("Outbox.removal", undefined, () => {
+    Rules.checkRuleName(name)
+    return Migration.down(schemaOf(options), name)
+  })
+
+const pollIntervalOf = ({ pollInterval = "200 millis" }: LayerOptions): number => {
+  const millis = durationMillis("pollInterval", pollInterval)
+  if (millis >= 1 && millis <= 3_600_000) return millis
+  throw illegal(`pollInterval is between a millisecond and an hour, not ${shown(pollInterval)}`)
+}
+
+/** After this many polls without a notification, the layer listens on a new connection. */
+const silentPolls = 100
+
+/**
+ * Applies the notes of these rules for as long as the layer lives, and leaves the notes of other rules alone. Any number
+ * of processes can run it. A note is removed only when the cache has confirmed, even if the client fails open.
+ *
+ * @category layers
+ * @since 0.2.0
+ */
+export const layer = (
+  rules: ReadonlyArray<Rule>,
+  options: LayerOptions = {}
+): Layer.Layer<never, NotMigrated | SqlError.SqlError, GhostDB | SqlClient.SqlClient> => {
+  const { pollInterval, schema } = misuse.named("Outbox.layer", undefined, () => {
+    checkRules(rules)
+    return { pollInterval: pollIntervalOf(options), schema: schemaOf(options) }
+  })
+  return Layer.scopedDiscard(
+    Effect.gen(function* () {
+      const sql = yield* SqlClient.SqlClient
+      const notes = Notes.make(sql, schema)
+      const missing: Array<string> = []
+      for (const rule of rules) if (!(yield* notes.isInstalled(rule))) missing.push(rule.name)
+      if (missing.length > 0) return yield* new NotMigrated({ rules: missing })
+      if (rules.length === 0) return
+      // This process may have the version of a rule that can apply them.
+      yield* notes.retryRejected(rules.map(({ name }) => name))
+
+      const wake = yield* Effect.makeLatch(false)
+      const replicas = (options.replicas ?? []).map((replica) => Notes.make(replica, schema))
+      // Each poll would otherwise be a trace of its own.
+      yield* Fibers.forkScoped(
+        Effect.withTracerEnabled(Drain.run({ notes, pollInterval, replicas, rules, wake }), false)
+      )
+      if (options.listen === false) return
+      // A notification only saves time: the next poll finds what a lost one would have announced.
+      yield* Listen.untilSilent(sql, Migration.channel, silentPolls * pollInterval, wake.open).pipe(
+        Effect.catchAllCause((cause) => Effect.logDebug("GhostDB outbox: LISTEN has failed", cause)),
+        Effect.zipRight(Effect.sleep("1 second")),
+        Effect.forever,
+        Fibers.forkScoped
+      )
+    })
+  )
+}

@@ -1,0 +1,151 @@
+/** A rule says which entries a row of a table stands for. This module checks rules, and reads their notes. */
+import type * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
+import type * as Types from "effect/Types"
+import * as StoreKeys from "../cache/keys/StoreKeys.js"
+import type { GhostDB } from "../GhostDB.js"
+import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import { illegal, shown } from "../model/shown.js"
+
+/**
+ * The columns that a rule needs, each with a schema that decodes its text: `Schema.String`, `Schema.NumberFromString`,
+ * or `Schema.NullOr` of one for a column that may be null.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Columns = Readonly<Record<string, { readonly Type: unknown; readonly Encoded: string | null }>>
+
+/**
+ * The decoded columns of a row, before or after its change.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Row<C extends Columns> = { readonly [Name in keyof C]: C[Name]["Type"] }
+
+/**
+ * A store with keys of the type `K`, or a cached function with the arguments `K`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Target<K> =
+  | {
+      readonly deleteMany: (
+        keys: Iterable<K>
+      ) => Effect.Effect<ReadonlyMap<K, Either.Either<unknown, NoMoreServers | KeyError>>, never, GhostDB>
+    }
+  | ({ readonly delete: (...args: K & ReadonlyArray<unknown>) => Effect.Effect<unknown, NoMoreServers, GhostDB> } & ((
+      ...args: K & ReadonlyArray<unknown>
+    ) => unknown))
+
+/**
+ * Which table invalidates which keys of a store, which tags, or both.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface RuleOptions<C extends Columns, K> {
+  /**
+   * Names the rule's triggers and notes, in at most 40 bytes. All processes that know a name must derive the same keys
+   * and tags from a row, so a rule gets a new name when they change.
+   */
+  readonly name: string
+  /** The name of the table, without quotes and in its exact case. */
+  readonly table: string
+  /** The schema of the table. Default: the one that the `search_path` finds. */
+  readonly schema?: string | undefined
+  /** The columns from which `keys` and `tags` are derived. Default: none. */
+  readonly columns?: C | undefined
+  /** The store or cached function that `keys` are removed from. */
+  readonly store?: Target<K> | undefined
+  /** The keys that a change of the row invalidates; for a cached function, the lists of arguments. */
+  readonly keys?: ((row: Row<C>) => ReadonlyArray<Types.NoInfer<K | Readonly<K>>>) | undefined
+  /** The tags that a change of the row expires. */
+  readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
+}
+
+/**
+ * What a changed row invalidates.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Entries {
+  readonly keys: ReadonlyArray<unknown>
+  readonly tags: ReadonlyArray<string>
+}
+
+/**
+ * A checked rule, as `Outbox.rule` makes it.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Rule {
+  readonly name: string
+  readonly table: string
+  readonly schema: string | undefined
+  readonly columns: ReadonlyArray<string>
+  readonly store: Target<unknown> | undefined
+  /** The entries for the JSON text of a note, or the reason why it has none. */
+  readonly entriesOf: (note: string) => Either.Either<Entries, string>
+}
+
+/** Throws unless PostgreSQL takes the name as it is: it would cut a longer one short, and two names could become one. */
+export const checkName = (what: string, name: unknown, maxBytes = 63): void => {
+  const isText = typeof name === "string" && name !== "" && name.isWellFormed() && !name.includes("\0")
+  if (isText && new TextEncoder().encode(name).length <= maxBytes) return
+  throw illegal(`${what} is a name of 1 to ${maxBytes} bytes, not ${shown(name)}`)
+}
+
+/** The name of a rule leaves room for the prefixes of its function and triggers. */
+export const checkRuleName = (name: unknown): void => checkName("name", name, 40)
+
+const check = <C extends Columns, K>({ columns, keys, name, schema, store, table, tags }: RuleOptions<C, K>) => {
+  checkRuleName(name)
+  checkName("table", table)
+  if (schema !== undefined) checkName("schema", schema)
+  for (const [column, decoder] of Object.entries(columns ?? {})) {
+    checkName("a column", column)
+    if (!Schema.isSchema(decoder)) throw illegal("columns has a schema for each name, as { id: Schema.String }")
+  }
+  const given = [keys, tags].filter((derive) => derive !== undefined)
+  if (given.length === 0 || !given.every(Predicate.isFunction)) {
+    throw illegal("a rule has keys, tags or both, as functions of a row")
+  }
+  const isStore = Predicate.hasProperty(store, Predicate.isFunction(store) ? "delete" : "deleteMany")
+  if (keys !== undefined && !isStore) throw illegal(`keys need a store or a cached function, not ${shown(store)}`)
+}
+
+const listOf = <A>(what: string, list: ReadonlyArray<A>): ReadonlyArray<A> => {
+  if (Array.isArray(list)) return list
+  throw illegal(`${what} returns an array, not ${shown(list)}`)
+}
+
+/** Throws if the options are invalid. */
+export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => {
+  check(options)
+  const { columns = {}, keys, name, schema, store, table, tags } = options
+  // Each column has been checked to be a schema, and the struct of them decodes to a row.
+  const decode = Schema.decodeUnknownSync(Schema.Struct(columns)) as (note: unknown) => Row<C>
+  const entriesOf = (note: string): Entries => {
+    const row = decode(JSON.parse(note))
+    const entries = { keys: listOf("keys", keys ? keys(row) : []), tags: listOf("tags", tags ? tags(row) : []) }
+    // A store throws on a key that does not fit its schema, which would fail the other notes of the batch too.
+    if (typeof store === "object") for (const key of entries.keys) StoreKeys.keyOf(store, key)
+    return entries
+  }
+  return {
+    name,
+    table,
+    schema,
+    columns: Object.keys(columns),
+    // The store gets no other keys than those that `keys` returns.
+    store: store as Target<unknown> | undefined,
+    entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String })
+  }
+}

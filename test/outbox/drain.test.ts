@@ -1,0 +1,235 @@
+/** The outbox under trouble: it loses no note, and no note holds up the others. */
+import { SqlClient } from "@effect/sql"
+import { assert, describe, layer } from "@effect/vitest"
+import { Deferred, Effect, Layer, Schema } from "effect"
+import { GhostDB, TestCluster } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Postgres from "../support/postgres.js"
+import {
+  cached,
+  connect,
+  count,
+  drained,
+  fill,
+  isolated,
+  metric,
+  ofUsers,
+  postponed,
+  run,
+  Server,
+  serverLayer,
+  start,
+  until,
+  users
+} from "./support.js"
+
+const outage = Effect.flatMap(TestCluster, (cluster) =>
+  Effect.as(
+    Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "refuse")),
+    cluster.heal()
+  )
+)
+
+const listener = "datname = current_database() and query ilike 'listen%' and state = 'idle'"
+
+const isListening = until(Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1))
+
+/** A store whose removals wait for ever. `entered` succeeds when the first has begun. */
+const hanging = Effect.map(Deferred.make<void>(), (began) => ({
+  entered: Deferred.await(began),
+  deleteMany: () => Effect.zipRight(Deferred.succeed(began, undefined), Effect.never)
+}))
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("the outbox's layer", (it) => {
+    it.effect("keeps the notes of 100,000 rows through an outage, tells their age, and applies them in batches", () =>
+      Effect.gen(function* () {
+        const rows = 100_000
+        const batches: Array<number> = []
+        const rule = ofUsers("backlog", {
+          deleteMany: (keys) => Effect.tap(users.deleteMany(keys), ({ size }) => Effect.sync(() => batches.push(size)))
+        })
+        const sample = Array.from({ length: 1001 }, (_, at) => Math.max(1, at * 100))
+        yield* fill(users, sample)
+        yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
+        yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
+        const heal = yield* outage
+        yield* start([rule])
+        yield* postponed("backlog")
+        assert.strictEqual(yield* count(), rows)
+        assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
+
+        yield* heal
+        yield* until(Effect.map(metric("lag", "backlog"), (lag) => lag === 0))
+        assert.strictEqual(yield* count(), 0)
+        assert.strictEqual(yield* metric("notes", "backlog", "applied"), rows)
+        assert.isEmpty(yield* cached(users, sample))
+        assert.strictEqual(Math.max(...batches), 1000)
+      }).pipe(isolated())
+    )
+
+    it.effect("takes no outage for a removal, although the client fails open", () =>
+      Effect.gen(function* () {
+        const bound = yield* users.bound
+        const name = GhostDB.cachedFunction((_: number) => Effect.succeed("new"), {
+          prefix: "name:",
+          args: Schema.Tuple(Schema.Number),
+          schema: Schema.String
+        })
+        const of = { table: "users", columns: { id: Schema.NumberFromString } }
+        const rules = [
+          ofUsers("open store"),
+          ofUsers("open bound store", bound),
+          Outbox.rule({ ...of, name: "open function", store: name, keys: ({ id }) => [[id] as const] }),
+          Outbox.rule({ ...of, name: "open tags", tags: () => ["all"] })
+        ]
+        yield* start(rules)
+        yield* Effect.all([fill(users, [1, 3]), users.put(2, "old", { tags: ["all"] })])
+        const heal = yield* outage
+        yield* run("insert into users (id) values (1)")
+        yield* Effect.forEach(rules, ({ name }) => postponed(name))
+        assert.strictEqual(yield* count(), rules.length)
+        yield* heal
+        yield* drained
+        assert.isEmpty(yield* cached(users, [1, 2]))
+      }).pipe(isolated({ cluster: { client: { failOpen: true } } }))
+    )
+
+    it.effect("applies the notes that another process has taken and never finishes", () =>
+      Effect.gen(function* () {
+        const store = yield* hanging
+        yield* fill(users, [1])
+        yield* start([ofUsers("users", store)])
+        yield* run("insert into users (id) values (1)")
+        yield* store.entered
+        yield* start([ofUsers()])
+        yield* drained
+        assert.isEmpty(yield* cached(users, [1]))
+      }).pipe(isolated())
+    )
+
+    it.effect("leaves a pool of one connection free, while it listens and while it waits for the cache", () =>
+      Effect.gen(function* () {
+        const store = yield* hanging
+        yield* start([ofUsers("users", store)])
+        yield* run("insert into users (id) values (1)")
+        yield* store.entered
+        assert.strictEqual(yield* (yield* SqlClient.SqlClient).withTransaction(count()), 1)
+      }).pipe(isolated({ pool: { maxConnections: 1 } }))
+    )
+
+    it.effect("leaves the notes of a rule that it does not know to a process that does", () =>
+      Effect.gen(function* () {
+        const next = GhostDB.forSchema(Schema.String, { prefix: "next:", key: Schema.Number })
+        yield* Effect.all([fill(users, [1]), fill(next, [1])])
+        yield* start([ofUsers()])
+        yield* run(Outbox.migration([ofUsers("next", next)]), "insert into users (id) select generate_series(1, 1500)")
+        yield* until(Effect.map(count("rule = 'users'"), (notes) => notes === 0))
+        assert.deepStrictEqual([yield* count(), yield* cached(users, [1]), yield* cached(next, [1])], [1500, [], [1]])
+        yield* start([ofUsers("next", next)])
+        yield* drained
+        assert.isEmpty(yield* cached(next, [1]))
+      }).pipe(isolated())
+    )
+
+    it.effect("sets notes aside that cannot be applied, until a process starts that can", () =>
+      Effect.gen(function* () {
+        const store = GhostDB.forSchema(Schema.String, { prefix: "id:", key: Schema.Struct({ id: Schema.Int }) })
+        const of = { name: "picky", table: "users", store }
+        const picky = Outbox.rule({
+          ...of,
+          columns: { id: Schema.NumberFromString, team: Schema.String },
+          keys: ({ id }) => {
+            if (id === 2) throw new Error("not \0 this one")
+            return id === 3 ? [{ id: 0.5 }] : id === 4 ? (4 as never) : [{ id }]
+          }
+        })
+        const keys = [1, 2, 3, 4, 5].map((id) => ({ id }))
+        yield* fill(store, keys)
+        yield* Effect.scoped(
+          Effect.gen(function* () {
+            yield* start([picky])
+            yield* run("insert into users (id) select generate_series(10, 1509)")
+            yield* run("insert into users (id, team) values (1, null), (2, 'a'), (3, 'a'), (4, 'a'), (5, 'a')")
+            yield* until(Effect.map(metric("notes", "picky", "rejected"), (notes) => notes === 1504))
+          })
+        )
+        assert.deepStrictEqual(yield* cached(store, keys), keys.slice(0, 4))
+        assert.deepStrictEqual([yield* count("error is not null"), yield* count("error like '%this one'")], [1504, 1])
+        yield* start([Outbox.rule({ ...of, columns: { id: Schema.NumberFromString }, keys: (row) => [row] })])
+        yield* drained
+        assert.isEmpty(yield* cached(store, keys))
+      }).pipe(isolated())
+    )
+
+    it.effect("is woken by a commit", () =>
+      Effect.gen(function* () {
+        yield* start([ofUsers()], { pollInterval: "1 hour" })
+        yield* isListening
+        for (const id of [1, 2]) {
+          yield* fill(users, [id])
+          yield* run(`insert into users (id) values (${id})`)
+          yield* drained
+          assert.isEmpty(yield* cached(users, [id]))
+        }
+      }).pipe(isolated())
+    )
+
+    it.effect("goes on when its connection for LISTEN is lost, and listens again", () =>
+      Effect.gen(function* () {
+        yield* start([ofUsers()], { pollInterval: "5 millis" })
+        const terminate = run(`select pg_terminate_backend(pid, 60000) from pg_stat_activity where ${listener}`)
+        yield* until(Effect.map(terminate, (sessions) => sessions.length > 0))
+        yield* fill(users, [1])
+        yield* run("insert into users (id) values (1)")
+        yield* drained
+        assert.isEmpty(yield* cached(users, [1]))
+        yield* isListening
+      }).pipe(isolated())
+    )
+
+    it.effect("needs neither LISTEN nor NOTIFY, and goes on after its queries have failed", () =>
+      Effect.gen(function* () {
+        assert.notInclude(Outbox.migration([ofUsers()], { listen: false }), "notify")
+        const store = yield* users.bound
+        let isFirst = true
+        // The table is away when the outbox wants to remove the note for the first time.
+        const sql = yield* SqlClient.SqlClient
+        const away = Effect.orDie(sql`alter table ghostdb_outbox rename to away`)
+        const deleteMany = (keys: Iterable<number>) =>
+          Effect.suspend(() => Effect.zipRight(isFirst ? away : Effect.void, store.deleteMany(keys)))
+        yield* start([ofUsers("users", { deleteMany })], { listen: false })
+        const before = yield* metric("errors")
+        yield* run("insert into users (id) values (1)")
+        yield* until(Effect.map(metric("errors"), (errors) => errors >= before + 2))
+        isFirst = false
+        yield* run("alter table away rename to ghostdb_outbox")
+        yield* drained
+        assert.strictEqual(yield* count(listener, "pg_stat_activity"), 0)
+      }).pipe(isolated())
+    )
+
+    it.effect("removes an entry again when a replica has got its row", () =>
+      Effect.gen(function* () {
+        const rules = [ofUsers("replicated")]
+        yield* run(Outbox.migration(rules))
+        const [current] = yield* run("select current_database()::text as name")
+        const replica = yield* connect(yield* Postgres.replicaOf(yield* Server), Reflect.get(current!, "name"))
+        const onReplica = Effect.provideService(SqlClient.SqlClient, replica)
+        yield* onReplica(run("select pg_wal_replay_pause()::text"))
+        yield* until(
+          onReplica(Effect.map(count("state = 'paused'", "pg_get_wal_replay_pause_state() as state"), Boolean))
+        )
+        yield* Layer.build(Outbox.layer(rules, { replicas: [replica] }))
+
+        const rows = users.getOrElse(1, Effect.map(onReplica(count("true", "users")), String))
+        yield* run("insert into users (id) values (1)")
+        yield* postponed("replicated")
+        assert.deepStrictEqual([yield* rows, yield* count()], ["0", 1])
+        yield* onReplica(run("select pg_wal_replay_resume()::text"))
+        yield* drained
+        assert.strictEqual(yield* rows, "1")
+      }).pipe(isolated())
+    )
+  })
+)
