@@ -86,11 +86,13 @@ export const run = ({ notes, pollInterval, replicas, rules, wake }: Settings): E
           yield* warn(`the rule ${quoted(rule.name)} cannot apply some notes, which are set aside`, rejected[0]?.error)
         }
         if (outage !== undefined) yield* warn("notes wait for the cache", outage.message)
-        const postponed = taken.length - applied.length - rejected.length
+        const settled = new Set([...applied, ...rejected.map(({ id }) => id)])
+        const postponed = ids.filter((id) => !settled.has(id))
+        if (postponed.length > 0) yield* notes.postpone(postponed)
         yield* Metric.incrementBy(metrics.applied, applied.length)
-        yield* Metric.incrementBy(metrics.postponed, postponed)
+        yield* Metric.incrementBy(metrics.postponed, postponed.length)
         yield* Metric.incrementBy(metrics.rejected, rejected.length)
-        if (postponed === taken.length) return "stuck" as const
+        if (settled.size === 0) return "stuck" as const
         return taken.length === Notes.batchSize ? ("more" as const) : ("done" as const)
       })
 

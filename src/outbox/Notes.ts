@@ -33,6 +33,8 @@ export interface Notes {
   /** Those of the ids whose notes this database has. */
   readonly present: (ids: ReadonlyArray<string>) => Query<ReadonlyArray<string>>
   readonly remove: (ids: ReadonlyArray<string>) => Query<unknown>
+  /** Ends the lease of notes. They are taken again after all new notes, so that they hold up none. */
+  readonly postpone: (ids: ReadonlyArray<string>) => Query<unknown>
   /** Keeps notes with the reason, where no process takes them. */
   readonly reject: (notes: ReadonlyArray<{ readonly id: string; readonly error: string }>) => Query<unknown>
   /** Makes the rejected notes of the rules due again. */
@@ -73,6 +75,7 @@ export const make = (client: SqlClient.SqlClient, schema: string): Notes => {
         Effect.map((rows) => rows.map(({ id }) => id))
       ),
     remove: (ids) => query(`delete from ${notes} where ${hasId}`, JSON.stringify(ids)),
+    postpone: (ids) => query(`update ${notes} set due = now() where error is null and ${hasId}`, JSON.stringify(ids)),
     reject: (rejected) =>
       query(
         `update ${notes} as note set due = 'infinity', error = rejected.error

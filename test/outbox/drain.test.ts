@@ -80,7 +80,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const rules = [
           ofUsers("open store"),
           ofUsers("open bound store", bound),
-          Outbox.rule({ ...of, name: "open function", store: name, keys: ({ id }) => [[id] as const] }),
+          Outbox.rule({ ...of, name: "open function", store: name, keys: ({ id }) => [[id]] }),
           Outbox.rule({ ...of, name: "open tags", tags: () => ["all"] })
         ]
         yield* start(rules)

@@ -42,7 +42,7 @@ export const isolated =
       yield* sql`create table users (id int primary key, name text not null default '', team text)`
       return yield* Effect.scoped(test).pipe(
         Effect.provideService(SqlClient.SqlClient, sql),
-        Effect.provide(Layer.merge(TestCluster.layer(options.cluster), Logger.remove(Logger.defaultLogger)))
+        Effect.provide(Layer.provideMerge(TestCluster.layer(options.cluster), Logger.remove(Logger.defaultLogger)))
       )
     }).pipe(Effect.scoped)
 

@@ -79,14 +79,14 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           args: Schema.Tuple(Schema.String, Schema.BigInt),
           schema: Schema.Number
         })
-        const of = { table: "orders", columns: { id: Schema.BigInt, customer: Schema.String, placed: Schema.Date } }
+        const of = { table: "orders", columns: { id: Schema.String, customer: Schema.String, placed: Schema.Date } }
         const [id, customer] = [2n ** 63n - 1n, "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]
         const placed = new Date("2024-03-02T10:00:00Z")
         yield* start([
-          Outbox.rule({ ...of, name: "id", store: byId, keys: (row) => [row.id] }),
+          Outbox.rule({ ...of, name: "id", store: byId, keys: (row) => [BigInt(row.id)] }),
           Outbox.rule({ ...of, name: "customer", store: byCustomer, keys: (row) => [row.customer] }),
           Outbox.rule({ ...of, name: "both", store: byBoth, keys: ({ customer, placed }) => [{ placed, customer }] }),
-          Outbox.rule({ ...of, name: "total", store: total, keys: (row) => [[row.customer, row.id] as const] })
+          Outbox.rule({ ...of, name: "total", store: total, keys: (row) => [[row.customer, BigInt(row.id)]] })
         ])
         yield* Effect.all([
           fill(byId, [id, id - 1n]),
