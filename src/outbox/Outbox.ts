@@ -21,7 +21,7 @@ import * as Notes from "./Notes.js"
 import type { Columns, Rule, RuleOptions } from "./Rule.js"
 import * as Rules from "./Rule.js"
 
-export type { Columns, Entries, Row, Rule, RuleOptions, Target } from "./Rule.js"
+export type { Columns, Entries, Key, Row, Rule, RuleOptions, Target } from "./Rule.js"
 
 /**
  * The options that {@link migration} and {@link layer} share. Give both the same.

@@ -43,6 +43,14 @@ export type Target<K> =
     ) => unknown))
 
 /**
+ * A key of the type `K`. The tuple has no values: it makes the compiler read a list of arguments as a tuple.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Key<K> = Types.NoInfer<K | Readonly<K>> | readonly [never]
+
+/**
  * Which table invalidates which keys of a store, which tags, or both.
  *
  * @category options
@@ -63,7 +71,7 @@ export interface RuleOptions<C extends Columns, K> {
   /** The store or cached function that `keys` are removed from. */
   readonly store?: Target<K> | undefined
   /** The keys that a change of the row invalidates; for a cached function, the lists of arguments. */
-  readonly keys?: ((row: Row<C>) => ReadonlyArray<Types.NoInfer<K | Readonly<K>>>) | undefined
+  readonly keys?: ((row: Row<C>) => ReadonlyArray<Key<K>>) | undefined
   /** The tags that a change of the row expires. */
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
 }

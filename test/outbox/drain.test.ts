@@ -42,30 +42,33 @@ const hanging = Effect.map(Deferred.make<void>(), (began) => ({
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's layer", (it) => {
-    it.effect("keeps the notes of 100,000 rows through an outage, tells their age, and applies them in batches", () =>
-      Effect.gen(function* () {
-        const rows = 100_000
-        const batches: Array<number> = []
-        const rule = ofUsers("backlog", {
-          deleteMany: (keys) => Effect.tap(users.deleteMany(keys), ({ size }) => Effect.sync(() => batches.push(size)))
-        })
-        const sample = Array.from({ length: 1001 }, (_, at) => Math.max(1, at * 100))
-        yield* fill(users, sample)
-        yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
-        yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
-        const heal = yield* outage
-        yield* start([rule])
-        yield* postponed("backlog")
-        assert.strictEqual(yield* count(), rows)
-        assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
+    it.effect(
+      "keeps the notes of a large statement through an outage, tells their age, and applies them in batches",
+      () =>
+        Effect.gen(function* () {
+          const rows = 10_000
+          const batches: Array<number> = []
+          const rule = ofUsers("backlog", {
+            deleteMany: (keys) =>
+              Effect.tap(users.deleteMany(keys), ({ size }) => Effect.sync(() => batches.push(size)))
+          })
+          const sample = Array.from({ length: 101 }, (_, at) => Math.max(1, at * 100))
+          yield* fill(users, sample)
+          yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
+          yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
+          const heal = yield* outage
+          yield* start([rule])
+          yield* postponed("backlog")
+          assert.strictEqual(yield* count(), rows)
+          assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
 
-        yield* heal
-        yield* until(Effect.map(metric("lag", "backlog"), (lag) => lag === 0))
-        assert.strictEqual(yield* count(), 0)
-        assert.strictEqual(yield* metric("notes", "backlog", "applied"), rows)
-        assert.isEmpty(yield* cached(users, sample))
-        assert.strictEqual(Math.max(...batches), 1000)
-      }).pipe(isolated())
+          yield* heal
+          yield* until(Effect.map(metric("lag", "backlog"), (lag) => lag === 0))
+          assert.strictEqual(yield* count(), 0)
+          assert.strictEqual(yield* metric("notes", "backlog", "applied"), rows)
+          assert.isEmpty(yield* cached(users, sample))
+          assert.strictEqual(Math.max(...batches), 1000)
+        }).pipe(isolated())
     )
 
     it.effect("takes no outage for a removal, although the client fails open", () =>

@@ -2,13 +2,16 @@
 import { fork } from "node:child_process"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Context, Effect, Layer, Redacted } from "effect"
-import { NodeServer } from "effect-ghostdb"
+import { Context, Effect, Layer, Redacted, Schema } from "effect"
+import { GhostDB, NodeServer } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as RedisServers from "../../redis/servers.js"
-import type * as Postgres from "../../support/postgres.js"
-import { type Assignment, type Event, now, type Row } from "./events.js"
+import * as Postgres from "../../support/postgres.js"
+import { type Assignment, type Event, now, Row } from "./events.js"
+import * as Gates from "./Gates.js"
 import { judge } from "./judge.js"
 import { modes, rowsOf } from "./modes.js"
+import { ruleOf } from "./Repository.js"
 
 export interface Settings {
   readonly mode: string
@@ -16,6 +19,8 @@ export interface Settings {
   readonly isTracked: boolean
   readonly seed: number
   readonly processes: number
+  /** False takes the outbox away from the modes that have one. */
+  readonly hasOutbox?: boolean
   /** The checker replaces the schema `public` of this server. */
   readonly postgres: Postgres.Server
   /** The file of `worker.ts`, or of its bundle. */
@@ -57,6 +62,20 @@ const watchCommits = (sql: SqlClient.SqlClient, note: (event: Event) => void) =>
   }).pipe(Effect.forever)
 }
 
+/** Notes each version when the outbox has no note of its row. One statement sees the rows and the notes of one moment. */
+const watchNotes = (sql: SqlClient.SqlClient, note: (event: Event) => void) => {
+  const seen = new Map<number, string>()
+  return Effect.gen(function* () {
+    const rows =
+      yield* sql<Row>`select * from checker_rows where id not in (select (data ->> 'id')::int from ghostdb_outbox)`
+    for (const { id, token } of rows) {
+      if (seen.get(id) !== token) note({ kind: "drained", at: now(), token })
+      seen.set(id, token)
+    }
+    yield* Effect.sleep(50)
+  }).pipe(Effect.forever)
+}
+
 /** Runs a mode until the scope closes. `verdict` judges all that has happened so far, and dies if a part of the run has failed. */
 export const start = (settings: Settings) =>
   Effect.gen(function* () {
@@ -67,7 +86,14 @@ export const start = (settings: Settings) =>
       SqlClient.SqlClient
     )
     for (const statement of schemaOf(rowsOf(mode))) yield* sql.unsafe(statement)
-    const cache = yield* caches[settings.cache]
+    const hasOutbox = mode.grace !== undefined && settings.hasOutbox !== false
+    if (hasOutbox) yield* sql.unsafe(Outbox.migration([ruleOf(GhostDB.forSchema(Row, { key: Schema.Number }))]))
+    const replicaUrl =
+      mode.replicaLag === undefined ? undefined : (yield* Postgres.replicaOf(settings.postgres, mode.replicaLag)).url
+    const direct = yield* caches[settings.cache]
+    const { cache, cutCache } = mode.failOpen
+      ? yield* Gates.before(direct)
+      : { cache: direct, cutCache: () => Effect.dieMessage("the mode has no gates") }
 
     const events: Array<Event> = []
     const note = (event: Event) => void events.push(event)
@@ -76,7 +102,7 @@ export const start = (settings: Settings) =>
     const startWorker = (changes: Partial<Assignment>) =>
       Effect.gen(function* () {
         const seed = settings.seed * 1000 + started++
-        const usual = { mode: settings.mode, seed, databaseUrl, cache, isTracked: settings.isTracked }
+        const usual = { mode: settings.mode, seed, databaseUrl, cache, isTracked: settings.isTracked, hasOutbox, replicaUrl }
         const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }
         const child = yield* Effect.acquireRelease(
           Effect.sync(() => fork(settings.worker, [JSON.stringify(assignment)])),
@@ -103,7 +129,8 @@ export const start = (settings: Settings) =>
     const workers = Array.from({ length: settings.processes }, () => startWorker({}))
     yield* Effect.all(workers, { concurrency: "unbounded" })
     if (mode.grace !== undefined) yield* inBackground(watchCommits(sql, note))
-    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, startWorker }))
+    if (hasOutbox) yield* inBackground(watchNotes(sql, note))
+    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, cutCache, startWorker }))
 
     const verdict = Effect.gen(function* () {
       if (failure !== undefined) return yield* Effect.die(failure)

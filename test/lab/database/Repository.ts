@@ -2,6 +2,7 @@
 import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import { type Event, Row } from "./events.js"
 
 export interface Options {
@@ -11,8 +12,23 @@ export interface Options {
   readonly reloads?: boolean
 }
 
-/** `below` returns a seeded random integer below its argument. */
-export const make = (options: Options, below: (limit: number) => number, note: (event: Event) => Effect.Effect<void>) =>
+/** The outbox's rule for the table. */
+export const ruleOf = (store: Outbox.Target<number>) =>
+  Outbox.rule({
+    name: "rows",
+    table: "checker_rows",
+    columns: { id: Schema.NumberFromString },
+    store,
+    keys: ({ id }) => [id]
+  })
+
+/** `below` returns a seeded random integer below its argument. Loads read from `replica`, if there is one. */
+export const make = (
+  options: Options,
+  below: (limit: number) => number,
+  note: (event: Event) => Effect.Effect<void>,
+  replica?: SqlClient.SqlClient
+) =>
   Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
     const store = yield* GhostDB.forSchema(Row, {
@@ -25,7 +41,8 @@ export const make = (options: Options, below: (limit: number) => number, note: (
     }).bound
 
     const pause = (most: number) => Effect.suspend(() => Effect.sleep(below(most + 1)))
-    const select = (id: number) => Effect.map(sql<Row>`select * from checker_rows where id = ${id}`, ([row]) => row!)
+    const select = (id: number, from = sql) =>
+      Effect.map(from<Row>`select * from checker_rows where id = ${id}`, ([row]) => row!)
     const update = (id: number, token: string) =>
       Effect.map(
         sql<Row>`update checker_rows set version = version + 1, token = ${token} where id = ${id} returning *`,
@@ -35,7 +52,7 @@ export const make = (options: Options, below: (limit: number) => number, note: (
       Effect.gen(function* () {
         yield* note({ kind: "load" })
         if (options.reloads) yield* pause(30)
-        return yield* select(id)
+        return yield* select(id, replica)
       })
     const loader = { rows: (ids: ReadonlyArray<number>) => Effect.forEach(ids, load), key: (row: Row) => row.id }
     const byId = (id: number) =>

@@ -13,6 +13,10 @@ export interface Assignment {
   readonly cache: { readonly nodes: ReadonlyArray<string> } | { readonly redis: string }
   /** Whether the database's layer has `Transactions.track`. */
   readonly isTracked: boolean
+  /** Whether the worker drains the outbox. */
+  readonly hasOutbox: boolean
+  /** The replica that loads read from, if the mode has one. */
+  readonly replicaUrl: string | undefined
   /** How many fibers read, and how many write. */
   readonly readers: number
   readonly writers: number
@@ -25,6 +29,8 @@ export type Event =
   | { readonly kind: "inside"; readonly isRight: boolean }
   /** The write with this token is over, and may or may not have committed. */
   | { readonly kind: "ended"; readonly at: number; readonly token: string }
+  /** The write with this token has committed, and the outbox has no note of its row any more. */
+  | { readonly kind: "drained"; readonly at: number; readonly token: string }
   | { readonly kind: "load" }
   /** A lookup has found a value, fresh or stale. */
   | { readonly kind: "hit" }

@@ -4,7 +4,7 @@ import type { Event, Row } from "./events.js"
 export interface Verdict {
   /** All reads, in transactions and outside. */
   readonly reads: number
-  /** The sum of the next three. */
+  /** The sum of the next four. */
   readonly wrong: number
   /** Reads outside a transaction that got a row which was not committed. */
   readonly uncommitted: number
@@ -12,6 +12,8 @@ export interface Verdict {
   readonly old: number
   /** Reads in a transaction that missed its own write, or were not from its snapshot. */
   readonly inside: number
+  /** Reads that got an old row although its note was gone from the outbox. No grace applies to them. */
+  readonly lost: number
   /** Old reads within the mode's grace. */
   readonly late: number
   /** How long after a write the last old or late read began, in milliseconds. */
@@ -24,10 +26,14 @@ export interface Verdict {
 }
 
 /** For each row and version, the earliest time at which a later version is known to have been committed. */
-const timesOfReplacement = (events: ReadonlyArray<Event>, commits: ReadonlyMap<string, Row>) => {
+const timesOfReplacement = (
+  events: ReadonlyArray<Event>,
+  commits: ReadonlyMap<string, Row>,
+  by: "ended" | "drained"
+) => {
   const byRow = new Map<number, Array<number>>()
   for (const event of events) {
-    if (event.kind !== "ended") continue
+    if (event.kind !== by) continue
     const row = commits.get(event.token)
     if (row === undefined) continue
     const times = byRow.get(row.id) ?? []
@@ -42,8 +48,9 @@ const timesOfReplacement = (events: ReadonlyArray<Event>, commits: ReadonlyMap<s
 /** `committed` has every version of every row. It must have been read after the last of the events. */
 export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row>, grace = 0): Verdict => {
   const commits = new Map(committed.map((row) => [row.token, row]))
-  const replacedAt = timesOfReplacement(events, commits)
-  const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, late: 0, latest: 0, hits: 0, loads: 0 }
+  const replacedAt = timesOfReplacement(events, commits, "ended")
+  const drainedAt = timesOfReplacement(events, commits, "drained")
+  const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, lost: 0, late: 0, latest: 0, hits: 0, loads: 0 }
   const troubles: Record<string, number> = {}
   for (const event of events) {
     if (event.kind === "load") counts.loads++
@@ -56,12 +63,13 @@ export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row
       counts.reads++
       const lateness = event.began - replacedAt(event.row)
       if (!commits.has(event.row.token)) counts.uncommitted++
+      else if (event.began > drainedAt(event.row)) counts.lost++
       else if (lateness > 0) {
         counts[lateness > grace ? "old" : "late"]++
         counts.latest = Math.max(counts.latest, Math.ceil(lateness))
       }
     }
   }
-  const wrong = counts.uncommitted + counts.old + counts.inside
+  const wrong = counts.uncommitted + counts.old + counts.inside + counts.lost
   return { ...counts, wrong, commits: committed.filter(({ version }) => version > 0).length, troubles }
 }

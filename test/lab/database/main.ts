@@ -7,6 +7,7 @@
  *   --processes N        default 3
  *   --seed N             of what the processes do, default 1
  *   --without track      without `Transactions.track`, which must give wrong reads
+ *   --without outbox     the same for the outbox, in the modes from `kill` on
  *
  * Exits with 1 if a read was wrong, and with 2 if the run says nothing.
  */
@@ -51,6 +52,7 @@ const settings = {
   isTracked: values.without !== "track",
   seed: count("seed"),
   processes: count("processes"),
+  hasOutbox: values.without !== "outbox",
   worker: fileURLToPath(new URL("worker.ts", import.meta.url))
 } as const
 

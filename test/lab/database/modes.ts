@@ -11,6 +11,8 @@ export type Write = (id: number, token: string) => Effect.Effect<unknown, unknow
 export interface Scene {
   readonly sql: SqlClient.SqlClient
   readonly note: (event: Event) => void
+  /** Makes the cache unreachable for this many milliseconds. Only a mode that fails open can do that. */
+  readonly cutCache: (millis: number) => Effect.Effect<void>
   /** Starts a further worker, which is killed when the scope closes. */
   readonly startWorker: (changes: Partial<Assignment>) => Effect.Effect<void, never, Scope.Scope>
 }
@@ -23,9 +25,13 @@ export interface Mode extends Options {
   readonly rows?: number
   /**
    * For modes in which no writer can remove an entry in time: for how many milliseconds after a commit an old value is
-   * counted as late rather than wrong.
+   * counted as late rather than wrong. The workers of such a mode drain the outbox.
    */
   readonly grace?: number
+  /** Whether the workers' clients fail open, and reach the cache through gates that `cutCache` closes. */
+  readonly failOpen?: boolean
+  /** If it is set, loads read from a replica that is this many milliseconds behind. */
+  readonly replicaLag?: number
   /** Runs in the checker's own process, from the start of the workers until the end. */
   readonly disturb?: (scene: Scene) => Effect.Effect<unknown, unknown, Scope.Scope>
 }
@@ -112,6 +118,22 @@ const byTag: Writer = (repository) => (id, token) =>
     Effect.tap(repository.update(id, token), () => repository.store.expireTags([`row:${id}`]))
   )
 
+/** The pause gives a kill the time to come between the commit and the delete. */
+const slowToDelete: Writer =
+  ({ pause, store, update }) =>
+  (id, token) =>
+    Effect.all([update(id, token), pause(40), store.delete(id)])
+
+const withoutCache: Writer = ({ update }) => update
+
+const kills = ({ startWorker }: Scene) =>
+  Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
+
+const outages = ({ cutCache }: Scene) => Effect.forever(Effect.zipRight(Effect.sleep(2000), cutCache(500)))
+
+/** The outbox is at most a second late, after the cache is back and the replica has the row. */
+const late = { rows: 500, grace: 1000 }
+
 export const modes: Readonly<Record<string, Mode>> = {
   control: { about: "an update and then a delete, without transactions", write: plain },
   caller: { about: "the same inside a caller's transaction", write: inCaller },
@@ -142,5 +164,25 @@ export const modes: Readonly<Record<string, Mode>> = {
     ),
     hasTags: true,
     reloads: true
+  },
+  kill: { ...late, about: "writing processes are killed with SIGKILL", write: slowToDelete, disturb: kills },
+  outage: {
+    ...late,
+    about: "the cache is cut off for half a second, again and again, and clients fail open",
+    write: plain,
+    disturb: outages,
+    failOpen: true,
+    grace: late.grace + 500
+  },
+  others: { ...late, about: "writers know of no cache, like other programs", write: withoutCache },
+  replica: { ...late, about: "loads read from a replica that is 100 ms behind", write: plain, replicaLag: 100 },
+  troubles: {
+    ...late,
+    about: "kill, outage, others and replica together",
+    write: anyOf(slowToDelete, withoutCache),
+    disturb: (scene) => Effect.all([kills(scene), outages(scene)], { concurrency: 2 }),
+    failOpen: true,
+    grace: late.grace + 500,
+    replicaLag: 100
   }
 }

@@ -2,8 +2,9 @@
 import { randomUUID } from "node:crypto"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Cause, Effect, Layer, Logger, Redacted, Stream } from "effect"
+import { Cause, Context, Effect, Layer, Logger, Redacted, Schedule, Stream } from "effect"
 import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { type Assignment, type Event, now } from "./events.js"
 import { modes, rowsOf } from "./modes.js"
@@ -24,16 +25,22 @@ const logger = Logger.make(({ message }) => void events.push({ kind: "trouble", 
 
 // A busy machine must not look like an outage.
 const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
+// A client that fails open gives up at once, so that it drops its writes in an outage.
+const options = mode.failOpen ? { ...timeouts, failOpen: true, retry: Schedule.stop } : timeouts
 const cache =
   "redis" in assignment.cache
-    ? Redis.layer({ url: assignment.cache.redis, ...timeouts })
-    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts }), SocketTransport.layer)
+    ? Redis.layer({ url: assignment.cache.redis, ...options })
+    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...options }), SocketTransport.layer)
 
 const untracked = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
 const database = assignment.isTracked ? untracked.pipe(Transactions.track(SqlClient.SqlClient)) : untracked
 
 const work = Effect.gen(function* () {
-  const repository = yield* Repository.make(mode, below, note)
+  const replicas = yield* Effect.forEach(assignment.replicaUrl === undefined ? [] : [assignment.replicaUrl], (url) =>
+    Effect.map(Layer.build(PgClient.layer({ url: Redacted.make(url) })), Context.get(SqlClient.SqlClient))
+  )
+  const repository = yield* Repository.make(mode, below, note, replicas[0])
+  if (assignment.hasOutbox) yield* Layer.build(Outbox.layer([Repository.ruleOf(repository.store)], { replicas }))
   const writeRow = mode.write(repository)
 
   yield* GhostDB.cacheEvents.pipe(

@@ -1,0 +1,54 @@
+/** Short runs of the checker in `lab/database`, in the mode that has all of the outbox's troubles together. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect } from "effect"
+import * as Checker from "../lab/database/Checker.js"
+import { judge, type Verdict } from "../lab/database/judge.js"
+import * as Redis from "../redis/programs.js"
+import * as Postgres from "../support/postgres.js"
+import { program } from "../support/program.js"
+
+const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdict: Verdict) => boolean) =>
+  Effect.gen(function* () {
+    const postgres = yield* Postgres.start()
+    const worker = program("database-worker")
+    const { verdict } = yield* Checker.start({
+      postgres,
+      cache,
+      hasOutbox,
+      mode: "troubles",
+      seed: 1,
+      processes: 1,
+      worker
+    })
+    return yield* Effect.repeat(Effect.delay(verdict, 200), { until: isEnough })
+  })
+
+const hasMetAnOutage = ({ commits, reads, troubles }: Verdict) =>
+  commits >= 300 && reads >= 2000 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
+
+describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' writes and a lagging replica", () => {
+  for (const cache of ["nodes", "redis"] as const) {
+    it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)(`no old row outlives its note, on ${cache}`, () =>
+      Effect.gen(function* () {
+        const verdict = yield* runUntil(cache, true, hasMetAnOutage)
+        // How late a note is applied depends on the machine's speed, so only the long runs judge that.
+        expect(verdict).toMatchObject({ lost: 0, uncommitted: 0 })
+        expect(verdict.loads).toBeLessThan(verdict.reads)
+      })
+    )
+  }
+
+  it.scopedLive("old rows stay without the outbox", () =>
+    Effect.gen(function* () {
+      const { old } = yield* runUntil("nodes", false, ({ commits, old }) => old > 0 || commits >= 5000)
+      expect(old).toBeGreaterThan(0)
+    })
+  )
+})
+
+it("the checker's judge grants no grace to a read that began after the note was gone", () => {
+  const [first, second] = ["a", "b"].map((token, version) => ({ id: 0, version, token }))
+  const reads = [150, 250].map((began) => ({ kind: "read", began, row: first! }) as const)
+  const events = [{ kind: "ended", at: 100, token: "b" } as const, { kind: "drained", at: 200, token: "b" } as const]
+  expect(judge([...events, ...reads], [first!, second!], 1000)).toMatchObject({ late: 1, lost: 1, wrong: 1 })
+})
