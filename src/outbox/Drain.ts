@@ -2,7 +2,9 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
-import type { GhostDB } from "../GhostDB.js"
+import * as FailOpen from "../backend/FailOpen.js"
+import * as Service from "../backend/Service.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import { quoted } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Instrument from "../runtime/Instrument.js"
@@ -17,6 +19,7 @@ const retryDelay = 200
 const replicaDelay = 20
 
 export interface Settings {
+  readonly client: GhostDBService
   readonly rules: ReadonlyArray<Rule>
   readonly notes: Notes.Notes
   readonly replicas: ReadonlyArray<Notes.Notes>
@@ -38,10 +41,14 @@ const metricsOf = ({ name }: Rule) => {
 }
 
 /** Runs until it is interrupted. */
-export const run = ({ notes, pollInterval, replicas, rules, wake }: Settings): Effect.Effect<never, never, GhostDB> =>
+export const run = ({ client, notes, pollInterval, replicas, rules, wake }: Settings): Effect.Effect<never> =>
   Effect.gen(function* () {
     const clock = yield* Effect.clock
-    const measured = rules.map((rule) => ({ rule, metrics: metricsOf(rule) }))
+    const lanes = rules.map((rule) => ({
+      rule,
+      backend: FailOpen.strict(Service.backendOf(rule.client ?? client)),
+      metrics: metricsOf(rule)
+    }))
     const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
 
     const nextWarning = new Map<string, number>()
@@ -70,7 +77,7 @@ export const run = ({ notes, pollInterval, replicas, rules, wake }: Settings): E
       }).pipe(Effect.catchAllCause((cause) => Effect.as(failed("a replica cannot be read")(cause), new Set<string>())))
 
     /** Applies one batch of a rule. */
-    const step = ({ metrics, rule }: (typeof measured)[number]) =>
+    const step = ({ backend, metrics, rule }: (typeof lanes)[number]) =>
       Effect.gen(function* () {
         const taken = yield* notes.take(rule.name)
         if (taken.length === 0) return "done" as const
@@ -78,7 +85,7 @@ export const run = ({ notes, pollInterval, replicas, rules, wake }: Settings): E
         const seen = yield* Effect.forEach(replicas, (replica) => replicated(replica, ids), {
           concurrency: "unbounded"
         })
-        const { confirmed, outage, rejected } = yield* apply(rule, taken)
+        const { confirmed, outage, rejected } = yield* apply(backend, rule, taken)
         const applied = confirmed.filter((id) => seen.every((present) => present.has(id)))
         if (applied.length > 0) yield* notes.remove(applied)
         if (rejected.length > 0) {
@@ -102,9 +109,9 @@ export const run = ({ notes, pollInterval, replicas, rules, wake }: Settings): E
     /** Each rule has its own batch, so that the backlog of one does not hold up the others. */
     const round = Effect.gen(function* () {
       const ages = yield* notes.ages(rules.map(({ name }) => name))
-      for (const { metrics, rule } of measured) yield* Metric.update(metrics.lag, ages.get(rule.name) ?? 0)
+      for (const { metrics, rule } of lanes) yield* Metric.update(metrics.lag, ages.get(rule.name) ?? 0)
       const ends = yield* Effect.forEach(
-        measured.filter(({ rule }) => ages.has(rule.name)),
+        lanes.filter(({ rule }) => ages.has(rule.name)),
         (one) => Effect.catchAllCause(step(one), orStuck),
         { concurrency: "unbounded" }
       )

@@ -9,7 +9,7 @@ import type * as SqlError from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
-import type { GhostDB } from "../GhostDB.js"
+import { type GhostDB, tag } from "../GhostDB.js"
 import * as misuse from "../model/misuse.js"
 import { illegal, quoted, shown } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
@@ -171,7 +171,7 @@ export const layer = (
       const replicas = (options.replicas ?? []).map((replica) => Notes.make(replica, schema))
       // Each poll would otherwise be a trace of its own.
       yield* Fibers.forkScoped(
-        Effect.withTracerEnabled(Drain.run({ notes, pollInterval, replicas, rules, wake }), false)
+        Effect.withTracerEnabled(Drain.run({ client: yield* tag, notes, pollInterval, replicas, rules, wake }), false)
       )
       if (options.listen === false) return
       // A notification only saves time: the next poll finds what a lost one would have announced.

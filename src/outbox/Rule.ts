@@ -1,12 +1,10 @@
 /** A rule says which entries a row of a table stands for. This module checks rules, and reads their notes. */
-import type * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
-import * as StoreKeys from "../cache/keys/StoreKeys.js"
-import type { GhostDB } from "../GhostDB.js"
-import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import * as Internals from "../cache/store/Internals.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import { illegal, shown } from "../model/shown.js"
 
 /**
@@ -33,14 +31,8 @@ export type Row<C extends Columns> = { readonly [Name in keyof C]: C[Name]["Type
  * @since 0.2.0
  */
 export type Target<K> =
-  | {
-      readonly deleteMany: (
-        keys: Iterable<K>
-      ) => Effect.Effect<ReadonlyMap<K, Either.Either<unknown, NoMoreServers | KeyError>>, never, GhostDB>
-    }
-  | ({ readonly delete: (...args: K & ReadonlyArray<unknown>) => Effect.Effect<unknown, NoMoreServers, GhostDB> } & ((
-      ...args: K & ReadonlyArray<unknown>
-    ) => unknown))
+  | { readonly deleteMany: (keys: Iterable<K>) => unknown }
+  | ({ readonly bound: unknown } & ((...args: K & ReadonlyArray<unknown>) => unknown))
 
 /**
  * A key of the type `K`. The tuple has no values: it makes the compiler read a list of arguments as a tuple.
@@ -83,7 +75,8 @@ export interface RuleOptions<C extends Columns, K> {
  * @since 0.2.0
  */
 export interface Entries {
-  readonly keys: ReadonlyArray<unknown>
+  /** The keys as the servers know them, with their store's prefix. */
+  readonly keys: ReadonlyArray<string>
   readonly tags: ReadonlyArray<string>
 }
 
@@ -98,7 +91,8 @@ export interface Rule {
   readonly table: string
   readonly schema: string | undefined
   readonly columns: ReadonlyArray<string>
-  readonly store: Target<unknown> | undefined
+  /** The client of a bound store, which may not be the layer's. */
+  readonly client: GhostDBService | undefined
   /** The entries for the JSON text of a note, or the reason why it has none. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
 }
@@ -113,7 +107,7 @@ export const checkName = (what: string, name: unknown, maxBytes = 63): void => {
 /** The name of a rule leaves room for the prefixes of its function and triggers. */
 export const checkRuleName = (name: unknown): void => checkName("name", name, 40)
 
-const check = <C extends Columns, K>({ columns, keys, name, schema, store, table, tags }: RuleOptions<C, K>) => {
+const check = <C extends Columns, K>({ columns, keys, name, schema, table, tags }: RuleOptions<C, K>) => {
   checkRuleName(name)
   checkName("table", table)
   if (schema !== undefined) checkName("schema", schema)
@@ -125,8 +119,6 @@ const check = <C extends Columns, K>({ columns, keys, name, schema, store, table
   if (given.length === 0 || !given.every(Predicate.isFunction)) {
     throw illegal("a rule has keys, tags or both, as functions of a row")
   }
-  const isStore = Predicate.hasProperty(store, Predicate.isFunction(store) ? "delete" : "deleteMany")
-  if (keys !== undefined && !isStore) throw illegal(`keys need a store or a cached function, not ${shown(store)}`)
 }
 
 const listOf = <A>(what: string, list: ReadonlyArray<A>): ReadonlyArray<A> => {
@@ -140,20 +132,23 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   const { columns = {}, keys, name, schema, store, table, tags } = options
   // Each column has been checked to be a schema, and the struct of them decodes to a row.
   const decode = Schema.decodeUnknownSync(Schema.Struct(columns)) as (note: unknown) => Row<C>
+  const internals = Internals.of<unknown, unknown, unknown>(Object(store))
+  if (keys !== undefined && internals === undefined) {
+    throw illegal(`keys need a store of GhostDB.forSchema or a cached function, not ${shown(store)}`)
+  }
   const entriesOf = (note: string): Entries => {
     const row = decode(JSON.parse(note))
-    const entries = { keys: listOf("keys", keys ? keys(row) : []), tags: listOf("tags", tags ? tags(row) : []) }
-    // A store throws on a key that does not fit its schema, which would fail the other notes of the batch too.
-    if (typeof store === "object") for (const key of entries.keys) StoreKeys.keyOf(store, key)
-    return entries
+    return {
+      keys: keys && internals ? listOf("keys", keys(row)).map((key) => internals.fix(key).key) : [],
+      tags: tags ? listOf("tags", tags(row)) : []
+    }
   }
   return {
     name,
     table,
     schema,
     columns: Object.keys(columns),
-    // The store gets no other keys than those that `keys` returns.
-    store: store as Target<unknown> | undefined,
+    client: internals?.client,
     entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String })
   }
 }

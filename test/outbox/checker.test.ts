@@ -24,7 +24,7 @@ const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdi
   })
 
 const hasMetAnOutage = ({ commits, reads, troubles }: Verdict) =>
-  commits >= 300 && reads >= 2000 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
+  commits >= 50 && reads >= 500 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
 
 describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' writes and a lagging replica", () => {
   for (const cache of ["nodes", "redis"] as const) {

@@ -1,7 +1,7 @@
 /** The outbox under trouble: it loses no note, and no note holds up the others. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Deferred, Effect, Layer, Schema } from "effect"
+import { Effect, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -34,41 +34,46 @@ const listener = "datname = current_database() and query ilike 'listen%' and sta
 
 const isListening = until(Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1))
 
-/** A store whose removals wait for ever. `entered` succeeds when the first has begun. */
-const hanging = Effect.map(Deferred.make<void>(), (began) => ({
-  entered: Deferred.await(began),
-  deleteMany: () => Effect.zipRight(Deferred.succeed(began, undefined), Effect.never)
-}))
+/** The store `users` on a client that runs `before` ahead of each removal. */
+const intercepted = (before: Effect.Effect<unknown>) =>
+  Effect.flatMap(GhostDB, (client) =>
+    Effect.provideService(users.bound, GhostDB, {
+      ...client,
+      delete: (key) => Effect.zipRight(before, client.delete(key))
+    })
+  )
+
+/** Starts an outbox whose removals wait for ever, and waits until it has taken notes. */
+const hangOn = (statement: string) =>
+  Effect.gen(function* () {
+    const began = yield* Effect.makeLatch()
+    yield* start([ofUsers("users", yield* intercepted(Effect.zipRight(began.open, Effect.never)))])
+    yield* run(statement)
+    yield* began.await
+  })
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's layer", (it) => {
-    it.effect(
-      "keeps the notes of a large statement through an outage, tells their age, and applies them in batches",
-      () =>
-        Effect.gen(function* () {
-          const rows = 10_000
-          const batches: Array<number> = []
-          const rule = ofUsers("backlog", {
-            deleteMany: (keys) =>
-              Effect.tap(users.deleteMany(keys), ({ size }) => Effect.sync(() => batches.push(size)))
-          })
-          const sample = Array.from({ length: 101 }, (_, at) => Math.max(1, at * 100))
-          yield* fill(users, sample)
-          yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
-          yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
-          const heal = yield* outage
-          yield* start([rule])
-          yield* postponed("backlog")
-          assert.strictEqual(yield* count(), rows)
-          assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
+    it.effect("keeps the notes of a large statement through an outage, and tells their age", () =>
+      Effect.gen(function* () {
+        const rows = 10_000
+        const rule = ofUsers("backlog")
+        const sample = Array.from({ length: 101 }, (_, at) => Math.max(1, at * 100))
+        yield* fill(users, sample)
+        yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
+        yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
+        const heal = yield* outage
+        yield* start([rule])
+        yield* postponed("backlog")
+        assert.strictEqual(yield* count(), rows)
+        assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
 
-          yield* heal
-          yield* until(Effect.map(metric("lag", "backlog"), (lag) => lag === 0))
-          assert.strictEqual(yield* count(), 0)
-          assert.strictEqual(yield* metric("notes", "backlog", "applied"), rows)
-          assert.isEmpty(yield* cached(users, sample))
-          assert.strictEqual(Math.max(...batches), 1000)
-        }).pipe(isolated())
+        yield* heal
+        yield* until(Effect.map(metric("lag", "backlog"), (lag) => lag === 0))
+        assert.strictEqual(yield* count(), 0)
+        assert.strictEqual(yield* metric("notes", "backlog", "applied"), rows)
+        assert.isEmpty(yield* cached(users, sample))
+      }).pipe(isolated())
     )
 
     it.effect("takes no outage for a removal, although the client fails open", () =>
@@ -98,13 +103,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ cluster: { client: { failOpen: true } } }))
     )
 
-    it.effect("applies the notes that another process has taken and never finishes", () =>
+    it.effect("takes one batch at a time, and applies that of another process which never finishes", () =>
       Effect.gen(function* () {
-        const store = yield* hanging
         yield* fill(users, [1])
-        yield* start([ofUsers("users", store)])
-        yield* run("insert into users (id) values (1)")
-        yield* store.entered
+        yield* hangOn("insert into users (id) select generate_series(1, 1001)")
+        assert.strictEqual(yield* count("due > '-infinity'"), 1000)
         yield* start([ofUsers()])
         yield* drained
         assert.isEmpty(yield* cached(users, [1]))
@@ -113,10 +116,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("leaves a pool of one connection free, while it listens and while it waits for the cache", () =>
       Effect.gen(function* () {
-        const store = yield* hanging
-        yield* start([ofUsers("users", store)])
-        yield* run("insert into users (id) values (1)")
-        yield* store.entered
+        yield* hangOn("insert into users (id) values (1)")
         assert.strictEqual(yield* (yield* SqlClient.SqlClient).withTransaction(count()), 1)
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
@@ -194,18 +194,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("needs neither LISTEN nor NOTIFY, and goes on after its queries have failed", () =>
       Effect.gen(function* () {
         assert.notInclude(Outbox.migration([ofUsers()], { listen: false }), "notify")
-        const store = yield* users.bound
-        let isFirst = true
         // The table is away when the outbox wants to remove the note for the first time.
         const sql = yield* SqlClient.SqlClient
-        const away = Effect.orDie(sql`alter table ghostdb_outbox rename to away`)
-        const deleteMany = (keys: Iterable<number>) =>
-          Effect.suspend(() => Effect.zipRight(isFirst ? away : Effect.void, store.deleteMany(keys)))
-        yield* start([ofUsers("users", { deleteMany })], { listen: false })
+        const away = yield* Effect.cached(Effect.orDie(sql`alter table ghostdb_outbox rename to away`))
+        yield* start([ofUsers("users", yield* intercepted(away))], { listen: false })
         const before = yield* metric("errors")
         yield* run("insert into users (id) values (1)")
         yield* until(Effect.map(metric("errors"), (errors) => errors >= before + 2))
-        isFirst = false
         yield* run("alter table away rename to ghostdb_outbox")
         yield* drained
         assert.strictEqual(yield* count(listener, "pg_stat_activity"), 0)

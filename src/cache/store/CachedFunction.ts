@@ -8,6 +8,7 @@ import * as misuse from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import type { Written } from "../options/StoreOptions.js"
+import * as Internals from "./Internals.js"
 import type { StoreOf } from "./StoreOf.js"
 
 /**
@@ -60,7 +61,10 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
       }
     }
   return Object.assign(
-    taking((key, result) => store.getOrElse(key, result)),
+    Internals.share(
+      taking((key, result) => store.getOrElse(key, result)),
+      store
+    ),
     {
       delete: taking((key) => store.delete(key)),
       refresh: taking((key, result) => store.refresh(key, result)),

@@ -24,8 +24,14 @@ const id = Symbol.for(`effect-ghostdb/${version}/Store`)
 export const attach = <S extends Bypassed, A, R, K>(store: S, internals: Internals<A, R, K>): S =>
   Object.assign(store, { [id]: { internals, getMany: store.getMany, putMany: store.putMany } })
 
+/** Gives a cached function the internals of its store, whose keys are the lists of its arguments. */
+export const share = <F extends object>(cached: F, store: Bypassed): F =>
+  Object.assign(cached, { [id]: Reflect.get(store, id) })
+
 /** A store that a user has written has no internals. `isChanged` is true if a user has replaced one of those methods. */
-export const of = <A, R, K>(store: Bypassed): (Internals<A, R, K> & { readonly isChanged: boolean }) | undefined => {
+export const of = <A, R, K>(
+  store: object & Partial<Bypassed>
+): (Internals<A, R, K> & { readonly isChanged: boolean }) | undefined => {
   const own: (Bypassed & { readonly internals: Internals<A, R, K> }) | undefined = Reflect.get(store, id)
   return own && { ...own.internals, isChanged: own.getMany !== store.getMany || own.putMany !== store.putMany }
 }

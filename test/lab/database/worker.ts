@@ -25,12 +25,14 @@ const logger = Logger.make(({ message }) => void events.push({ kind: "trouble", 
 
 // A busy machine must not look like an outage.
 const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
-// A client that fails open gives up at once, so that it drops its writes in an outage.
-const options = mode.failOpen ? { ...timeouts, failOpen: true, retry: Schedule.stop } : timeouts
+// Clients that fail open give up soon, so that they drop their writes in an outage. They use no fallback nodes: when the
+// gates open one after another, those would make the exception that the guide lists for a partition.
+const onRedis = mode.failOpen ? ({ failOpen: true, deadline: "300 millis" } as const) : {}
+const onNodes = mode.failOpen ? ({ failOpen: true, retry: Schedule.stop, failover: "none" } as const) : {}
 const cache =
   "redis" in assignment.cache
-    ? Redis.layer({ url: assignment.cache.redis, ...options })
-    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...options }), SocketTransport.layer)
+    ? Redis.layer({ url: assignment.cache.redis, ...timeouts, ...onRedis })
+    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts, ...onNodes }), SocketTransport.layer)
 
 const untracked = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
 const database = assignment.isTracked ? untracked.pipe(Transactions.track(SqlClient.SqlClient)) : untracked
