@@ -4,7 +4,7 @@ import * as Either from "effect/Either"
 import type { Backend } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as Outage from "../backend/Outage.js"
-import * as Writes from "../cache/store/Writes.js"
+import * as TagVersions from "../cache/tags/TagVersions.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import { escaped, shorten } from "../model/shown.js"
 import type { Note } from "./Notes.js"
@@ -24,10 +24,11 @@ export const apply = (backend: Backend, rule: Rule, notes: ReadonlyArray<Note>):
   Effect.gen(function* () {
     const read = notes.map(({ data, id }) => ({ id, entries: rule.entriesOf(data) }))
     const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
-    const [keys, tags] = [Batch.distinctKeys(all.flatMap(({ keys }) => keys)), all.flatMap(({ tags }) => tags)]
+    const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))
+    const tags = Batch.distinctKeys(all.flatMap(({ tags }) => tags))
 
     const removed = Batch.zip(keys, keys.length > 0 ? yield* backend.delete(keys) : [])
-    const expired = tags.length > 0 ? [yield* Effect.either(Writes.expireTags(backend, tags, false))] : []
+    const expired = tags.length > 0 ? [yield* Effect.either(TagVersions.expire(backend, tags))] : []
 
     const judged = read.map(({ entries, id }) => {
       const results: ReadonlyArray<Either.Either<unknown, unknown>> = Either.isLeft(entries)

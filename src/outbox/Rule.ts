@@ -3,6 +3,7 @@ import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Internals from "../cache/store/Internals.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { illegal, shown } from "../model/shown.js"
@@ -77,6 +78,7 @@ export interface RuleOptions<C extends Columns, K> {
 export interface Entries {
   /** The keys as the servers know them, with their store's prefix. */
   readonly keys: ReadonlyArray<string>
+  /** The keys of the tags' versions. */
   readonly tags: ReadonlyArray<string>
 }
 
@@ -140,7 +142,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     const row = decode(JSON.parse(note))
     return {
       keys: keys && internals ? listOf("keys", keys(row)).map((key) => internals.fix(key).key) : [],
-      tags: tags ? listOf("tags", tags(row)) : []
+      tags: tags ? listOf("tags", tags(row)).map(ReservedKeys.tag) : []
     }
   }
   return {

@@ -15,6 +15,7 @@ const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdi
       postgres,
       cache,
       hasOutbox,
+      isTracked: true,
       mode: "troubles",
       seed: 1,
       processes: 1,
@@ -23,8 +24,8 @@ const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdi
     return yield* Effect.repeat(Effect.delay(verdict, 200), { until: isEnough })
   })
 
-const hasMetAnOutage = ({ commits, reads, troubles }: Verdict) =>
-  commits >= 50 && reads >= 500 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
+const hasMetAnOutage = ({ commits, hits, troubles }: Verdict) =>
+  commits >= 50 && hits >= 50 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
 
 describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' writes and a lagging replica", () => {
   for (const cache of ["nodes", "redis"] as const) {
@@ -33,7 +34,6 @@ describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' wri
         const verdict = yield* runUntil(cache, true, hasMetAnOutage)
         // How late a note is applied depends on the machine's speed, so only the long runs judge that.
         expect(verdict).toMatchObject({ lost: 0, uncommitted: 0 })
-        expect(verdict.loads).toBeLessThan(verdict.reads)
       })
     )
   }

@@ -102,7 +102,15 @@ export const start = (settings: Settings) =>
     const startWorker = (changes: Partial<Assignment>) =>
       Effect.gen(function* () {
         const seed = settings.seed * 1000 + started++
-        const usual = { mode: settings.mode, seed, databaseUrl, cache, isTracked: settings.isTracked, hasOutbox, replicaUrl }
+        const usual = {
+          mode: settings.mode,
+          seed,
+          databaseUrl,
+          cache,
+          isTracked: settings.isTracked,
+          hasOutbox,
+          replicaUrl
+        }
         const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }
         const child = yield* Effect.acquireRelease(
           Effect.sync(() => fork(settings.worker, [JSON.stringify(assignment)])),

@@ -43,7 +43,8 @@ if (chosen.length === 0 || !chosen.every((name) => Object.hasOwn(modes, name))) 
   const lines = Object.entries(modes).map(([name, { about }]) => `${name.padEnd(11)} ${about}`)
   refuse(lines.join("\n"))
 }
-if (values.without !== undefined && values.without !== "track") refuse("--without takes track")
+if (values.without !== undefined && !["track", "outbox"].includes(values.without))
+  refuse("--without takes track or outbox")
 if (!Postgres.isInstalled) refuse("the checker needs PostgreSQL's server")
 
 const seconds = count("seconds")

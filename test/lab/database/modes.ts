@@ -179,6 +179,7 @@ export const modes: Readonly<Record<string, Mode>> = {
   troubles: {
     ...late,
     about: "kill, outage, others and replica together",
+    rows: 100,
     write: anyOf(slowToDelete, withoutCache),
     disturb: (scene) => Effect.all([kills(scene), outages(scene)], { concurrency: 2 }),
     failOpen: true,
