@@ -1,20 +1,24 @@
-/** The endpoints and their handlers. Reads go on without the cache; a write says so if it cannot end old entries. */
-import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiError, HttpApiGroup } from "@effect/platform"
+/** The endpoints and their handlers. All of them go on while the cache is down. */
+import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "@effect/platform"
 import { Effect, Layer, Schema } from "effect"
-import { NotFound, Product } from "./Database.js"
+import { Id, NotFound, Product } from "./Database.js"
 import { Products } from "./Products.js"
+
+const IdFromString = Schema.compose(Schema.NumberFromString, Id)
+
+const Prices = Schema.Array(Schema.Struct({ id: Id, price: Schema.Number }))
 
 export const Api = HttpApi.make("shop").add(
   HttpApiGroup.make("products")
     .add(
       HttpApiEndpoint.get("byId", "/products/:id")
-        .setPath(Schema.Struct({ id: Schema.NumberFromString }))
+        .setPath(Schema.Struct({ id: IdFromString }))
         .addSuccess(Product)
         .addError(NotFound, { status: 404 })
     )
     .add(
       HttpApiEndpoint.get("byIds", "/products")
-        .setUrlParams(Schema.Struct({ id: Schema.Array(Schema.NumberFromString) }))
+        .setUrlParams(Schema.Struct({ id: Schema.Array(IdFromString) }))
         .addSuccess(Schema.Array(Product))
     )
     .add(
@@ -22,7 +26,8 @@ export const Api = HttpApi.make("shop").add(
         .setPath(Schema.Struct({ name: Schema.String }))
         .addSuccess(Schema.Array(Product))
     )
-    .add(HttpApiEndpoint.put("save", "/products").setPayload(Product).addError(HttpApiError.ServiceUnavailable))
+    .add(HttpApiEndpoint.put("save", "/products").setPayload(Product))
+    .add(HttpApiEndpoint.put("setPrices", "/prices").setPayload(Prices).addError(NotFound, { status: 404 }))
 )
 
 const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
@@ -32,9 +37,8 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
       .handle("byId", ({ path }) => products.byId(path.id))
       .handle("byIds", ({ urlParams }) => Effect.map(products.byIds(urlParams.id), (found) => [...found.values()]))
       .handle("inCategory", ({ path }) => products.inCategory(path.name))
-      .handle("save", ({ payload }) =>
-        Effect.mapError(products.save(payload), () => new HttpApiError.ServiceUnavailable())
-      )
+      .handle("save", ({ payload }) => products.save(payload))
+      .handle("setPrices", ({ payload }) => products.setPrices(payload))
   })
 )
 

@@ -1,8 +1,12 @@
-/** Stands in for a database: each query takes 20 ms. */
+/** The table of products, and the queries on it. Nothing here knows of the cache. */
+import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
 
+/** The column's type has 32 bits, so other numbers are refused before they reach a query. */
+export const Id = Schema.Int.pipe(Schema.between(1, 2 ** 31 - 1))
+
 export class Product extends Schema.Class<Product>("Product")({
-  id: Schema.Number,
+  id: Id,
   name: Schema.String,
   category: Schema.String,
   price: Schema.Number
@@ -10,28 +14,37 @@ export class Product extends Schema.Class<Product>("Product")({
 
 export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 
+const decode = Schema.decodeUnknown(Schema.Array(Product))
+
 export class Database extends Effect.Service<Database>()("Database", {
-  effect: Effect.sync(() => {
-    const rows = new Map([
-      [1, new Product({ id: 1, name: "Sencha", category: "tea", price: 9 })],
-      [2, new Product({ id: 2, name: "Assam", category: "tea", price: 7 })],
-      [3, new Product({ id: 3, name: "Yirgacheffe", category: "coffee", price: 12 })]
-    ])
-    let queries = 0
-    const query = <A>(run: () => A) =>
-      Effect.map(Effect.sleep("20 millis"), () => {
-        queries++
-        return run()
+  effect: Effect.gen(function* () {
+    const sql = yield* SqlClient.SqlClient
+    yield* Effect.gen(function* () {
+      // Processes that start together take turns.
+      yield* sql`select pg_advisory_xact_lock(hashtext('products'))::text`
+      yield* sql`create table if not exists products
+        (id int primary key, name text not null, category text not null, price float8 not null)`
+      yield* sql`insert into products values
+        (1, 'Sencha', 'tea', 9), (2, 'Assam', 'tea', 7), (3, 'Yirgacheffe', 'coffee', 12) on conflict do nothing`
+    }).pipe(sql.withTransaction)
+
+    /** A query that fails is a defect, which the server answers with status 500. */
+    const all = <E>(query: Effect.Effect<unknown, E>) => Effect.orDie(Effect.flatMap(query, decode))
+    const one = <E>(id: number, query: Effect.Effect<unknown, E>) =>
+      Effect.gen(function* () {
+        const [product] = yield* all(query)
+        return product ?? (yield* new NotFound({ id }))
       })
+
     return {
-      findById: (id: number) =>
-        Effect.gen(function* () {
-          return (yield* query(() => rows.get(id))) ?? (yield* new NotFound({ id }))
-        }),
-      findByIds: (ids: ReadonlyArray<number>) => query(() => ids.flatMap((id) => rows.get(id) ?? [])),
-      findByCategory: (category: string) => query(() => [...rows.values()].filter((row) => row.category === category)),
-      save: (product: Product) => Effect.asVoid(query(() => rows.set(product.id, product))),
-      queries: Effect.sync(() => queries)
+      findById: (id: number) => one(id, sql`select * from products where id = ${id}`),
+      findByIds: (ids: ReadonlyArray<number>) => all(sql`select * from products where id in ${sql.in(ids)}`),
+      findByCategory: (category: string) => all(sql`select * from products where category = ${category} order by id`),
+      save: ({ category, id, name, price }: Product) =>
+        all(sql`insert into products values (${id}, ${name}, ${category}, ${price}) on conflict (id)
+          do update set name = excluded.name, category = excluded.category, price = excluded.price returning *`),
+      setPrice: (id: number, price: number) =>
+        one(id, sql`update products set price = ${price} where id = ${id} returning *`)
     }
   })
 }) {}

@@ -1,13 +1,16 @@
 import { createServer } from "node:http"
 import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
-import { expect, it } from "@effect/vitest"
+import { SqlClient } from "@effect/sql"
+import { expect, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { TestCluster } from "effect-ghostdb"
 import { Server } from "./Api.js"
 import { Database } from "./Database.js"
-import { Products } from "./Products.js"
+import { Products, ProductsOutbox } from "./Products.js"
+import { Embedded } from "./Sql.js"
 
+/** Each test has a server and a cache of its own. They have no outbox, so that the repository has to invalidate. */
 const Shop = Server.pipe(
   Layer.provide(Products.Default),
   Layer.provideMerge(Layer.merge(Database.Default, TestCluster.layer({ nodes: 2 }))),
@@ -23,41 +26,70 @@ const request = (path: string, init: RequestInit = {}) =>
     })
   )
 
-const save = (product: object) =>
-  request("/products", {
-    method: "PUT",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(product)
-  })
+const put = (path: string, body: object) =>
+  request(path, { method: "PUT", headers: { "content-type": "application/json" }, body: JSON.stringify(body) })
 
 const matcha = { id: 4, name: "Matcha", category: "tea", price: 20 }
 
-it.live("asks the database once, also for a product that it does not have", () =>
-  Effect.gen(function* () {
-    const db = yield* Database
-    expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
-    expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
-    expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
-    expect(yield* db.queries).toBe(1)
-  }).pipe(Effect.provide(Shop))
-)
+// The embedded database takes seconds to start, so the tests share it. Each ends by dropping the table.
+layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
+  const dropTable = Effect.flatMap(SqlClient.SqlClient, (sql) => Effect.orDie(sql`drop table products`))
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTable)
 
-it.live("shows a saved product at once, in lists too", () =>
-  Effect.gen(function* () {
-    expect(yield* request("/products/4")).toBe(404)
-    expect(yield* request("/products?id=1&id=4")).toHaveLength(1)
-    expect(yield* request("/categories/tea")).toHaveLength(2)
-    expect(yield* save(matcha)).toBe(204)
-    expect(yield* request("/products?id=1&id=4")).toContainEqual(matcha)
-    expect(yield* request("/categories/tea")).toContainEqual(matcha)
-  }).pipe(Effect.provide(Shop))
-)
+  it.effect("answers from the cache, also for a product that it does not have", () =>
+    Effect.gen(function* () {
+      const sql = yield* SqlClient.SqlClient
+      expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
+      yield* sql`update products set id = 4 where id = 1`
+      expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
+      expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
+      expect(yield* request("/products/1e10")).toBe(400)
+    }).pipe(inShop)
+  )
 
-it.live("reads from the database while the cache is down", () =>
-  Effect.gen(function* () {
-    const cluster = yield* TestCluster
-    yield* Effect.forEach(cluster.nodes, cluster.stop)
-    expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
-    expect(yield* save(matcha)).toBe(503)
-  }).pipe(Effect.provide(Shop))
-)
+  it.effect("shows a saved product at once, in lists too", () =>
+    Effect.gen(function* () {
+      expect(yield* request("/products/4")).toBe(404)
+      expect(yield* request("/products?id=1&id=4")).toHaveLength(1)
+      expect(yield* request("/categories/tea")).toHaveLength(2)
+      expect(yield* put("/products", matcha)).toBe(204)
+      expect(yield* request("/products?id=1&id=4")).toContainEqual(matcha)
+      expect(yield* request("/categories/tea")).toContainEqual(matcha)
+    }).pipe(inShop)
+  )
+
+  it.effect("changes all prices of a request, or none", () =>
+    Effect.gen(function* () {
+      const toTen = (...ids: ReadonlyArray<number>) =>
+        put(
+          "/prices",
+          ids.map((id) => ({ id, price: 10 }))
+        )
+      expect(yield* toTen(1, 99)).toBe(404)
+      expect(yield* request("/products?id=1&id=2")).toMatchObject([{ price: 9 }, { price: 7 }])
+      expect(yield* toTen(1, 2)).toBe(204)
+      expect(yield* request("/products?id=1&id=2")).toMatchObject([{ price: 10 }, { price: 10 }])
+    }).pipe(inShop)
+  )
+
+  it.effect("reads and writes while the cache is down", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      yield* Effect.forEach(cluster.nodes, cluster.stop)
+      expect(yield* put("/products", matcha)).toBe(204)
+      expect(yield* request("/products/4")).toEqual(matcha)
+    }).pipe(inShop)
+  )
+
+  it.effect("learns from the outbox what another program has written", () =>
+    Effect.gen(function* () {
+      const sql = yield* SqlClient.SqlClient
+      expect(yield* request("/products/3")).toMatchObject({ price: 12 })
+      expect(yield* request("/categories/coffee")).toMatchObject([{ price: 12 }])
+      yield* sql`update products set price = 13 where id = 3`
+      while ((yield* sql`select id::text from ghostdb_outbox`).length > 0) yield* Effect.sleep("20 millis")
+      expect(yield* request("/products/3")).toMatchObject({ price: 13 })
+      expect(yield* request("/categories/coffee")).toMatchObject([{ price: 13 }])
+    }).pipe(Effect.provide(ProductsOutbox), inShop)
+  )
+})

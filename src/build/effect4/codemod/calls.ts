@@ -302,6 +302,9 @@ export const calls: Readonly<Record<string, Rule>> = {
   "effect/Schedule#whileOutput": call("effect/Schedule#while", ([predicate]) => [
     `({ output }) => (${predicate})(output)`
   ]),
+  "effect/Schema#between": call("effect/Schema#check", ([minimum, maximum], cx) => [
+    `${member("effect/Schema#isBetween", cx)}({ minimum: ${minimum}, maximum: ${maximum} })`
+  ]),
   "effect/Schema#Literal": (node, cx) =>
     argumentsOf(node).length > 1
       ? inArray("effect/Schema#Literals")(node, cx)

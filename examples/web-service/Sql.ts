@@ -1,0 +1,34 @@
+/** The connection to the database: PostgreSQL if `DATABASE_URL` is set, and otherwise PGlite in this process. */
+import { SqlClient } from "@effect/sql"
+import { PgClient } from "@effect/sql-pg"
+import { PGlite } from "@electric-sql/pglite"
+import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
+import { Config, Effect, Layer, Option, Redacted } from "effect"
+import { Transactions } from "effect-ghostdb"
+
+/** With `track`, the stores follow each `withTransaction`: they invalidate when it has ended, and cache nothing of it. */
+const connect = (url: Redacted.Redacted, maxConnections: number) =>
+  PgClient.layer({ url, maxConnections }).pipe(Transactions.track(SqlClient.SqlClient))
+
+/** PGlite is PostgreSQL as WebAssembly. It keeps its tables in memory, and has one session. */
+export const Embedded = Layer.unwrapScoped(
+  Effect.gen(function* () {
+    const db = yield* Effect.acquireRelease(
+      Effect.promise(() => PGlite.create()),
+      (db) => Effect.promise(() => db.close())
+    )
+    const server = new PGLiteSocketServer({ db, host: "127.0.0.1", port: 0, maxConnections: 4 })
+    yield* Effect.acquireRelease(
+      Effect.promise(() => server.start()),
+      () => Effect.promise(() => server.stop())
+    )
+    return connect(Redacted.make(`postgres://postgres@${server.getServerConn()}/postgres`), 1)
+  })
+)
+
+export const FromEnvironment = Layer.unwrapEffect(
+  Effect.gen(function* () {
+    const url = yield* Config.option(Config.redacted("DATABASE_URL"))
+    return Option.isSome(url) ? connect(url.value, 10) : Embedded
+  })
+)
