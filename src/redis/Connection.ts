@@ -5,7 +5,7 @@ import { type Cluster, Command, type Redis } from "ioredis"
 import type { Fault } from "../model/GhostDBError.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
-import { faultOf, isDemoted } from "./Faults.js"
+import { faultOf, isDemoted, isReply } from "./Faults.js"
 import type { IsSpared } from "./LastWrites.js"
 import { afterRunningFor, Outages } from "./Outages.js"
 
@@ -201,7 +201,7 @@ export const belongsToCluster = (connect: Connect): Effect.Effect<boolean> =>
         () => end(true),
         (error: Error) => {
           // Otherwise the connection has ended, and there will be another one.
-          if (error.name === "ReplyError") end(false)
+          if (isReply(error)) end(false)
         }
       )
     })
@@ -267,7 +267,7 @@ export const make = Effect.fnUntraced(function* ({
   const identify = (node: Redis, then = () => {}) =>
     node.call("info", "server", (error, info) => {
       // A lost connection tells nothing.
-      if (error != null && error.name !== "ReplyError") return
+      if (error != null && !isReply(error)) return
       const [, id = ""] = /^run_id:(\w+)/m.exec(String(info)) ?? []
       const address = addressOf(node)
       const before = runs.get(address)

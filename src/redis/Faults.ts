@@ -1,6 +1,13 @@
 /** What the errors of servers and of `ioredis` mean for a command. */
+import { ReplyError } from "ioredis"
 import { failureOfSystemError } from "../http/SystemError.js"
 import type { Fault } from "../model/GhostDBError.js"
+
+/**
+ * Whether the error is a server's reply. Its name is that of its class, which a bundler may change, and its class may be
+ * that of another copy of `ioredis`. So either will do.
+ */
+export const isReply = (error: Error): boolean => error.name === "ReplyError" || error instanceof ReplyError
 
 /** Replies about this moment: the same command may succeed soon. */
 const passing =
@@ -88,7 +95,7 @@ export class LoginError extends Error {}
 export const faultOf = (error: unknown, otherwise: Fault): Fault => {
   if (!(error instanceof Error)) return otherwise
   const cause = "lastNodeError" in error && error.lastNodeError instanceof Error ? error.lastNodeError : error
-  if (cause.name === "ReplyError") return { reason: "BadReply", detail: refusalOf(cause) }
+  if (isReply(cause)) return { reason: "BadReply", detail: refusalOf(cause) }
   if (isWithoutSentinel(cause)) return noSentinel(cause)
   if (cause instanceof LoginError) return { reason: "Unreachable", detail: `there is no password: ${cause.message}` }
   if (cause instanceof SilenceError) return silent
