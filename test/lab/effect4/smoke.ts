@@ -44,7 +44,9 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
 
 writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
 await succeed("npm", ["install", ...support.quiet, join(folder, filename), ...peers])
-await succeed("npm", ["install", ...support.quiet, "--save-dev", "typescript@5", "@types/node@20", "ioredis@5"])
+/** The compiler, and what the guide's programs import besides the peers. */
+const tools = ["typescript@5", "@types/node@20", "ioredis@5", "@effect/sql-pg@4", "kysely@0.27"]
+await succeed("npm", ["install", ...support.quiet, "--save-dev", ...tools])
 writeFileSync(join(folder, "quote.ts"), program)
 const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "--types", "node"]
 await succeed(bin("tsc"), [...options, "quote.ts"])
