@@ -128,10 +128,13 @@ class Walk {
   }
 }
 
-/** The first part of a value that JSON cannot represent exactly; undefined if there is none. */
-export const unstorable = (json: unknown): Flaw | undefined => {
+/**
+ * The first part of a value that JSON cannot represent exactly; undefined if there is none. `depth` is the number of
+ * levels around the value.
+ */
+export const unstorable = (json: unknown, depth = 0): Flaw | undefined => {
   const walk = new Walk(true)
-  walk.visit(json, 0)
+  walk.visit(json, depth)
   const [flaw] = walk.flaws
   return flaw !== undefined && walk.isDeep ? { ...flaw, path: flaw.path.slice(0, 3) } : flaw
 }

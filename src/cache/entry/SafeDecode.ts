@@ -7,7 +7,8 @@ import { maxDepth } from "../../model/Losses.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Withheld from "../../telemetry/Withheld.js"
 
-const isPlain = (json: unknown, depth: number): boolean => {
+/** Whether JSON has at most `depth` levels, and no member `__proto__`. */
+export const isPlain = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true
   if (depth === 0 || Object.hasOwn(json, "__proto__")) return false
   if (Array.isArray(json)) return json.every((item) => isPlain(item, depth - 1))

@@ -1,0 +1,22 @@
+/** Schemas that the editions spell differently. All of them encode as JSON. */
+import { Schema } from "effect"
+
+/** Generated schemas have no useful types. */
+export type AnySchema = Schema.Codec<unknown, unknown>
+
+export const setOf = (item: AnySchema): AnySchema => Schema.toCodecJson(Schema.ReadonlySet(item))
+
+export const mapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.toCodecJson(Schema.ReadonlyMap(key, value))
+
+export const hashSetOf = (item: AnySchema): AnySchema => Schema.toCodecJson(Schema.HashSet(item))
+
+export const hashMapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.toCodecJson(Schema.HashMap(key, value))
+
+export const redacted = (secret: AnySchema): AnySchema => Schema.RedactedFromValue(secret)
+
+/** A tuple whose elements after the first are optional. */
+export const withOptional = (first: AnySchema, ...others: ReadonlyArray<AnySchema>): AnySchema =>
+  Schema.Tuple([first, ...others.map((other) => Schema.optionalKey(other))])
+
+/** A struct whose member `page` may be absent, but not undefined. */
+export const paged = (page: AnySchema): AnySchema => Schema.Struct({ page: Schema.optionalKey(page) })
