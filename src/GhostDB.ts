@@ -15,7 +15,7 @@ import type { KeyResult } from "./backend/Backend.js"
 import * as Batch from "./backend/Batch.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
 import * as Service from "./backend/Service.js"
-import * as StoreKeys from "./cache/keys/StoreKeys.js"
+import * as KeyEncoding from "./cache/keys/KeyEncoding.js"
 import { keepsStale } from "./cache/options/checkOptions.js"
 import type * as StoreOptions from "./cache/options/StoreOptions.js"
 import * as StoreStats from "./cache/stats/StoreStats.js"
@@ -206,7 +206,7 @@ export const cachedFunction: typeof GhostDB.cachedFunction = (f, given) =>
   named("GhostDB.cachedFunction", given?.prefix, () => {
     const arity = CachedFunction.arityOf(f, given?.args, given?.prefix)
     const { args, schema, ...options } = given
-    return CachedFunction.make(storeOf(schema, { ...options, key: args }), f, arity, StoreKeys.make("", args))
+    return CachedFunction.make(storeOf(schema, { ...options, key: args }), f, arity, KeyEncoding.make(args))
   })
 
 /**

@@ -11,6 +11,7 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Types from "effect/Types"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
+import * as Internals from "../cache/store/Internals.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -164,5 +165,6 @@ const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseE
           ),
         finish: answer
       }),
-    Exit.interrupt(FiberId.none)
+    Exit.interrupt(FiberId.none),
+    Internals.identityOf(store)
   )

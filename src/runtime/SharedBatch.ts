@@ -8,6 +8,8 @@ import * as Fibers from "./Fibers.js"
 
 interface SharedBatch<I, A, E, K> {
   readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
+  /** The first key of each identity, which stands for the keys that are equal to it. */
+  readonly firstKeys: Map<unknown, K>
   callers: number
   /** Undefined when the run has ended. */
   fiber: Fiber.Fiber<void> | undefined
@@ -23,14 +25,15 @@ export type Join<I, A, E, R, K> = <B, F>(
 
 /**
  * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of
- * the run.
+ * the run. `identityOf` gives the same value for keys that are equal.
  */
 export const make = <I, A, E, R, K = string>(
   run: (
     items: ReadonlyMap<K, { readonly item: I }>,
     answer: (key: K, result: Exit.Exit<A, E>) => void
   ) => Effect.Effect<void, E, R>,
-  otherwise: Exit.Exit<A, E>
+  otherwise: Exit.Exit<A, E>,
+  identityOf: (key: K) => unknown = (key) => key
 ): Join<I, A, E, R, K> => {
   /** The batch that callers can still join. */
   let open: SharedBatch<I, A, E, K> | undefined
@@ -59,8 +62,16 @@ export const make = <I, A, E, R, K = string>(
   return (use) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
-        const batch: SharedBatch<I, A, E, K> = open ?? { entries: new Map(), callers: 0, fiber: undefined }
-        const used = use((key, item) => {
+        const batch: SharedBatch<I, A, E, K> = open ?? {
+          entries: new Map(),
+          firstKeys: new Map(),
+          callers: 0,
+          fiber: undefined
+        }
+        const used = use((given, item) => {
+          const identity = identityOf(given)
+          const key = batch.firstKeys.get(identity) ?? given
+          batch.firstKeys.set(identity, key)
           const entry = batch.entries.get(key) ?? { item, result: Deferred.unsafeMake<A, E>(FiberId.none) }
           batch.entries.set(key, entry)
           return Fibers.stay(Deferred.await(entry.result))

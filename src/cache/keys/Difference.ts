@@ -1,8 +1,12 @@
 /** Compares a key with what its encoded form decodes to, in order to find what the encoding has lost. */
 
+import * as Chunk from "effect/Chunk"
+import * as Either from "effect/Either"
 import * as Equal from "effect/Equal"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
+import * as Option from "effect/Option"
+import * as Order from "effect/Order"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 
@@ -24,7 +28,7 @@ export const find = (given: unknown, copy: unknown): Path | undefined => {
   if (typeof given === "function" && typeof copy === "function") return undefined
   if (typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return []
   if (isList(given)) return isList(copy) ? inList(given, copy) : []
-  if (isUnordered(given)) return isUnordered(copy) ? inAnyOrder([...given], [...copy]) : []
+  if (isUnordered(given)) return isUnordered(copy) ? inAnyOrder(roughlySorted(given), roughlySorted(copy)) : []
   // The path ends here, since a secret may be the name of a member.
   if (Redacted.isRedacted(given) && Redacted.isRedacted(copy)) {
     return find(Redacted.value(given), Redacted.value(copy)) && []
@@ -35,14 +39,18 @@ export const find = (given: unknown, copy: unknown): Path | undefined => {
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
-  // The members of a Date, a URL or a Chunk do not show its content.
+  // The JSON of these would hide the secrets in them, and give their Sets an order.
+  if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy)
+  if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy])
+  // The members of a Date or a URL do not show its content.
   const isOpaque = Equal.isEqual(given) || namesOf(given).length === 0
   return isOpaque && hasJson(given) && hasJson(copy) ? find(given.toJSON(), copy.toJSON()) : inMembers(given, copy)
 }
 
 const isList = (part: object): part is ArrayLike<unknown> => Array.isArray(part) || part instanceof Uint8Array
 
-const isUnordered = (part: object): part is Iterable<unknown> =>
+/** Whether a part is a Set or a Map, of the language or of Effect. */
+export const isUnordered = (part: object): part is Iterable<unknown> =>
   part instanceof Map || part instanceof Set || HashMap.isHashMap(part) || HashSet.isHashSet(part)
 
 const hasClass = (part: object): boolean => (Object.getPrototypeOf(part)?.constructor ?? Object) !== Object
@@ -57,6 +65,16 @@ const inList = (given: ArrayLike<unknown>, copy: ArrayLike<unknown>): Path | und
     if (path !== undefined) return [String(at), ...path]
   }
   return undefined
+}
+
+/** Puts equal items of two collections at about the same place, so that matching them does not take quadratic time. */
+const roughlySorted = (items: Iterable<unknown>): Array<unknown> => {
+  const hinted = Array.from(items, (item) => {
+    const parts = typeof item === "object" && item !== null ? Object.values(item) : [item]
+    const plain = parts.filter((part) => typeof part === "string" || typeof part === "number")
+    return { item, hint: plain.sort().join() }
+  })
+  return hinted.sort((one, other) => Order.string(one.hint, other.hint)).map(({ item }) => item)
 }
 
 const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>): Path | undefined => {

@@ -1,6 +1,6 @@
 /** Copies of keys, which the caller cannot change while a load runs. */
 
-import { isPlainObject } from "./Difference.js"
+import { isPlainObject, namesOf } from "./Difference.js"
 
 /** Copies arrays and plain objects. `leaf` gives each other part. */
 export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => part): A => {
@@ -12,6 +12,15 @@ export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => p
       : leaf(part)
   // The copy has the shape of the original.
   return copy as A
+}
+
+/** Copies arrays and plain objects, without the members that are `undefined`. */
+export const withoutUndefined = <A>(part: A): A => {
+  // The copy has the shape of the original.
+  if (Array.isArray(part)) return part.map(withoutUndefined) as A
+  if (typeof part !== "object" || part === null || !isPlainObject(part)) return part
+  const members = namesOf(part).map((name) => [name, withoutUndefined(Reflect.get(part, name))])
+  return Object.fromEntries(members.filter(([, member]) => member !== undefined))
 }
 
 /** Gives a decoded key the methods of the original: the schema of a struct decodes an instance to a plain object. */

@@ -6,7 +6,7 @@ import type { NoMoreServers } from "../../model/GhostDBError.js"
 import type { DeleteResult } from "../../model/GhostDBService.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
-import type { Fixed } from "../keys/StoreKeys.js"
+import type { Encoded } from "../keys/KeyEncoding.js"
 import type { Written } from "../options/StoreOptions.js"
 import * as Internals from "./Internals.js"
 import type { StoreOf } from "./StoreOf.js"
@@ -43,9 +43,9 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
   store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
   f: (...args: P) => Effect.Effect<A, E, R>,
   arity: number,
-  fix: (args: P) => Fixed<P>
+  encode: (args: P) => Encoded<P>
 ): CachedFunction<Self, P, A, E, R, G> => {
-  const copyOf = (args: P): P => (args.some((arg) => typeof arg === "object") ? fix(args).id : args)
+  const copyOf = (args: P): P => (args.some((arg) => typeof arg === "object") ? encode(args).copy : args)
   const taking =
     <B, E2, R2>(use: (key: P, result: Effect.Effect<A, E, R>) => Effect.Effect<B, E2, R2>) =>
     (...given: P): Effect.Effect<B, E2, R2> => {
@@ -68,7 +68,7 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
     {
       delete: taking((key) => store.delete(key)),
       refresh: taking((key, result) => store.refresh(key, result)),
-      bound: Effect.map(store.bound, (store) => make(store, f, arity, fix))
+      bound: Effect.map(store.bound, (store) => make(store, f, arity, encode))
     }
   )
 }

@@ -35,3 +35,9 @@ export const of = <A, R, K>(
   const own: (Bypassed & { readonly internals: Internals<A, R, K> }) | undefined = Reflect.get(store, id)
   return own && { ...own.internals, isChanged: own.getMany !== store.getMany || own.putMany !== store.putMany }
 }
+
+/** Gives the same value for keys that are equal. A store that a user has written does not say which are. */
+export const identityOf = (store: Bypassed): ((key: unknown) => unknown) => {
+  const internals = of(store)
+  return (key) => (internals === undefined ? key : internals.fix(key).key)
+}

@@ -14,6 +14,7 @@ import * as RequestResolver from "effect/RequestResolver"
 import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
+import * as Internals from "../cache/store/Internals.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -148,5 +149,6 @@ const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X ext
           ).pipe(Effect.map((results) => Arr.zip(missing, results))),
         finish: answer
       }),
-    Exit.interrupt()
+    Exit.interrupt(),
+    Internals.identityOf(store)
   )

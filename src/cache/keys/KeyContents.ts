@@ -1,0 +1,38 @@
+/** Finds the parts of a key that its encoded form no longer shows: secrets, Sets, Maps and `undefined`. */
+
+import * as Redacted from "effect/Redacted"
+import { isUnordered } from "./Difference.js"
+
+export interface Contents {
+  readonly hasSecret: boolean
+  /** The sizes of the key's Sets and Maps that have more than one item. */
+  readonly sizes: ReadonlySet<number>
+  readonly undefinedMembers: ReadonlyArray<readonly [owner: object, name: string]>
+}
+
+export const of = (key: unknown): Contents => {
+  let hasSecret = false
+  const sizes = new Set<number>()
+  const undefinedMembers: Array<readonly [object, string]> = []
+  // The loop also visits what is added while it runs, and each object once, so that a cycle ends.
+  const parts = new Set([key])
+  for (const part of parts) {
+    if (typeof part !== "object" || part === null || ArrayBuffer.isView(part)) continue
+    let inner: ReadonlyArray<unknown>
+    if (Redacted.isRedacted(part)) {
+      hasSecret = true
+      inner = [Redacted.value(part)]
+    } else if (isUnordered(part)) {
+      inner = [...part]
+      if (inner.length > 1) sizes.add(inner.length)
+    } else if (Array.isArray(part)) inner = part
+    else {
+      inner = Object.values(part)
+      for (const [at, name] of Object.keys(part).entries()) {
+        if (inner[at] === undefined) undefinedMembers.push([part, name])
+      }
+    }
+    for (const one of inner) if (typeof one === "object") parts.add(one)
+  }
+  return { hasSecret, sizes, undefinedMembers }
+}

@@ -1,0 +1,105 @@
+/** Encodes a key, and proves that nothing is lost by decoding it again: otherwise two keys would share an entry. */
+
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Schema from "effect/Schema"
+import { illegal, shown } from "../../model/shown.js"
+import * as Withheld from "../../telemetry/Withheld.js"
+import * as SafeDecode from "../entry/SafeDecode.js"
+import * as Difference from "./Difference.js"
+import * as KeyContents from "./KeyContents.js"
+import * as KeyCopy from "./KeyCopy.js"
+import * as KeyText from "./KeyText.js"
+import * as OptionalElements from "./OptionalElements.js"
+
+export interface Encoded<K> {
+  readonly encoded: unknown
+  /** The text of `encoded`. */
+  readonly text: string
+  /** A copy of the key that shares nothing with it that could be changed. */
+  readonly copy: K
+  /** Whether another encoded form decodes to this key too. */
+  readonly isDecodedFrom: (encoded: unknown) => boolean
+  /** The encoded form of the key without its members that are `undefined`, which a schema may encode as `null`. */
+  readonly withoutUndefined: () => unknown
+}
+
+type OnExcess = "ignore" | "error"
+
+/** A key's text has no mark for a bigint, so the schema must not take the number in its place. */
+const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(part) : part)
+
+/** The function throws if a key does not fit the schema, or if its encoded form has lost a part of it. */
+export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
+  const schema = OptionalElements.orUndefined(given)
+
+  // Effect's parsers are asked for with each key, since a suspended schema may not be declared yet when a store is made.
+  const encode = (id: K, onExcessProperty: OnExcess) =>
+    Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty })))
+
+  // A schema passes some parts through as they are, which the copy must not share with the original.
+  const decode = (encoded: unknown, onExcessProperty: OnExcess) =>
+    Effect.runSyncExit(
+      Effect.suspend(() => Schema.decodeUnknown(schema)(KeyCopy.plain(encoded, asInText), { onExcessProperty }))
+    )
+
+  const encodesTo = (id: K, text: string) => {
+    const same = Effect.runSyncExit(Effect.map(Schema.encode(schema)(id), (encoded) => KeyText.of(encoded) === text))
+    return Exit.isSuccess(same) && same.value
+  }
+
+  const roundTrip = (id: K, onExcess: OnExcess) =>
+    Exit.map(encode(id, onExcess), (encoded): Encoded<K> & { readonly lost: Difference.Path | undefined } => {
+      const text = KeyText.of(encoded)
+      const isDecodedFrom = (other: unknown) => {
+        const decoded = decode(other, onExcess)
+        return Exit.isSuccess(decoded) && Difference.find(id, decoded.value) === undefined
+      }
+      const withoutUndefined = () => {
+        // A decoded key belongs to nobody else, so its members can be removed, also those of instances and in Sets.
+        const own = decode(encoded, onExcess)
+        if (Exit.isFailure(own)) return encoded
+        for (const [owner, name] of KeyContents.of(own.value).undefinedMembers) Reflect.deleteProperty(owner, name)
+        const again = encode(own.value, onExcess)
+        return Exit.isSuccess(again) && isDecodedFrom(again.value) ? again.value : encoded
+      }
+      const result = (copy: K, lost?: Difference.Path) => ({
+        encoded,
+        text,
+        copy,
+        isDecodedFrom,
+        withoutUndefined,
+        lost
+      })
+      const decoded = decode(encoded, onExcess)
+      // A schema that only encodes is the user's own function for keys, and cannot be checked.
+      if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])
+      const lost = Difference.find(id, decoded.value)
+      if (lost === undefined) KeyCopy.restoreClasses(id, decoded.value)
+      // A union may decode the string "order-1" as a date. That does no harm unless the date has the same text.
+      const isMisread =
+        lost !== undefined && Difference.find(id, encoded) === undefined && !encodesTo(decoded.value, text)
+      return isMisread ? result(KeyCopy.plain(id)) : result(decoded.value, lost)
+    })
+
+  return (id) => {
+    const lenient = roundTrip(id, "ignore")
+    if (Exit.isSuccess(lenient) && lenient.value.lost === undefined) return lenient.value
+    // A union takes the first struct that fits, even if a later one has all members of the key.
+    const strict = roundTrip(id, "error")
+    if (Exit.isSuccess(strict) && strict.value.lost === undefined) return strict.value
+    // Without `exactOptionalPropertyTypes`, the compiler lets `undefined` pass for any optional member.
+    const defined = KeyCopy.withoutUndefined(id)
+    for (const onExcess of ["ignore", "error"] as const) {
+      const again = roundTrip(defined, onExcess)
+      if (Exit.isSuccess(again) && again.value.lost === undefined) return again.value
+    }
+    if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Withheld.pretty(lenient.cause)}`)
+    const { lost = [] } = lenient.value
+    const part = lost.length === 0 ? "a key" : `the part ${shown(lost.join("."))} of a key`
+    throw illegal(
+      `${part} is not the same after its schema has encoded and decoded it, so different keys would share one entry: ` +
+        "the schema must describe every member, and tell every class and every member of a union apart"
+    )
+  }
+}
