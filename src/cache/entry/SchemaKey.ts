@@ -13,65 +13,126 @@ const ofText = (text: string): number => {
   return hash
 }
 
-/** Stands for a part of a recursive schema that is being visited. */
-const open = 1
-
-/** How many suspended schemas deep it looks: a class that contains itself has a new schema at each level. */
-const deepest = 3
-
-const hashOf = (
-  ast: SchemaAST.AST,
-  known: WeakMap<object, number>,
-  counts: (name: string, member: unknown) => boolean
-): number => {
-  const seen = new Set<object>()
-  let depth = 0
-  const hashThunk = (thunk: () => unknown): number => {
-    if (depth === deepest) return open
-    depth++
-    const result = hash(thunk())
-    depth--
-    return result
-  }
-  const hash = (part: unknown): number => {
-    if (typeof part !== "object" || part === null || part instanceof RegExp)
-      return ofText(`${typeof part}:${String(part)}`)
-    const memo = known.get(part)
-    if (memo !== undefined) return memo
-    if (seen.has(part)) return open
-    seen.add(part)
-    let result = ofText(Array.isArray(part) ? "[]" : "{}")
-    for (const name of Reflect.ownKeys(part)) {
-      const member: unknown = Reflect.get(part, name)
-      // The thunk of a recursive schema: its result identifies it better than its source text.
-      const isThunk = Reflect.get(part, "_tag") === "Suspend" && typeof member === "function"
-      if (!isThunk && !counts(String(name), member)) continue
-      result = mix(mix(result, ofText(String(name))), isThunk ? hashThunk(() => member()) : hash(member))
-    }
-    seen.delete(part)
-    known.set(part, result)
-    return result
-  }
-  return hash(ast)
+/** A `Schema.suspend`. */
+interface Reference {
+  /** The schema that it refers to. Effect calls the user's function once. */
+  readonly target: () => unknown
+  /** The same object for a reference and for the copies that Effect makes of it. */
+  readonly origin: unknown
 }
 
-const known = new WeakMap<object, number>()
+/** A schema up to its references. */
+interface Shape {
+  readonly hash: number
+  readonly references: ReadonlyArray<Reference>
+}
+
+/** Stands for what is not looked at in its place: the target of a reference, or an annotation that contains itself. */
+const elsewhere: Shape = { hash: 1, references: [] }
+
+/** Makes a function that finds shapes, of the members that count. It calls no function of the user's. */
+const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unknown) => Shape) => {
+  const known = new WeakMap<object, Shape>()
+  const shapeOf = (part: unknown): Shape => {
+    if (typeof part !== "object" || part === null || part instanceof RegExp) {
+      return { hash: ofText(`${typeof part}:${String(part)}`), references: elsewhere.references }
+    }
+    const memo = known.get(part)
+    if (memo !== undefined) return memo
+    known.set(part, elsewhere)
+    let hash = ofText(Array.isArray(part) ? "[]" : "{}")
+    const references = new Map<Reference, number>()
+    for (const name of Reflect.ownKeys(part)) {
+      const member: unknown = Reflect.get(part, name)
+      const isThunk = typeof member === "function" && Reflect.get(part, "_tag") === "Suspend"
+      if (isThunk) references.set({ target: () => member(), origin: Reflect.get(part, "annotations") ?? part }, 0)
+      else if (!counts(String(name), member)) continue
+      const inner = isThunk ? elsewhere : shapeOf(member)
+      hash = mix(mix(hash, ofText(String(name))), inner.hash)
+      for (const reference of inner.references) {
+        if (!references.has(reference)) references.set(reference, references.size)
+        // A reference that is used twice is listed once, so the hash says which one stands in each place.
+        hash = mix(hash, references.get(reference) ?? 0)
+      }
+    }
+    const shape = { hash, references: [...references.keys()] }
+    known.set(part, shape)
+    return shape
+  }
+  return shapeOf
+}
 
 /**
- * Within a process. Functions are compared by their source text: two that differ only in captured variables count as
- * equal. So use it only to share work whose result each caller decodes by its own schema.
+ * Some recursive schemas have no end, because each level is made anew. Effect does that for the type side of a class
+ * that contains itself: those references are recognised by their origin, and the original is met before its copies.
  */
-export const of = (ast: SchemaAST.AST): number => hashOf(ast, known, () => true)
+const mostCopies = 8
 
-const versions = new WeakMap<object, string>()
+/**
+ * A function of the user's may do the same, and only a limit tells that from a long chain of similar schemas. So the
+ * references of a shape that was met before are followed this often: for one shape, and for all together.
+ */
+const mostRepeats = { ofOne: 256, ofAll: 2048 }
+
+/** Counts a thing, and returns how often it has been counted. */
+const counted = (counts: Map<unknown, number>, thing: unknown): number => {
+  const count = (counts.get(thing) ?? 0) + 1
+  counts.set(thing, count)
+  return count
+}
+
+/**
+ * Hashes a schema and up to `most` schemas that it refers to, the nearest first. They are numbered as they are met, and
+ * a reference counts by the number of its target, so that it matters where a cycle leads.
+ */
+const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: number): number => {
+  const root = shapeOf(ast)
+  const numbers = new Map<unknown, number>([[ast, 0]])
+  const [copies, alike] = [new Map<unknown, number>(), new Map<unknown, number>()]
+  let { hash } = root
+  let repeats = 0
+  const followed = new Set<Reference>()
+  // The loop also visits the references that are added while it runs.
+  const references = [...root.references]
+  for (const reference of references) {
+    if (numbers.size > most) break
+    if (!followed.has(reference) && counted(copies, reference.origin) > mostCopies) continue
+    followed.add(reference)
+    const schema = reference.target()
+    const shape = shapeOf(schema)
+    if (!numbers.has(schema)) {
+      numbers.set(schema, numbers.size)
+      const count = shape.references.length === 0 ? 1 : counted(alike, shape.hash)
+      const isFollowed = count === 1 || (count <= mostRepeats.ofOne && ++repeats <= mostRepeats.ofAll)
+      if (isFollowed) references.push(...shape.references)
+    }
+    hash = mix(mix(hash, numbers.get(schema) ?? 0), shape.hash)
+  }
+  return hash
+}
+
+const withFunctions = /* @__PURE__ */ shapes(() => true)
+
+/**
+ * Within a process, and only as far as the nearest references, because this may run for each call. Functions are
+ * compared by their source text: two that differ only in captured variables count as equal. So use it only to share
+ * work whose result each caller decodes by its own schema.
+ */
+export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
 
 /** Annotations that hold values, which may be others in each process. */
 const samples = /\b(examples|default)\b/i
 
-/** Between processes, however they were bundled: by members, types and filters, and not by the text of functions. */
+const withoutFunctions = /* @__PURE__ */ shapes((name, member) => typeof member !== "function" && !samples.test(name))
+
+const versions = new WeakMap<object, string>()
+
+/**
+ * Between processes, however they were bundled: by members, types and filters, and not by the text of functions. It
+ * runs the functions of `Schema.suspend`, so it must not be called before a store is used.
+ */
 export const version = (ast: SchemaAST.AST): string => {
-  const counts = (name: string, member: unknown) => typeof member !== "function" && !samples.test(name)
-  const text = versions.get(ast) ?? (hashOf(ast, new WeakMap(), counts) >>> 0).toString(36)
+  const text = versions.get(ast) ?? (hashOf(ast, withoutFunctions, 20_000) >>> 0).toString(36)
   versions.set(ast, text)
   return text
 }
