@@ -124,7 +124,7 @@ const direct = <A, R, K>(
   ttl: Ttl | undefined
 ): Access<A, R, K> => {
   const settings = Settings.withTtl(entries.settings, ttl === 0 ? undefined : ttl)
-  const { isExact, version } = entries.format
+  const { isExact } = entries.format
   const keyOf = (request: K) => fix(request).key
   return {
     keyOf,
@@ -148,11 +148,10 @@ const direct = <A, R, K>(
             const write = yield* Effect.orElseSucceed(exit, () => undefined)
             if (write !== undefined) writes.push({ ...write, key: write.entry.key })
           }
-          const merged =
-            version === undefined
-              ? writes
-              : yield* Versions.besideOthers(backend, version, writes, settings.staleFor, false)
-          yield* fill.store(merged.map(({ entry }) => entry))
+          yield* Versions.store(backend, fill, entries.format, writes, {
+            staleFor: settings.staleFor,
+            hasLooked: false
+          })
         })
       )
   }

@@ -91,3 +91,15 @@ export const recordUnfencedStore = (context: ClientContext.ClientContext): Effec
     "GhostDB resolver: a slow request may replace what another process has written",
     "the store's getMany or putMany is your own"
   )
+
+/** A loader has returned a row under a key that it was not asked for, and none under a key that it was asked for. */
+export const recordUnmatchedRow = (
+  context: ClientContext.ClientContext,
+  returned: unknown,
+  asked: unknown
+): Effect.Effect<void> =>
+  warn(
+    context,
+    "GhostDB getOrElseMany: the loader returned rows that match no key, so they are left out; compare the ids' type and letter case",
+    `it was asked for ${shown(asked)}, and returned ${typeof returned === "string" ? shown(returned) : `an id of type ${typeof returned}`}`
+  )

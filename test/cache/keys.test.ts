@@ -4,6 +4,7 @@ import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema } from
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Difference from "../../src/cache/keys/Difference.js"
 import { settle } from "../support/cache.js"
+import { recorder } from "../support/recorder.js"
 
 const Company = Schema.Struct({ company: Schema.String })
 const Project = Schema.Struct({ company: Schema.String, project: Schema.String })
@@ -205,4 +206,37 @@ it.effect("a loader's record serves numbers as keys, also where their texts are 
   const store = GhostDB.forSchema(Schema.String, { key: Schema.Union(Schema.String, Schema.Number), ttl: 60 })
   const found = store.getOrElseMany([7, "a"], () => Effect.succeed({ 7: "seven", a: "A" }))
   return Effect.map(Effect.provide(found, GhostDBTest), (found) => expect([...found.values()]).toEqual(["seven", "A"]))
+})
+
+describe("a loader's rows", () => {
+  const users = GhostDB.forSchema(Schema.Number, { prefix: "user:", expiry: "exact", ttl: 60, absenceTtl: 60 })
+
+  /** Asks twice for "7", "ann" and "bob". It gives the warnings, and the keys that were loaded the second time. */
+  const loading = (ids: ReadonlyArray<unknown>) => {
+    const { layer, lines } = recorder()
+    let again: ReadonlyArray<string> = []
+    return Effect.gen(function* () {
+      const keys = ["7", "ann", "bob"]
+      yield* users.getOrElseMany(keys, () => Effect.succeed(ids.map((id) => [id as string, 1] as const)))
+      yield* users.getOrElseMany(keys, (missing) => {
+        again = missing
+        return Effect.succeed([])
+      })
+      return [lines.map(({ annotations }) => annotations.reason), again]
+    }).pipe(Effect.provide(GhostDBTest), Effect.provide(layer))
+  }
+
+  it.effect("that match no key are reported, and their keys are not remembered as absent", () =>
+    Effect.gen(function* () {
+      expect(yield* loading([7, "ann", "bob"])).toEqual([[expect.stringMatching(/"user:7".*number/)], ["7"]])
+      expect(yield* loading(["7", "Ann", "bob"])).toEqual([[expect.stringMatching(/"user:ann".*"user:Ann"/)], ["ann"]])
+    })
+  )
+
+  it.effect("may be fewer than the keys, or a whole table", () =>
+    Effect.gen(function* () {
+      expect(yield* loading(["ann"])).toEqual([[], []])
+      expect(yield* loading(["ann", "cy", "di", "ed"])).toEqual([[], []])
+    })
+  )
 })

@@ -68,3 +68,40 @@ it.scoped("a load brings back no other version that was deleted just after its l
     expect([yield* of(1).get("a"), yield* of(2).get("a")]).toEqual([Option.none(), Option.some(2)])
   }).pipe(Effect.provide(TestCluster.layer()))
 )
+
+it.effect("auto waits for the first call, since a suspended schema may be declared after its store", () => {
+  const author = Schema.suspend((): Schema.Schema<{ readonly name: string }> => Author)
+  const options = { key: Schema.NullOr(author), expiry: "exact", version: "auto" } as const
+  const posts = GhostDB.forSchema(Schema.Struct({ author: Schema.NullOr(author) }), options)
+  const Author = Schema.Struct({ name: Schema.String })
+  const post = { author: { name: "Ann" } }
+  return Effect.gen(function* () {
+    yield* posts.put(post.author, post)
+    expect(yield* posts.get(post.author)).toEqual(Option.some(post))
+  }).pipe(Effect.provide(GhostDBTest))
+})
+
+it.effect("a store with the default expiry goes on working while a deploy gives it a version", () =>
+  Effect.gen(function* () {
+    const before = GhostDB.forSchema(Schema.Unknown as Schema.Schema<number>, { ttl: 60 })
+    yield* of("auto").getOrElse("a", Effect.succeed(1))
+    expect(yield* before.get("a")).toEqual(Option.none())
+    expect(yield* before.getOrElse("a", Effect.succeed(2))).toBe(2)
+    expect(yield* before.get("a")).toEqual(Option.some(2))
+    expect(yield* of("auto").getOrElse("a", Effect.succeed(3))).toBe(3)
+    yield* before.delete("a")
+    expect(yield* of("auto").get("a")).toEqual(Option.none())
+  }).pipe(Effect.provide(GhostDBTest))
+)
+
+it.effect("a value that is too large beside the other versions is stored without them", () =>
+  Effect.gen(function* () {
+    const texts = (version: number) => GhostDB.forSchema(Schema.String, { expiry: "exact", version, ttl: 60 })
+    for (const version of [1, 2]) {
+      const values = { small: "x", large: "x".repeat(6000) }
+      yield* texts(version).getOrElseMany(["small", "large"], () => Effect.succeed(values))
+    }
+    const keys = (version: number) => Effect.map(texts(version).getSomes(["small", "large"]), (all) => [...all.keys()])
+    expect([yield* keys(1), yield* keys(2)]).toEqual([["small"], ["small", "large"]])
+  }).pipe(Effect.provide(TestCluster.layer({ client: { maxRequestBytes: 10_000 } })))
+)

@@ -1,16 +1,12 @@
 /** The entries of one store: how its values are encoded and decoded, and how its entries are read with their tags. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as ParseResult from "effect/ParseResult"
-import * as Schema from "effect/Schema"
+import type * as Schema from "effect/Schema"
 import type { Backend, CommandError, KeyResult, Miss, Read, ReadOptions } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import * as FailOpen from "../../backend/FailOpen.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { miss } from "../../model/Answer.js"
-import type { Json } from "../../model/Json.js"
-import * as Losses from "../../model/Losses.js"
-import { shown } from "../../model/shown.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
@@ -18,10 +14,10 @@ import type { Name } from "../stats/StoreStats.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
 import * as TagVersions from "../tags/TagVersions.js"
 import { expiryOf, type Format, type Found } from "./EntryFormat.js"
-import * as SafeDecode from "./SafeDecode.js"
 import * as SchemaKey from "./SchemaKey.js"
+import * as ValueCodec from "./ValueCodec.js"
 
-export interface Entries<A, R> {
+export interface Entries<A, R> extends ValueCodec.ValueCodec<A, R> {
   readonly name: Name
   readonly format: Format
   /** These are the store's own settings. A call may have others. */
@@ -30,9 +26,6 @@ export interface Entries<A, R> {
   readonly shape: () => string
   /** Gives the keys of all versions that can invalidate an entry with these tags, the store's own included. */
   readonly tagKeys: (tags: ReadonlyArray<string>) => ReadonlyArray<string>
-  /** Fails if JSON cannot represent the value exactly, with an error that names the key and the path. */
-  readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
-  readonly decode: (json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>
   /** An ordinary read of the store has these options, which tell a near cache how long its entries live. */
   readonly readOptions: ReadOptions
 }
@@ -45,31 +38,18 @@ export const make = <A, I, R>(
   clearKey: string | undefined,
   name: Name
 ): Entries<A, R> => {
-  const encode = Schema.encode(schema)
   const ownKeys = clearKey === undefined ? [] : [clearKey]
   let shape: string | undefined
   return {
+    ...ValueCodec.make(schema),
     name,
     format,
     settings,
     shape: () => {
-      shape ??= `${format.isExact}:${format.version}:${SchemaKey.of(schema.ast)}`
+      shape ??= `${format.isExact}:${format.version?.()}:${SchemaKey.of(schema.ast)}`
       return shape
     },
     tagKeys: (tags) => (tags.length === 0 || !format.isExact ? ownKeys : [...tags.map(ReservedKeys.tag), ...ownKeys]),
-    encode: (key, value) => {
-      const check = (json: I): Effect.Effect<Json, ParseResult.ParseError> => {
-        const wrong = Losses.unstorable(json)
-        // The compiler has checked that the encoded type is JSON, and `unstorable` that the value is.
-        if (wrong === undefined) return Fibers.succeed(json as Json)
-        const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${Losses.showPath(wrong.path)}`
-        return Fibers.fail(ParseResult.parseError(new ParseResult.Type(schema.ast, json, message)))
-      }
-      const encoded = encode(value)
-      const result = Fibers.resultOf(encoded)
-      return result?._tag === "Right" ? check(result.right) : Effect.flatMap(SafeDecode.withoutValue(encoded), check)
-    },
-    decode: SafeDecode.decoder(schema),
     readOptions: format.isExact ? { expiryOf } : { holdFor: settings.longest }
   }
 }

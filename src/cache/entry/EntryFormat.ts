@@ -44,7 +44,8 @@ export interface Found extends Validity {
 export interface Format {
   /** Whether entries say themselves when they end. */
   readonly isExact: boolean
-  readonly version?: string
+  /** Gives the name of the version, if the store has one. An automatic one is not known before the store is used. */
+  readonly version?: () => string
   readonly read: (json: Json) => Either.Either<StoredEntry, ParseResult.ParseError>
   readonly write: (entry: StoredEntry & { readonly json: Json }) => Json
   /**
@@ -98,16 +99,19 @@ const endOf = (time: number) => (Number.isFinite(time) ? time : null)
 /** With `expiry: "server"`, an entry is only the JSON of its value. */
 export const plain: Format = {
   isExact: false,
+  // While a deploy adds `version` to a store, the processes without it find the entries of those with it.
   read: (json) =>
-    Either.right({
-      _tag: "Value",
-      json,
-      expiresAt: Infinity,
-      loadedAt: -Infinity,
-      seen: noTags,
-      tags: noTags,
-      took: 0
-    }),
+    holdsVersions(json)
+      ? exact.read(nothing)
+      : Either.right({
+          _tag: "Value",
+          json,
+          expiresAt: Infinity,
+          loadedAt: -Infinity,
+          seen: noTags,
+          tags: noTags,
+          took: 0
+        }),
   write: ({ json }) => json,
   ttl: (livesFor) => (Number.isFinite(livesFor) ? Math.max(Math.ceil(livesFor / 1000), 1) : Ttl.forever)
 }
@@ -153,6 +157,13 @@ export const membersOf = (json: Json | undefined): Members =>
 
 /** The entries of the versions in an entry, by name. */
 export const versionsIn = (json: Json): Members => membersOf(membersOf(json).versions)
+
+/** Whether a store with a version has written the JSON, which takes an entry with further entries inside it. */
+const holdsVersions = (json: Json): boolean => {
+  if (!isEnvelope(json)) return false
+  const versions = Object.values(versionsIn(json))
+  return versions.length > 0 && versions.every(isEnvelope)
+}
 
 /** When the last of the versions in an exact entry expires, in milliseconds since 1970. */
 export const expiryOf = (json: Json): number => {

@@ -12,22 +12,23 @@ import type { Backend, Entry } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import type { Json } from "../../model/Json.js"
 import { ttlForServer } from "../../model/Ttl.js"
+import type { Fill } from "../flight/Fill.js"
 import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
 /** The most versions that are kept beside a new one: values that never expire would gather one with each deploy. */
 const mostOthers = 2
 
 /** The entries of one version. Whatever else lies under a key is a miss. */
-export const format = (version: string): Format => {
+export const format = (version: () => string): Format => {
   const own = (json: Json): Json => {
-    const versions = versionsIn(json)
-    return (Object.hasOwn(versions, version) ? versions[version] : undefined) ?? nothing
+    const [versions, name] = [versionsIn(json), version()]
+    return (Object.hasOwn(versions, name) ? versions[name] : undefined) ?? nothing
   }
   return {
     ...exact,
     version,
     read: (json) => exact.read(own(json)),
-    write: (entry) => ({ ...nothing, versions: { [version]: exact.write(entry) } })
+    write: (entry) => ({ ...nothing, versions: { [version()]: exact.write(entry) } })
   }
 }
 
@@ -42,23 +43,24 @@ const othersIn = (json: Json, version: string, after: number) => {
     .slice(0, mostOthers)
 }
 
+/** The entry of a loaded value, with what the lookup before the load has found under its key. */
+interface Write {
+  readonly key: string
+  readonly found?: Found | undefined
+  readonly entry: Entry & { readonly value: Json }
+}
+
 /**
  * The entries of loaded values, with the other versions of their keys in them. Unless a lookup has seen that there are
  * none, they are read: only what is read after the fence was handed out is guarded by it.
  */
-export const besideOthers = <
-  W extends {
-    readonly key: string
-    readonly found?: Found | undefined
-    readonly entry: Entry & { readonly value: Json }
-  }
->(
+const besideOthers = (
   backend: Backend,
   version: string,
-  writes: ReadonlyArray<W>,
+  writes: ReadonlyArray<Write>,
   staleFor: number,
   hasLooked: boolean
-): Effect.Effect<ReadonlyArray<W>> =>
+): Effect.Effect<ReadonlyArray<Write>> =>
   Effect.gen(function* () {
     const oldest = (yield* Clock.currentTimeMillis) - staleFor
     const keys = writes.flatMap(({ found, key }) =>
@@ -81,3 +83,27 @@ export const besideOthers = <
       return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
     })
   })
+
+/**
+ * Stores loaded values through their fill, and keeps the other versions under their keys if the store has a version.
+ * A value that is too large together with those is stored without them, which costs their processes a miss.
+ */
+export const store = (
+  backend: Backend,
+  fill: Fill,
+  { version }: Format,
+  writes: ReadonlyArray<Write>,
+  { hasLooked, staleFor }: { readonly staleFor: number; readonly hasLooked: boolean }
+): ReturnType<Fill["store"]> => {
+  const put = (writes: ReadonlyArray<Write>) => fill.store(writes.map(({ entry }) => entry))
+  if (version === undefined) return put(writes)
+  return Effect.gen(function* () {
+    const merged = yield* besideOthers(backend, version(), writes, staleFor, hasLooked)
+    const answers = yield* put(merged)
+    const crowdedOut = writes.filter((write, at) => {
+      const answer = answers.get(write.key)
+      return merged[at] !== write && answer?._tag === "Right" && answer.right === "TOO_LARGE"
+    })
+    return crowdedOut.length === 0 ? answers : new Map([...answers, ...(yield* put(crowdedOut))])
+  })
+}

@@ -231,10 +231,8 @@ const store = Effect.fnUntraced(function* <A, E, R>(
   const invalid = yield* invalidated(lookup, load, writes)
   // An invalid entry would take the place of a later load's, unless it is partial and tells that load its tags.
   const useful = [...writes.values()].filter((write) => !invalid.has(write.key) || SeenVersions.isPartial(write))
-  const { version } = entries.format
-  const merged =
-    version === undefined ? useful : yield* Versions.besideOthers(backend, version, useful, settings.staleFor, true)
-  const answers = yield* fill.store(merged.map(({ entry }) => entry))
+  const { staleFor } = settings
+  const answers = yield* Versions.store(backend, fill, entries.format, useful, { staleFor, hasLooked: true })
   for (const key of invalid) fill.refuse(key)
 
   const outages = [...answers.values()].flatMap((answer) => outageOf(answer) ?? [])

@@ -69,7 +69,8 @@ const ofValues = Effect.fnUntraced(function* <A, E, R>(
     if (Option.isSome(error)) unencodable.set(one.key, error.value)
     else yield* Outage.recordNotStored(backend.context, one.key, exit.cause)
   }
-  const absent = settings.absenceLifetime === 0 ? [] : load.keys.filter(({ key }) => !values.has(key))
+  const isAbsent = ({ key }: Loading) => !values.has(key) && source.isDoubtful?.(key) !== true
+  const absent = settings.absenceLifetime === 0 ? [] : load.keys.filter(isAbsent)
   const absence = { _tag: "Absence", json: null, lifetime: settings.absenceLifetime } as const
   return {
     writes: byKey(writes.concat(absent.length === 0 ? [] : withoutValues(lookup, { ...load, keys: absent }, absence))),

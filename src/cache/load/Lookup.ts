@@ -29,6 +29,8 @@ export interface Source<A, E, R> {
   readonly isOwnFailure: boolean
   /** Gives a key as the user gave it. */
   idOf(key: string): unknown
+  /** True if a loader has left the key out, but may have returned its row under a wrong id. */
+  isDoubtful?(key: string): boolean
   /** Gives the values by key. `alone` is set if a lock, a timeout or a refresh has made this a load of one key. */
   load(missing: ReadonlyArray<Missing>, alone?: Loading): Effect.Effect<ReadonlyMap<string, A>, E, R>
 }

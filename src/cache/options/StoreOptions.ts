@@ -249,8 +249,8 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
    * The schema of the keys, such as `Schema.Number`: methods take keys of its type, and have no `KeyError`. A number or
    * a string is written as it is, behind the prefix. Any other key is encoded as JSON, and is a defect if it does not
    * fit the schema, or does not decode to the same key again: a member that the schema does not describe would be lost,
-   * and two keys would share an entry. If the schema takes both 7 and "7", the string is written in quotes. Default:
-   * keys are strings.
+   * and two keys would share an entry. If the schema takes both 7 and "7", the string is written in quotes. The
+   * order of a Set or a Map does not count, and a key with a `Redacted` is hashed. Default: keys are strings.
    */
   readonly key?: (Schema.Schema<K, KI> & JsonEncoded<KI>) | undefined
   /**

@@ -5,6 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Batch from "../../backend/Batch.js"
+import type { ClientContext } from "../../backend/ClientContext.js"
+import * as Outage from "../../backend/Outage.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
@@ -14,6 +16,7 @@ import type { Loader } from "./StoreOf.js"
 
 /** `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
+  context: ClientContext,
   ids: ReadonlyMap<string, K>,
   keyOf: (id: K) => string,
   loader: Loader<K, A, E, R>
@@ -22,9 +25,20 @@ export const sourceOf = <K, A, E, R>(
   const idOf = (key: string) => ids.get(key) as K
   /** The most keys that the loader was asked for at once: it does not say which one failed. */
   let most = 0
+  const doubtful = new Set<string>()
   const load = (wanted: ReadonlyArray<string>) => {
     most = Math.max(most, wanted.length)
-    return Effect.map(pairsOf(loader, wanted.map(idOf)), (all) => new Map(all.map(([id, value]) => [keyOf(id), value])))
+    return Effect.flatMap(pairsOf(loader, wanted.map(idOf)), (all) => {
+      const values = new Map(all.map(([id, value]) => [keyOf(id), value]))
+      const missed = wanted.filter((key) => !values.has(key))
+      // A loader may return a whole table. One that returns no more rows than keys has meant each row for one of them.
+      if (missed.length === 0 || values.size > wanted.length) return Effect.succeed(values)
+      const asked = new Set(wanted)
+      const strays = [...values.keys()].filter((key) => !asked.has(key))
+      if (strays.length === 0) return Effect.succeed(values)
+      for (const key of missed) doubtful.add(key)
+      return Effect.as(Outage.recordUnmatchedRow(context, strays[0], missed[0]), values)
+    })
   }
   // Keys that are loaded alone at the same moment still share one run, which is part of all their flights.
   const join = SharedBatch.make<SingleFlight.Flight, ReadonlyMap<string, A>, E, R>((asked, answer) => {
@@ -39,6 +53,7 @@ export const sourceOf = <K, A, E, R>(
       return most === 1
     },
     idOf,
+    isDoubtful: (key) => doubtful.has(key),
     load: (missing, alone) =>
       alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone.flight))
   }
@@ -64,10 +79,11 @@ const pairsOf = <K, A, E, R>(
   return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
     // A record names a key that is a number by its text.
     if (isRecord<A>(values)) {
-      const numbers = ids.flatMap((id) =>
-        typeof id === "number" && Object.hasOwn(values, id) ? [[id, values[id]]] : []
-      )
-      return [...Object.entries(values), ...numbers] as Array<[K, A]>
+      const asked = new Set<unknown>(ids)
+      return Object.entries(values).flatMap(([name, value]) => {
+        const own = [name, Number(name)].filter((id) => String(id) === name && asked.has(id))
+        return (own.length === 0 ? [name] : own).map((id) => [id as K, value] as const)
+      })
     }
     const pairs = Arr.fromIterable(Batch.iterable("values [key, value]", values))
     for (const pair of pairs) {

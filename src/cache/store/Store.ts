@@ -76,7 +76,7 @@ export const make = <Self, A, I, E, R, K>(
   const format =
     version === undefined
       ? unversioned
-      : Versions.format(version === "auto" ? SchemaKey.version(schema.ast) : String(version))
+      : Versions.format(() => (version === "auto" ? SchemaKey.version(schema.ast) : String(version)))
   const entries = Entries.make(schema, format, settings, clearKey, StoreStats.nameOf(name, prefix))
   // Invalid keys of untyped code are left unchanged, so that the client rejects them.
   const asText = (id: K) => (typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string))
@@ -110,22 +110,29 @@ const withBackend = <Self, A, E, R, K, B, F, S>(
   return client === undefined ? Fibers.withService(tag, run) : Fibers.withCaller((fiber) => run(client, fiber))
 }
 
-/** Runs a command on many keys, and gives its results by the keys as the user gave them. */
-const byKey = <K, B, R>(
-  given: Iterable<K>,
-  keyOf: (id: K) => string,
-  run: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>, never, R>
-) => {
-  const ids = Batch.distinctKeys(given)
-  return Effect.map(run(ids.map(keyOf)), (results) => Batch.zip(ids, results))
+/**
+ * After a write, removes the entries that version 0.1.0 keeps for the same keys under other texts. The result is that
+ * of the write alone, because no process of this version reads those entries.
+ */
+const withFormerKeys = <A, R, B, F, S>(
+  backend: Backend,
+  operations: Operations.Operations<A, R>,
+  keys: ReadonlyArray<StoreKeys.Fixed<unknown>>,
+  write: Effect.Effect<B, F, S>
+): Effect.Effect<B, F, S> => {
+  if (keys.every(({ formerKey }) => formerKey === undefined)) return write
+  const formerKeys = keys.flatMap(({ formerKey }) => formerKey ?? [])
+  return Effect.tap(write, () => operations.delete(backend, formerKeys))
 }
 
 const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { client, keyOf, tag } = parts
-  const getMany = (ids: Iterable<K>) =>
-    withBackend(parts, (backend, operations, fiber) =>
-      byKey(ids, keyOf, (keys) => operations.getMany(backend, keys, Fibers.clockOf(fiber)))
-    )
+  const getMany = (given: Iterable<K>) =>
+    withBackend(parts, (backend, operations, fiber) => {
+      const ids = Batch.distinctKeys(given)
+      const results = operations.getMany(backend, ids.map(keyOf), Fibers.clockOf(fiber))
+      return Effect.map(results, (results) => Batch.zip(ids, results))
+    })
   const request = StoreRequests.make(tag, getMany)
   const inBatch = client === undefined ? request : (id: K) => Effect.provideService(request(id), tag, client)
   return {
@@ -155,7 +162,7 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     misuse.checked(name, options !== undefined && typeof id === "string" ? keyOf(id) : undefined, () => {
       const own = options === undefined ? settings : Settings.ofWrite(given, settings, ofWrite<A>(given, options, name))
       return withBackend(parts, (backend, operations) =>
-        run((values) => operations[command](backend, entries, values, own))
+        run((values) => withFormerKeys(backend, operations, values, operations[command](backend, entries, values, own)))
       )
     })
   const one = (command: Command) => (id: K, value: A, options?: unknown) =>
@@ -213,37 +220,46 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
             keys.set(id, key)
             copies.set(key, copy)
           }
-          const source = sourceOf(copies, keyOf, loader)
+          const source = sourceOf(backend.context, copies, keyOf, loader)
           return operations.getOrElseMany(new Read.Caller(backend, entries, own, source, fiber), keys)
         })
       ),
     refresh: (id: K, effect: Effect.Effect<A, E, R>, call?: Call) =>
       withOptions("refresh", id, call, (own) =>
         withBackend(parts, (backend, operations) => {
-          const { id: copy, key } = fix(id)
-          return operations.refresh(backend, entries, key, copy, effect, own)
+          const fixed = fix(id)
+          const refreshed = operations.refresh(backend, entries, fixed.key, fixed.id, effect, own)
+          return withFormerKeys(backend, operations, [fixed], refreshed)
         })
       )
   }
 }
 
 const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
-  const { entries, keyOf, clearKey } = parts
-  const remove = (id: K) =>
-    withBackend(parts, (backend, operations) => Batch.only(operations.delete(backend, [keyOf(id)])))
+  const { entries, fix, clearKey } = parts
+  const remove = (backend: Backend, operations: Operations.Operations<A, R>, ids: ReadonlyArray<K>) => {
+    const fixed = ids.map(fix)
+    const keys = fixed.map(({ key }) => key)
+    return withFormerKeys(backend, operations, fixed, operations.delete(backend, keys))
+  }
   const expireAll = (options?: ExpireOptions) =>
     withBackend(parts, (backend, operations) => {
       if (clearKey !== undefined) return operations.expire(backend, [clearKey], keepsStale(options))
       throw illegal("the store cannot be cleared: it is not made with clearable: true")
     })
   return {
-    delete: remove,
-    deleteMany: (ids: Iterable<K>) =>
-      withBackend(parts, (backend, operations) => byKey(ids, keyOf, (keys) => operations.delete(backend, keys))),
+    delete: (id: K) => withBackend(parts, (backend, operations) => Batch.only(remove(backend, operations, [id]))),
+    deleteMany: (given: Iterable<K>) =>
+      withBackend(parts, (backend, operations) => {
+        const ids = Batch.distinctKeys(given)
+        return Effect.map(remove(backend, operations, ids), (results) => Batch.zip(ids, results))
+      }),
     expire: (id: K, options?: ExpireOptions) =>
-      withBackend(parts, (backend, operations) =>
-        keepsStale(options) ? operations.makeStale(backend, entries, keyOf(id)) : Effect.asVoid(remove(id))
-      ),
+      withBackend(parts, (backend, operations) => {
+        if (!keepsStale(options)) return Effect.asVoid(Batch.only(remove(backend, operations, [id])))
+        const fixed = fix(id)
+        return withFormerKeys(backend, operations, [fixed], operations.makeStale(backend, entries, fixed.key))
+      }),
     expireTags: (tags: Iterable<string>, options?: ExpireOptions) =>
       withBackend(parts, (backend, operations) =>
         operations.expire(backend, Writes.keysOfTags(tags), keepsStale(options))
