@@ -32,13 +32,13 @@ import * as Clients from "./Clients.js"
 import * as Connection from "./Connection.js"
 import { commands } from "./Keys.js"
 import { LastWrites } from "./LastWrites.js"
+import * as Listening from "./Listening.js"
 import { OpenCalls } from "./OpenCalls.js"
 import * as Recheck from "./Recheck.js"
-import { type RedisOptions, warnings } from "./RedisOptions.js"
+import { defaultPrefix, type RedisOptions, warnings } from "./RedisOptions.js"
 import { locate } from "./ServerCall.js"
 import { serverCommands } from "./ServerCommands.js"
 import * as Topology from "./Topology.js"
-import * as Tracking from "./Tracking.js"
 
 export type { RedisOptions, Renewed } from "./RedisOptions.js"
 
@@ -77,8 +77,6 @@ const resolveOrDie = (options: RedisOptions) =>
     const { connectBy, settings } = yield* fromEither(resolveAll(options))
     return { connect: connectBy(Runtime.runPromise(yield* Effect.runtime())), settings }
   }).pipe(Effect.orDieWith((problem) => illegal(problem)))
-
-const defaultPrefix = "ghostdb:"
 
 /**
  * A client of Redis or Valkey, which connects in the background: while no server answers, commands fail as in an
@@ -122,6 +120,7 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
       isolatesCallers: false,
       registry
     })
+    Listening.register(context, options)
     const env: CallEnvironment = {
       connection,
       lastWrites,
@@ -152,7 +151,8 @@ export const belongsToCluster = (options: RedisOptions): Effect.Effect<boolean> 
 
 /**
  * What the servers say about keys under the prefix that anybody has written, other programs included: a near cache
- * drops them at once. It has its own connection to each server.
+ * drops them at once. It has its own connection to each server. Without a `prefix`, it takes that of the layer
+ * beneath the near cache; options that do not fit the layer's are logged.
  *
  * @example
  * import { Effect, Layer } from "effect"
@@ -171,7 +171,7 @@ export const belongsToCluster = (options: RedisOptions): Effect.Effect<boolean> 
  * @since 0.1.0
  */
 export const invalidations = (options: RedisOptions): Effect.Effect<Invalidations, never, Scope.Scope> =>
-  Effect.flatMap(resolveOrDie(options), ({ connect }) => Tracking.make(connect, options.prefix ?? defaultPrefix))
+  Effect.flatMap(resolveOrDie(options), ({ connect }) => Listening.make(connect, options))
 
 /**
  * {@link make} as a layer, in place of `GhostDBLive`.

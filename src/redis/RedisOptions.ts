@@ -85,6 +85,8 @@ const known: { readonly [Name in keyof RedisOptions]-?: true } = {
   failOpen: true
 }
 
+export const defaultPrefix = "ghostdb:"
+
 export const urlsOf = ({ url }: RedisOptions) => [url ?? []].flat().map(ServerUrl.parse)
 
 /**

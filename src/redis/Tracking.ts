@@ -13,7 +13,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Redis } from "ioredis"
 import type { Fault } from "../model/GhostDBError.js"
-import type { Invalidation, Invalidations } from "../near/Invalidations.js"
+import type { Invalidation } from "../near/Invalidations.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -147,11 +147,11 @@ const silent: Fault = { reason: "Reset", detail: "" }
 
 const deaf = "GhostDB: near caches hold nothing, since Redis does not tell them of writes (CLIENT TRACKING)"
 
-/** Follows the servers until the scope closes. */
+/** Follows the servers until the scope closes. Each run of the stream gets what they tell from then on. */
 export const make = Effect.fnUntraced(function* (
   connect: Connect,
   prefix: string
-): Effect.fn.Return<Invalidations, never, Scope.Scope> {
+): Effect.fn.Return<Stream.Stream<Invalidation>, never, Scope.Scope> {
   const clock = yield* Effect.clock
   const runFork = Runtime.runFork(yield* Effect.runtime())
   const deadlines = yield* Deadlines.make(false)
@@ -237,13 +237,10 @@ export const make = Effect.fnUntraced(function* (
     queues.add(queue)
     return queue
   })
-  return {
-    publish: () => Effect.void,
-    stream: Stream.unwrapScoped(
-      Effect.map(
-        Effect.acquireRelease(subscribed, (queue) => Effect.sync(() => queues.delete(queue))),
-        (queue) => Stream.fromQueue(queue)
-      )
+  return Stream.unwrapScoped(
+    Effect.map(
+      Effect.acquireRelease(subscribed, (queue) => Effect.sync(() => queues.delete(queue))),
+      (queue) => Stream.fromQueue(queue)
     )
-  }
+  )
 })

@@ -1,7 +1,7 @@
 /** What near caches hear of others' writes, on real servers. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Queue, Stream, TestClock } from "effect"
-import type { Invalidations } from "effect-ghostdb"
+import { Effect, Layer, Option, Queue, Schedule, Stream, TestClock } from "effect"
+import { GhostDB, type Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
 import * as Link from "../support/Link.js"
@@ -186,3 +186,48 @@ it.scopedLive.skipIf(!isInstalled)("all masters of a Cluster are heard, also one
     yield* until(names("moved"))
   })
 )
+
+describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
+  /** Runs a near cache on a layer with the prefix "shop:" until it has held a value, and gives its warnings. */
+  const nearOn = Effect.fnUntraced(function* (
+    one: Server,
+    invalidations: NonNullable<Parameters<typeof NearCache.layer>[0]["invalidations"]>,
+    hears: boolean
+  ) {
+    const { layer, lines } = recorder()
+    const client = Redis.layer({ url: `redis://127.0.0.1:${one.port}`, prefix: "shop:", attemptTimeout: "4 seconds" })
+    const near = Layer.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations }), client)
+    const gets = Effect.map(
+      call(one, "info", "commandstats"),
+      (info) => /cmdstat_mget:calls=\d+/.exec(String(info))?.[0]
+    )
+    const read = Effect.map(GhostDB.get("price"), Option.getOrNull)
+    const soon = Schedule.spaced("10 millis")
+    yield* call(one, "set", "shop:price", "10")
+    yield* Effect.gen(function* () {
+      yield* Effect.repeat(Effect.all([gets, read, gets]), { until: ([a, , b]) => a === b, schedule: soon })
+      yield* call(one, "set", "shop:price", "25")
+      if (!hears) return
+      yield* Effect.repeat(read, { until: (price) => price === 25, schedule: soon, times: 2000 })
+      expect(yield* read).toBe(25)
+    }).pipe(Effect.provide(near), Effect.provide(layer))
+    return lines.map(({ text }) => text).filter((text) => text.includes("Redis.invalidations"))
+  })
+
+  it.scopedLive("the layer's prefix is followed, and what may be a mistake is logged", () =>
+    Effect.gen(function* () {
+      const [one, other] = [yield* server, yield* server]
+      const url = `redis://127.0.0.1:${one.port}`
+      expect(yield* nearOn(one, Redis.invalidations({ url }), true)).toEqual([])
+      expect(yield* nearOn(one, yield* Redis.invalidations({ url }), true)).toEqual([])
+      expect(yield* nearOn(one, Redis.invalidations({ url, prefix: "shop:" }), true)).toEqual([])
+      const warns = (words: string) => [expect.stringContaining(words)]
+      expect(yield* nearOn(one, Redis.invalidations({ url, prefix: "other:" }), true)).toEqual(
+        warns("under the layer's")
+      )
+      expect(yield* nearOn(one, Redis.invalidations({ url, prefix: "shop:x" }), false)).toEqual(warns("miss writes"))
+      const elsewhere = Redis.invalidations({ url: `redis://127.0.0.1:${other.port}` })
+      expect(yield* nearOn(one, elsewhere, false)).toEqual(warns("hear of no write"))
+    })
+  )
+})

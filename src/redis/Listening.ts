@@ -1,0 +1,86 @@
+/**
+ * Makes `Redis.invalidations` fit the client that a near cache lies on. A channel that listens under another prefix, or
+ * to another server, hears nothing, and the near cache would serve old values without a word.
+ */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { ClientContext } from "../backend/ClientContext.js"
+import * as Service from "../backend/Service.js"
+import { tag } from "../GhostDB.js"
+import { logWarnings } from "../model/misuse.js"
+import { shown } from "../model/shown.js"
+import type { Invalidations } from "../near/Invalidations.js"
+import type { Connect } from "./Connection.js"
+import { defaultPrefix, type RedisOptions, urlsOf } from "./RedisOptions.js"
+import * as Tracking from "./Tracking.js"
+
+/** Where a client keeps its entries. */
+interface Place {
+  readonly prefix: string
+  /** This is empty if the options name no URL. */
+  readonly addresses: ReadonlyArray<string>
+}
+
+const addressesOf = (options: RedisOptions) => Arr.getRights(urlsOf(options)).map(({ host, port }) => `${host}:${port}`)
+
+const places = new WeakMap<ClientContext, Place>()
+
+/** Notes the options of a new client, for the channels of its near caches. */
+export const register = (client: ClientContext, options: RedisOptions): void => {
+  places.set(client, { prefix: options.prefix ?? defaultPrefix, addresses: addressesOf(options) })
+}
+
+/** The place of the `GhostDB` that the fiber has, if that is a client of Redis. */
+const providedPlace = Effect.map(Effect.serviceOption(tag), (db) =>
+  Option.isSome(db) ? places.get(Service.backendOf(db.value).context) : undefined
+)
+
+/** A prefix that is longer than the client's is followed, because a wrapper may add the rest to each key. */
+const prefixFor = ({ prefix }: RedisOptions, place: Place | undefined): string => {
+  if (place === undefined) return prefix ?? defaultPrefix
+  return prefix?.startsWith(place.prefix) === true ? prefix : place.prefix
+}
+
+const mismatches = (options: RedisOptions, place: Place): ReadonlyArray<string> => {
+  const warnings: Array<string> = []
+  const { prefix = place.prefix } = options
+  if (prefix !== place.prefix) {
+    const outcome =
+      prefix === prefixFor(options, place) ? "near caches may miss writes" : "it listens under the layer's"
+    warnings.push(
+      `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} and the layer ${shown(place.prefix)}, so ${outcome}: leave its prefix out`
+    )
+  }
+  const addresses = addressesOf(options)
+  if (addresses.length > 0 && place.addresses.length > 0 && !addresses.some((one) => place.addresses.includes(one))) {
+    warnings.push(
+      `GhostDB: Redis.invalidations listens to ${addresses.join(", ")} and the layer uses ${place.addresses.join(", ")}: unless these have the same entries, near caches hear of no write`
+    )
+  }
+  return warnings
+}
+
+/** A channel that follows the prefix of each near cache's client. Near caches with one prefix share their connections. */
+export const make = Effect.fnUntraced(function* (
+  connect: Connect,
+  options: RedisOptions
+): Effect.fn.Return<Invalidations, never, Scope.Scope> {
+  const scope = yield* Effect.scope
+  const streams = new Map<string, Invalidations["stream"]>()
+  const streamFor = Effect.fnUntraced(function* (place: Place | undefined) {
+    const prefix = prefixFor(options, place)
+    const stream = streams.get(prefix) ?? (yield* Scope.extend(Tracking.make(connect, prefix), scope))
+    streams.set(prefix, stream)
+    return stream
+  })
+  // The client is known for sure only when a near cache subscribes, but this guess lets the connections begin now.
+  yield* streamFor(yield* providedPlace)
+  const subscribed = providedPlace.pipe(
+    Effect.tap((place) => logWarnings(place === undefined ? [] : mismatches(options, place))),
+    Effect.flatMap(streamFor)
+  )
+  return { publish: () => Effect.void, stream: Stream.unwrap(subscribed) }
+})
