@@ -36,7 +36,7 @@ import * as Losses from "../model/Losses.js"
 import { illegal, shown } from "../model/shown.js"
 import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Refills } from "./Refills.js"
+import { Refills } from "./Refills.js"
 
 /**
  * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client
@@ -86,13 +86,15 @@ const storable = (key: string, value: unknown): Json => {
 }
 
 /**
- * A namespace of the client, in its own part of the key space. With `refills`, a value that a fiber sets after it found
+ * A namespace of the client, in its own part of the key space. With `isRefilled`, a value that a fiber sets after it found
  * none counts as loaded, and does not replace what another process has written since.
  */
-export const make = (db: GhostDBService, space: ReservedKeys.Space, refills?: Refills): Namespace => {
+export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled = false } = {}): Namespace => {
   const { context, failsOpen } = Service.backendOf(db)
   // The namespace fails open by itself, because it has to tell an outage from a miss or from a value that is too large.
   const backend: Backend = FailOpen.strict(Service.backendOf(db))
+  // A fiber that has ended can run nothing, so its fences are given back by a fiber of their own.
+  const refills = isRefilled ? new Refills((unused) => Effect.runFork(Fill.release(backend, unused))) : undefined
   const orElse = <A, B, E>(
     answer: B,
     self: Effect.Effect<A, E | NoMoreServers>

@@ -12,7 +12,6 @@ import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { StoreResult } from "../model/GhostDBService.js"
 import { illegal } from "../model/shown.js"
 import * as Namespace from "./Namespace.js"
-import { Refills } from "./Refills.js"
 
 /**
  * The options of a `Persistence` on GhostDB.
@@ -53,7 +52,7 @@ export const make = ({
       [Persistence.BackingPersistenceTypeId]: Persistence.BackingPersistenceTypeId,
       make: (storeId) =>
         Effect.sync(() => {
-          const namespace = Namespace.make(db, ReservedKeys.space("Persistence", prefix, storeId), new Refills())
+          const namespace = Namespace.make(db, ReservedKeys.space("Persistence", prefix, storeId), { isRefilled: true })
           return {
             get: (key) => Effect.mapError(namespace.get(key), backingError("get")),
             getMany: (keys) => Effect.mapError(namespace.getMany(keys), backingError("getMany")),

@@ -16,24 +16,39 @@ export interface Refill extends Target {
 /** A load may take this many milliseconds. After that, a value counts as an ordinary write of the program's. */
 const loadTimeout = 60_000
 
-export class Refills {
-  private readonly open = new WeakMap<Fiber.RuntimeFiber<unknown, unknown>, Map<string, Refill>>()
+type Owner = Fiber.RuntimeFiber<unknown, unknown>
 
-  begin(fiber: Fiber.RuntimeFiber<unknown, unknown>, key: string, refill: Refill): void {
-    const own = this.open.get(fiber) ?? new Map<string, Refill>()
-    this.open.set(fiber, own.set(key, refill))
+export class Refills {
+  private readonly open = new WeakMap<Owner, Map<string, Refill>>()
+
+  /** `release` gives back the fences of refills that no `set` will use. */
+  constructor(private readonly release: (unused: ReadonlyArray<Refill>) => void) {}
+
+  begin(fiber: Owner, key: string, refill: Refill): void {
+    let own = this.open.get(fiber)
+    if (own === undefined) {
+      own = new Map()
+      this.open.set(fiber, own)
+      fiber.addObserver(() => this.endAll(fiber))
+    }
+    const earlier = own.get(key)
+    own.set(key, refill)
+    if (earlier !== undefined) this.release([earlier])
   }
 
   /** What the fiber has found, if it loads the key. The key counts as written after that. */
-  end(fiber: Fiber.RuntimeFiber<unknown, unknown>, key: string, now: number): Refill | undefined {
+  end(fiber: Owner, key: string, now: number): Refill | undefined {
     const own = this.open.get(fiber)
     const refill = own?.get(key)
     own?.delete(key)
     return refill !== undefined && now < refill.foundAt + loadTimeout ? refill : undefined
   }
 
-  /** The fiber has cleared the namespace. */
-  endAll(fiber: Fiber.RuntimeFiber<unknown, unknown>): void {
-    this.open.delete(fiber)
+  /** The fiber has cleared the namespace, or has ended. */
+  endAll(fiber: Owner): void {
+    const own = this.open.get(fiber)
+    if (own === undefined || own.size === 0) return
+    this.release([...own.values()])
+    own.clear()
   }
 }

@@ -35,6 +35,11 @@ export interface Commands {
   readonly fences: (keys: ReadonlyArray<Located>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
   /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
   readonly holds: (fenced: ReadonlyArray<Fenced>) => Effect.Effect<ReadonlyArray<boolean>>
+  /**
+   * Gives back fences that no `put` has used, each once, for servers that keep something for a fence. It does not wait
+   * for them, and other loads of the keys keep their fences.
+   */
+  readonly release: (unused: ReadonlyArray<Fenced>) => Effect.Effect<void>
 }
 
 /** A key with the fence that was taken for it. */

@@ -64,9 +64,19 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
             : fencesAt(origin, isExact),
         { concurrency }
       ),
-    holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency })
+    holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency }),
+    release: (unused) =>
+      Effect.forEach(
+        unused.flatMap((one) => placesOf(one, spreads)),
+        ({ backend, fence, key }) => (fence === undefined ? Effect.void : backend.release([{ key, fence }])),
+        { discard: true }
+      )
   })
 }
+
+/** A fence that a gateway's client gives back has lost its places. It is tried under its own key. */
+const placesOf = ({ fence, key }: { readonly key: string; readonly fence: Fences }, spreads: Backend | undefined) =>
+  fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
 
 /** A service may be an instance of a class, whose members a spread would lose. */
 const adminOf = (service: GhostDBService): Backend["admin"] => ({

@@ -109,7 +109,7 @@ const start = Effect.fnUntraced(function* (
     isTraced
   }
   const connect: Backend["connect"] = (limits) => transport.connect({ ...settings, ...limits })
-  return Service.ofClient({ ...commands(env), context, admin: admin(env), connect }, settings)
+  return Service.ofClient({ ...commands(env, context.forkWrite), context, admin: admin(env), connect }, settings)
 })
 
 /** For untyped code: the compiler accepts nothing else. */

@@ -1,6 +1,7 @@
 /** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Many` run it. */
 import * as Effect from "effect/Effect"
-import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
+import * as Fiber from "effect/Fiber"
+import type { Commands, Entry, Fenced, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
@@ -10,14 +11,15 @@ import * as Fence from "../model/Fence.js"
 import { stringify } from "../model/JsonCodec.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Dialects from "../protocol/Dialects.js"
-import { fencesOf, type OwnRequest } from "../protocol/Handover.js"
+import { fencesOf, type OwnRequest, unusedFences } from "../protocol/Handover.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
+import type { ForkWrite } from "../runtime/BackgroundWrites.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import { type Environment, now } from "./Command.js"
 import { routeKey, runKeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
 
-export const commands = (env: Environment): Commands => {
+export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
   const recorders = {
     get: Telemetry.recorder("get", env.registry),
     put: Telemetry.recorder("put", env.registry),
@@ -79,7 +81,8 @@ export const commands = (env: Environment): Commands => {
         keys,
         toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
       }),
-    fences: fences(env),
+    fences: fences(env, forkWrite),
+    release: release(env, forkWrite),
     holds: (fenced) =>
       Effect.map(
         run<Read>(onLeader, {
@@ -99,7 +102,7 @@ export const commands = (env: Environment): Commands => {
 }
 
 /** Asks each node once for the fences of its keys. */
-const fences = (env: Environment): Commands["fences"] => {
+const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env
   const ask = <A>(node: string, own: OwnRequest<A>) => request(env, node, own, now(env) + settings.attemptTimeout)
   const textsOn = Effect.fnUntraced(function* (
@@ -141,6 +144,39 @@ const fences = (env: Environment): Commands["fences"] => {
           ),
         { concurrency: "unbounded", discard: true }
       )
-      return Effect.map(asked, () => keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken)))
+      const releaseAll = Effect.suspend(() =>
+        release(env, forkWrite)([...found].flatMap(([key, fence]) => (fence === undefined ? [] : { key, fence })))
+      )
+      const hasGateway = [...groups.keys()].some(({ fencesByKey }) => fencesByKey === true)
+      return Effect.map(hasGateway ? outlivingCaller(asked, releaseAll, forkWrite) : asked, () =>
+        keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken))
+      )
     })
 }
+
+/** Runs a request to its end even if the caller is interrupted, and then runs `undo` in the background. */
+const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>, forkWrite: ForkWrite) =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.flatMap(Effect.forkDaemon(Effect.interruptible(request)), (fiber) =>
+      Effect.onInterrupt(restore(Fiber.join(fiber)), () => forkWrite(Effect.zipRight(Fiber.await(fiber), undo)))
+    )
+  )
+
+/** Nodes keep nothing for a fence, but a gateway's server does. Fences of gateways are given back in the background. */
+const release =
+  (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
+  (unused) =>
+    Effect.suspend(() => {
+      const groups = new Map<string, Array<Fenced>>()
+      for (const one of unused) {
+        const to = Routing.route(env.cluster.state.current, one.key, false)
+        if (typeof to === "string" || to.fencesByKey !== true) continue
+        if (groups.get(to.node)?.push(one) === undefined) groups.set(to.node, [one])
+      }
+      const deadline = now(env) + env.settings.attemptTimeout
+      return Effect.forEach(
+        groups,
+        ([node, own]) => forkWrite(Effect.ignore(request(env, node, unusedFences(own), deadline))),
+        { discard: true }
+      )
+    }).pipe(Effect.uninterruptible)

@@ -3,6 +3,7 @@
  * reached names them; `server/node/Absences.ts` says what a node does with that.
  */
 
+import type { Fence } from "../model/Fence.js"
 import type { Fault } from "../model/GhostDBError.js"
 import { isRecord, parse, wrapped } from "../model/JsonCodec.js"
 import type { JsonText, Reply } from "../model/Wire.js"
@@ -160,3 +161,8 @@ export const report = (sources: ReadonlyArray<Source>): OwnRequest<void> => orde
 /** Asks a gateway for the fences of keys, in their order. */
 export const fencesOf = (keys: ReadonlyArray<string>, isExact: boolean): OwnRequest<ReadonlyArray<unknown>> =>
   own({ Keys: keys, IsExact: isExact }, ({ Fences }) => (Array.isArray(Fences) ? ok(Fences) : noAnswer()))
+
+/** Gives a gateway back the fences that no `put` has used. */
+export const unusedFences = (
+  unused: ReadonlyArray<{ readonly key: string; readonly fence: Fence }>
+): OwnRequest<void> => order({ Unused: unused.map(({ fence, key }) => [key, fence.text]) })

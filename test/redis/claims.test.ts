@@ -1,6 +1,6 @@
 /** What a load leaves on Redis under its key, so that the loaded value replaces no newer one. */
 import { describe, expect, it, layer } from "@effect/vitest"
-import { Effect, Either, Layer, Logger, Option, Redacted, Schema } from "effect"
+import { Effect, Either, Layer, Logger, Option, Redacted, Schema, TestClock } from "effect"
 import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
@@ -153,6 +153,38 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         expect(yield* value).toBe(1)
       }).pipe(Effect.provide(logger))
       expect(lines.filter((line) => String(line).includes("+evalsha"))).toHaveLength(1)
+    })
+  )
+
+  it.scopedLive("the server's metrics count the gets of programs, and not the reads of claims", () =>
+    Effect.gen(function* () {
+      const { client, port } = yield* Effect.flatMap(freePort, start)
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
+      const counts = Effect.map(GhostDB.getWatchdogMetrics, ({ metrics }) => {
+        const { CacheMiss, GetRequests } = metrics[0]!.data[0]!
+        return { gets: GetRequests, misses: CacheMiss }
+      })
+      yield* Effect.gen(function* () {
+        for (const key of ["a", "b", "c"]) yield* store.getOrElse(key, Effect.succeed(1))
+        yield* Effect.flip(store.getOrElse("d", Effect.fail("no")))
+        expect(yield* counts).toEqual({ gets: 4, misses: 4 })
+        yield* store.getOrElse("a", Effect.succeed(2))
+        yield* store.refresh("b", Effect.succeed(2))
+        yield* GhostDB.add("c", 2)
+        yield* Effect.promise(() => Promise.all([client.get("ghostdb:a"), client.get("another program's")]))
+        expect(yield* counts).toEqual({ gets: 7, misses: 5 })
+      }).pipe(Effect.provide(Redis.layer({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 minute" })))
+    })
+  )
+
+  it.scoped("a load that outlasts its claim is stored, but not over a newer entry", () =>
+    Effect.gen(function* () {
+      const { client, db, prefix } = yield* both
+      const fences = yield* claim(db)
+      yield* TestClock.adjust("2 minutes")
+      yield* Effect.promise(() => client.del(`${prefix}${first}`))
+      yield* db.put(second, "new", 60)
+      expect(yield* fill(db, fences)).toEqual(["STORED", "REFUSED"])
     })
   )
 

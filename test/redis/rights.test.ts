@@ -1,10 +1,13 @@
 /** Servers and users that lack commands. */
+import { readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Redacted, Stream } from "effect"
+import { Effect, Option, Redacted, Schema, Stream } from "effect"
+import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
+import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
-import { freePort, masters, start } from "./servers.js"
+import { freePort, masters, type Server, start } from "./servers.js"
 
 const user = (...rights: ReadonlyArray<string>) => ["--user", "app", "on", ">secret", "~*", ...rights]
 const login = { username: "app", password: Redacted.make("secret") }
@@ -42,5 +45,71 @@ describe.skipIf(!isInstalled)("without some commands", () => {
 
   it.scopedLive("a Cluster serves a user without the commands that it calls dangerous", () =>
     Effect.flatMap(masters([16383], ...user("+@all", "-@dangerous")), ({ options }) => works({ ...options, ...login }))
+  )
+})
+
+/** The rights in these rows of the guide's table. */
+const documented = (...rows: ReadonlyArray<string>) => {
+  const lines = readFileSync(new URL("../../examples/guide/redis.md", import.meta.url), "utf8").split("\n")
+  return rows.flatMap((row) => {
+    const line = lines.find((line) => line.startsWith(`| ${row} `)) ?? ""
+    return line.replaceAll("\\|", "|").match(/\+[a-z|]+/g) ?? expect.fail(`the guide has no rights for ${row}`)
+  })
+}
+
+const store = GhostDB.forSchema(Schema.String, { prefix: "{slot}:", expiry: "exact", ttl: 60, tags: ["tag"] })
+
+/** Loads, fails to load, and writes in all ways that send other commands. */
+const usesKeys = Effect.gen(function* () {
+  yield* Effect.flip(store.getOrElse("failed", Effect.fail("no")))
+  expect(yield* store.getOrElse("raced", Effect.as(store.put("raced", "new"), "old"))).toBe("old")
+  expect(yield* store.get("raced")).toEqual(Option.some("new"))
+  yield* store.refresh("raced", Effect.succeed("newer"))
+  expect(yield* store.get("raced")).toEqual(Option.some("newer"))
+  yield* GhostDB.expireTags(["tag"], { keepStale: true })
+  expect([yield* GhostDB.add("{slot}a", 1), yield* GhostDB.add("{slot}a", 2)]).toEqual(["STORED", "NOT_STORED"])
+  expect(yield* GhostDB.delete("{slot}a")).toBe("REMOVED")
+})
+
+/** Uses everything, and expects that the servers have refused nothing but what the client can do without. */
+const needsNoMore = Effect.fnUntraced(function* (options: Redis.RedisOptions, servers: ReadonlyArray<Server>) {
+  const { layer, lines } = recorder()
+  const patient = { ...options, ...login, attemptTimeout: "30 seconds", deadline: "30 seconds" } as const
+  yield* Effect.gen(function* () {
+    const db = yield* Redis.make(patient)
+    yield* Effect.provideService(usesKeys, GhostDB, db)
+    const { stream } = yield* Redis.invalidations(patient)
+    yield* Stream.runHead(Stream.filter(stream, (told) => told._tag === "All" && told.silent !== true))
+    expect(yield* Effect.forEach(yield* db.ping, db.nodeSize)).toHaveLength(servers.length)
+    expect((yield* db.getWatchdogMetrics).metrics).toHaveLength(servers.length)
+    expect(yield* db.flush).toBe("FLUSHED")
+  }).pipe(Effect.provide(layer))
+  const logs = yield* Effect.promise(() => Promise.all(servers.map(({ client }) => client.call("acl", "log", "100"))))
+  const refused = (logs.flat() as Array<Array<string>>).map((entry) => entry[entry.indexOf("object") + 1])
+  expect(refused.filter((command) => command !== "subscribe" && command !== "client|setname")).toEqual([])
+  expect(lines).toEqual([])
+})
+
+describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () => {
+  it.scopedLive("in another database", () =>
+    Effect.gen(function* () {
+      const rights = documented("the cache", "a database other than 0", "`Redis.invalidations`")
+      const one = yield* start(yield* freePort, ...user(...rights))
+      yield* needsNoMore({ url: `redis://127.0.0.1:${one.port}/2` }, [one])
+    })
+  )
+
+  it.scopedLive("on a Cluster, while the slot of the keys is moving", () =>
+    Effect.gen(function* () {
+      const rights = documented("the cache", "a Cluster", "`Redis.invalidations`")
+      const { options, servers } = yield* masters([16382, 16383], ...user(...rights))
+      const [source, target] = servers.map(({ client }) => client)
+      yield* Effect.promise(async () => {
+        const slot = await source!.cluster("KEYSLOT", "slot")
+        await target!.cluster("SETSLOT", slot, "IMPORTING", await source!.cluster("MYID"))
+        await source!.cluster("SETSLOT", slot, "MIGRATING", await target!.cluster("MYID"))
+      })
+      yield* needsNoMore(options, servers)
+    })
   )
 })

@@ -3,7 +3,7 @@
  * the meantime. Loads, `refresh`, `keepStale`, cached resolvers and `Persistence` all store through it.
  *
  * Two things catch a write. The flight of a key hears of this process's writes, on any server. The fence lets the
- * server refuse the value after a write by anybody.
+ * server refuse the value after a write by anybody. However a fill ends, it gives back the fences that it has not used.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -29,10 +29,9 @@ export const run = <A, E, R>(
   compute: (fill: Fill) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   watching(backend, targets, (watched) =>
-    Effect.flatMap(withFences(backend, watched, isExact), (fenced) => {
-      const fill = new Fill(backend, kind, fenced)
-      return Effect.tap(compute(fill), () => fill.checkUnstored())
-    })
+    Effect.flatMap(withFences(backend, watched, isExact), (fenced) =>
+      new Fill(backend, kind, fenced).use((fill) => Effect.tap(compute(fill), () => fill.checkUnstored()))
+    )
   )
 
 /** The first half of {@link run}, for a program that computes its values outside this package. */
@@ -55,7 +54,13 @@ export const resume = <A, E, R>(
   targets: ReadonlyArray<Target>,
   kind: FillKind,
   compute: (fill: Fill) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => watching(backend, targets, (watched) => compute(new Fill(backend, kind, watched)))
+): Effect.Effect<A, E, R> => watching(backend, targets, (watched) => new Fill(backend, kind, watched).use(compute))
+
+/** Gives back the fences of keys that get no value. */
+export const release = (backend: Backend, targets: Iterable<Target>): Effect.Effect<void> => {
+  const unused = [...targets].flatMap(({ fence, key }) => (fence === undefined ? [] : [{ key, fence }]))
+  return unused.length === 0 ? Effect.void : backend.release(unused)
+}
 
 interface Watched extends Target {
   readonly flight: SingleFlight.Flight
@@ -79,9 +84,9 @@ const watching = <A, E, R>(
 /** The keys of a fill, with their fences. It is valid until `compute` has ended. */
 export class Fill {
   readonly #targets: ReadonlyMap<string, Watched>
+  /** The keys whose fences this fill has to give back, since no server has answered a write with them. */
+  readonly #unused: Map<string, Target>
   readonly #flights: SingleFlight.SingleFlight
-  /** The server has accepted the fences of these keys. */
-  readonly #stored = new Set<string>()
 
   constructor(
     private readonly backend: Backend,
@@ -89,7 +94,16 @@ export class Fill {
     targets: ReadonlyArray<Watched>
   ) {
     this.#targets = new Map(targets.map((target) => [target.key, target]))
+    this.#unused = new Map(this.#targets)
     this.#flights = SingleFlight.of(backend.context)
+  }
+
+  /** Runs `compute`, and ends the fill. */
+  use<A, E, R>(compute: (fill: Fill) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return Effect.ensuring(
+      Effect.suspend(() => compute(this)),
+      Effect.suspend(() => release(this.backend, this.#unused.values()))
+    )
   }
 
   /** Stores entries in one operation, and answers by key. An entry whose key was written meanwhile is `REFUSED`. */
@@ -101,7 +115,8 @@ export class Fill {
         const answers = new Map<string, KeyResult<Written>>(entries.map(({ key }) => [key, Either.right("REFUSED")]))
         for (const [{ key }, result] of Batch.zip(wanted, results)) {
           answers.set(key, result)
-          if (Either.isRight(result) && result.right === "STORED") this.#stored.add(key)
+          if (Either.isRight(result) && (result.right === "STORED" || result.right === "REFUSED"))
+            this.#unused.delete(key)
           // After an error, no server has said whether the key was written.
           if (Either.isLeft(result) || result.right === "REFUSED") this.refuse(key)
         }
@@ -124,7 +139,7 @@ export class Fill {
    */
   checkUnstored(): Effect.Effect<void> {
     const unchecked = [...this.#targets.values()].flatMap(({ fence, flight, key }) =>
-      fence !== undefined && flight.hasLateCallers && !this.#stored.has(key) && this.isWanted(key) ? { key, fence } : []
+      fence !== undefined && flight.hasLateCallers && this.#unused.has(key) && this.isWanted(key) ? { key, fence } : []
     )
     if (unchecked.length === 0) return Effect.void
     return Effect.map(this.backend.holds(unchecked), (answers) => {
@@ -150,10 +165,13 @@ export class Fill {
       const wanted = [...this.#targets.values()].filter(({ key }) => this.isWanted(key))
       // The present flights end with their caller, and a write must not slip in before new ones watch the keys.
       const watched = wanted.map((target) => ({ ...target, flight: this.#flights.watch(target.key) }))
-      for (const { key } of wanted) this.refuse(key)
+      for (const { key } of wanted) {
+        this.refuse(key)
+        this.#unused.delete(key)
+      }
       const end = () => watched.forEach(({ flight }) => this.#flights.end(flight))
       return Effect.asVoid(
-        ClientContext.fork(this.backend.context, rest(new Fill(this.backend, this.kind, watched)), end)
+        ClientContext.fork(this.backend.context, new Fill(this.backend, this.kind, watched).use(rest), end)
       )
     }).pipe(Effect.uninterruptible)
   }

@@ -9,12 +9,11 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Persistence from "effect/persistence/Persistence"
-import * as Namespace from "./Namespace.js"
-import { Refills } from "./Refills.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { StoreResult } from "../model/GhostDBService.js"
+import * as Namespace from "./Namespace.js"
 
 /** The options of a `Persistence` on GhostDB. */
 export interface PersistenceOptions {
@@ -37,7 +36,7 @@ export const make = ({
     Persistence.BackingPersistence.of({
       make: (storeId) =>
         Effect.sync((): Persistence.BackingPersistenceStore => {
-          const namespace = Namespace.make(db, ReservedKeys.space("Persistence", prefix, storeId), new Refills())
+          const namespace = Namespace.make(db, ReservedKeys.space("Persistence", prefix, storeId), { isRefilled: true })
           return {
             get: (key) => Effect.mapBoth(namespace.get(key), { onFailure: failed("get"), onSuccess: objectOf }),
             getMany: (keys) =>

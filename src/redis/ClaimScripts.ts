@@ -1,0 +1,108 @@
+/**
+ * The scripts behind claims, and the form that a claim has on the server. Earlier releases run their own scripts on the
+ * same keys, so what `look` finds must stay the same for both.
+ *
+ * - On a key without an entry, a claim is a list that has its id once for each load that holds it. `MGET`, by which
+ *   this package reads, takes a list for a miss; `SET` and `UNLINK` end it, and so does the `LREM` of its last holder.
+ * - On an entry, a claim is random white space after the JSON, which readers ignore. Any write replaces it, even one
+ *   of the same value. It stays until then, for all later loads.
+ */
+import { createHash } from "node:crypto"
+import type { OnReply, ServerConnection } from "./Connection.js"
+
+/** What the id of a claim begins with. */
+export const mark = "ghostdb-claim:"
+
+/**
+ * A claim with more holders starts counting anew. Otherwise holders that never release it, such as killed processes,
+ * could let the list of a key that is asked for all the time grow without end.
+ */
+const maxHolders = 256
+
+/** A script on one key, which a server knows by its hash once it has run. */
+class Script {
+  readonly hash: string
+
+  constructor(private readonly text: string) {
+    this.hash = createHash("sha1").update(text).digest("hex")
+  }
+
+  run(connection: ServerConnection, key: string, args: ReadonlyArray<string | Buffer>, onReply: OnReply): void {
+    connection.send("evalsha", [this.hash, "1", key, ...args], (fault, reply) => {
+      if (fault?.detail.startsWith("NOSCRIPT") === true) {
+        connection.send("eval", [this.text, "1", key, ...args], onReply)
+      } else onReply(fault, reply)
+    })
+  }
+}
+
+/**
+ * Sets `found` to what lies under the key, in a few characters: the id of a claim, or the hash of an entry; nil for what
+ * is none of this package's. {@link readsOfScripts} relies on exactly these reads.
+ */
+const look = `
+local key = KEYS[1]
+local kind = redis.call('TYPE', key).ok
+local found, text, left
+if kind == 'string' then
+  text = redis.call('GET', key)
+  left = redis.call('PTTL', key)
+  found = redis.sha1hex(text)
+elseif kind == 'list' then
+  found = redis.call('LINDEX', key, 0)
+  if string.sub(found, 1, ${mark.length}) ~= '${mark}' then found = nil end
+end
+`
+
+/**
+ * What the scripts have added to a server's counts of reads and of misses, from its number of calls of each command.
+ * Each `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
+ */
+export const readsOfScripts = (calls: (command: string) => number) => {
+  const [looks, lists, lifetimes] = [calls("type"), calls("lindex"), calls("pttl")]
+  // Other programs may send `GET` too, and those are real reads.
+  const entries = Math.min(calls("get"), lifetimes, looks)
+  return { reads: looks + lists + lifetimes + entries, misses: Math.max(looks - lists - entries, 0) }
+}
+
+/**
+ * Takes a new id, a lifetime in milliseconds, and a third argument if the entry says itself when it ends. Such an entry
+ * is kept for that lifetime, because its end must not look like a write. Replies with `found`.
+ */
+export const claim = new Script(`${look}
+if kind == 'string' then
+  if not string.find(string.sub(text, -40), '^[ \\t]+$') then
+    text = text .. string.gsub(redis.sha1hex(ARGV[1]), '.', function(digit) return digit < '8' and ' ' or '\\t' end)
+    redis.call('SET', key, text, 'KEEPTTL')
+    found = redis.sha1hex(text)
+  end
+  if ARGV[3] and left >= 0 and left < tonumber(ARGV[2]) then redis.call('PEXPIRE', key, ARGV[2]) end
+elseif found or kind == 'none' then
+  found = found or ARGV[1]
+  if redis.call('RPUSH', key, found) > ${maxHolders} then
+    redis.call('UNLINK', key)
+    redis.call('RPUSH', key, found)
+  end
+  local expiry = redis.pcall('PEXPIRE', key, ARGV[2])
+  if type(expiry) == 'table' then
+    redis.call('UNLINK', key)
+    return expiry
+  end
+end
+return found`)
+
+const store = `
+if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('SET', key, ARGV[2]) end
+return 1`
+
+/** Takes what `claim` found, a text, and its seconds if it has any. Stores the text if that is still there. */
+export const fill = new Script(`${look}
+if found ~= ARGV[1] then return 0 end${store}`)
+
+/** Takes what `claim` found, and replies with 1 if that is still there. */
+export const check = new Script(`${look}
+return found == ARGV[1] and 1 or 0`)
+
+/** Like {@link fill}, but also stores the text if the key has no entry. */
+export const fillOrAdd = new Script(`${look}
+if found ~= ARGV[1] and kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end${store}`)
