@@ -38,7 +38,7 @@ class Script {
 
 /**
  * Sets `found` to what lies under the key, in a few characters: the id of a claim, or the hash of an entry; nil for what
- * is none of this package's. {@link readsOfScripts} relies on exactly these reads.
+ * is none of this package's. {@link withoutOwnReads} relies on exactly these reads.
  */
 const look = `
 local key = KEYS[1]
@@ -55,14 +55,18 @@ end
 `
 
 /**
- * What the scripts have added to a server's counts of reads and of misses, from its number of calls of each command.
- * Each `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
+ * The gets and misses that programs have had, from a server's counts of all reads and of the calls of each command. Each
+ * `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
  */
-export const readsOfScripts = (calls: (command: string) => number) => {
+export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [looks, lists, lifetimes] = [calls("type"), calls("lindex"), calls("pttl")]
   // Other programs may send `GET` too, and those are real reads.
   const entries = Math.min(calls("get"), lifetimes, looks)
-  return { reads: looks + lists + lifetimes + entries, misses: Math.max(looks - lists - entries, 0) }
+  const gets = Math.max(hits + misses - looks - lists - lifetimes - entries, 0)
+  const otherMisses = misses - Math.max(looks - lists - entries, 0)
+  // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
+  const share = gets === 0 ? 0 : gets / (gets + lifetimes - entries)
+  return { gets, misses: Math.min(Math.max(Math.round(otherMisses * share), 0), gets) }
 }
 
 /**

@@ -8,7 +8,7 @@ import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.j
 import * as CommandSpan from "../telemetry/CommandSpan.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import { type CallEnvironment, now } from "./Call.js"
-import { readsOfScripts } from "./ClaimScripts.js"
+import { withoutOwnReads } from "./ClaimScripts.js"
 import { isForbidden } from "./Faults.js"
 import * as Flush from "./Flush.js"
 import { serverOf } from "./Keys.js"
@@ -97,11 +97,11 @@ export const serverCommands = (
     Sys: field("used_memory_rss")
   })),
   getWatchdogMetrics: metrics(env, "getWatchdogMetrics", WatchdogMetrics, (field) => {
-    const ofClaims = readsOfScripts((command) => field(`cmdstat_${command}`))
-    const misses = Math.max(field("keyspace_misses") - ofClaims.misses, 0)
+    const calls = (command: string) => field(`cmdstat_${command}`)
+    const { gets, misses } = withoutOwnReads(field("keyspace_hits"), field("keyspace_misses"), calls)
     return {
       TotalRequests: field("total_commands_processed"),
-      GetRequests: Math.max(field("keyspace_hits") + field("keyspace_misses") - ofClaims.reads, misses),
+      GetRequests: gets,
       PutRequests: field("cmdstat_set"),
       DeleteRequests: field("cmdstat_unlink"),
       CacheMiss: misses

@@ -1,7 +1,7 @@
 /** What a load leaves on Redis under its key, so that the loaded value replaces no newer one. */
 import { describe, expect, it, layer } from "@effect/vitest"
 import { Effect, Either, Layer, Logger, Option, Redacted, Schema, TestClock } from "effect"
-import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
+import { Gateway, GhostDB, type GhostDBService, NearCache, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
 import { backendOf } from "../../src/backend/Service.js"
@@ -173,6 +173,10 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         yield* GhostDB.add("c", 2)
         yield* Effect.promise(() => Promise.all([client.get("ghostdb:a"), client.get("another program's")]))
         expect(yield* counts).toEqual({ gets: 7, misses: 5 })
+        yield* Effect.promise(() => client.config("RESETSTAT"))
+        const loads = Effect.forEach(["a", "e", "f"], (key) => store.getOrElse(key, Effect.succeed(1)))
+        yield* Effect.provide(loads, NearCache.layer({ capacity: 10, ttl: 60 }))
+        expect(yield* counts).toEqual({ gets: 3, misses: 2 })
       }).pipe(Effect.provide(Redis.layer({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 minute" })))
     })
   )
