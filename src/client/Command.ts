@@ -114,7 +114,7 @@ export const prepare = (
 
 /**
  * What a node must carry out before a request: nothing if it replaces entries by itself, or if the program never
- * overwrites any. The stamps of tags and generations are overwritten in any case.
+ * overwrites any. The versions of tags and generations are overwritten in any case.
  */
 export const earlierOn = (
   { settings }: Environment,

@@ -273,7 +273,7 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
   readonly expiry?: X | undefined
   /**
    * Whether the store can be cleared: `clear` invalidates all its entries, for all processes. Each lookup then also
-   * reads the store's stamp. Needs exact expiry and a prefix. Default `false`.
+   * reads the store's tag version. Needs exact expiry and a prefix. Default `false`.
    */
   readonly clearable?: boolean | undefined
   /**

@@ -232,7 +232,7 @@ export interface StoreOf<
    */
   readonly bound: Effect.Effect<StoreOf<never, A, E, R, X, G, W, K, KE>, never, Self>
   /**
-   * Invalidates all entries of the store, for all processes, with one stamp. A defect unless the store is `clearable`.
+   * Invalidates all entries of the store, for all processes, by one write. A defect unless the store is `clearable`.
    * See `GhostDB.expireTags` for its precision.
    */
   readonly clear: Effect.Effect<void, NoMoreServers | KE, Self>
