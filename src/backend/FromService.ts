@@ -7,6 +7,7 @@
  * stored in any other way, the adapter warns once.
  */
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import { Hit, Miss, type Written } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
@@ -107,8 +108,9 @@ const read = Effect.fnUntraced(function* (
   let answer: Read | undefined
   const get: Interception.Interceptor["get"] = (backend, key) => {
     places.push({ backend, key })
-    return Effect.tap(backend.get(key, options), (read) => {
+    return Effect.map(backend.get(key, options), (read) => {
       answer = read
+      return read
     })
   }
   const found = yield* call({ get }, () => service.get(key))
@@ -163,8 +165,10 @@ const store = Effect.fnUntraced(function* (
     isFenced ||= place !== undefined
     const isSameEntry = place !== undefined || entry.key === key
     const own = isSameEntry ? options : { ...options, fill: undefined }
-    return Effect.tap(backend[command]([{ ...entry, fence: place?.fence }], own), ([result]) => {
-      if (isSameEntry && result?._tag === "Right") answers.push(result.right)
+    return Effect.map(backend[command]([{ ...entry, fence: place?.fence }], own), (results) => {
+      const [result] = results
+      if (isSameEntry && result !== undefined && Either.isRight(result)) answers.push(result.right)
+      return results
     })
   }
   // The caller has checked that the value is JSON.
