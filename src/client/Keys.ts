@@ -1,5 +1,6 @@
 /** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Many` run it. */
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
 import type { Commands, Entry, Fenced, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
@@ -93,7 +94,7 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
         }),
         (results) =>
           results.map((result, index) => {
-            const text = result._tag === "Right" && result.right._tag === "Miss" ? result.right.fence?.text : undefined
+            const text = Either.isRight(result) && result.right._tag === "Miss" ? result.right.fence?.text : undefined
             // An older node ignores the question. It hands out the same fence again if nothing at all was written.
             return text === Fence.stillHolds || text === fenced[index]?.fence.text
           })

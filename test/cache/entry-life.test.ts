@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect, FastCheck, Layer, Logger, LogLevel, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
+import { settle, valueOrError } from "../support/cache.js"
 
 // Time passes in whole seconds, so no read falls on the very end of a state.
 const [ttl, staleFor] = [10_250, 5500]
@@ -73,7 +73,7 @@ const live = (life: ReadonlyArray<Step>) =>
       else {
         const load: Effect.Effect<number, undefined> =
           step.do === "load" ? Effect.succeed(value) : Effect.fail(undefined)
-        const got = yield* Effect.merge(store.getOrElse("a", load))
+        const got = yield* valueOrError(store.getOrElse("a", load))
         expect(got, where).toBe(served ?? (step.do === "load" ? value : undefined))
         if (fresh === undefined && served !== undefined) yield* settle
         if (fresh === undefined && step.do === "load") entry = { value, staleAt: now + ttl }

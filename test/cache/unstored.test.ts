@@ -6,7 +6,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../redis/observed.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
-import { settle } from "../support/cache.js"
+import { settle, valueOrError } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 
 const small = { maxRequestBytes: 2000 }
@@ -61,7 +61,7 @@ for (const [name, clients, isSkipped] of [
           for (const [key, write] of Object.entries(writes)) {
             const [began, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
             const ask = (load: Effect.Effect<string, string>) =>
-              Effect.fork(inProcess(one)(Effect.merge(store.getOrElse(key, load))))
+              Effect.fork(inProcess(one)(valueOrError(store.getOrElse(key, load))))
             const first = yield* ask(Effect.zipRight(began.open, gate.whenOpen(result)))
             yield* began.await
             yield* inProcess(other)(write(key))
@@ -89,9 +89,9 @@ for (const [name, clients, isSkipped] of [
 }
 
 describe("a failure goes only to callers whose types have it", () => {
-  const one = (load: Effect.Effect<string, string>) => Effect.merge(store.getOrElse("a", load))
+  const one = (load: Effect.Effect<string, string>) => valueOrError(store.getOrElse("a", load))
   const many = (load: Effect.Effect<string, string>) =>
-    Effect.merge(
+    valueOrError(
       Effect.map(
         store.getOrElseMany(["a"], () => Effect.map(load, (a) => ({ a }))),
         (all) => all.get("a")

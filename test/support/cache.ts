@@ -21,3 +21,6 @@ export const settle = Effect.promise(async () => {
 })
 
 export const all = { concurrency: "unbounded" } as const
+
+/** The value of an effect, or else its error. */
+export const valueOrError = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.catchAll(self, Effect.succeed)
