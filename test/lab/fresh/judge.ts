@@ -11,6 +11,9 @@ export interface History {
   readonly failed: ReadonlyArray<Seen>
 }
 
+/** Begins the text of an error that names no server's failure. */
+export const unexplained = "unexplained: "
+
 /** A read that was too old. */
 export interface Old {
   readonly read: Seen

@@ -9,7 +9,8 @@
  *   --costs ROOT    judges nothing, and compares the CPU time of commands with that release's: for `nodes` and `redis`
  *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
- * Exits with 1 if a read was too old, or if a command failed without a fault. An old value does not count if that
+ * Exits with 1 if a read was too old, if an entry was lost for nothing, or if a command failed without a fault or
+ * without naming one. An old value does not count if that
  * release read or loaded it, or replaced it in a mode with faults.
  */
 
@@ -28,7 +29,7 @@ import { build, type Plugin } from "esbuild"
 import { sourcesWith } from "../simulation/plant.js"
 import * as Random from "../simulation/Random.js"
 import * as Costs from "./costs.js"
-import { describe, Judge, type Old } from "./judge.js"
+import { describe, Judge, type Old, unexplained } from "./judge.js"
 import { parts } from "./parts.js"
 import { type Place, places } from "./places.js"
 import type { Report, Work } from "./user.js"
@@ -152,9 +153,10 @@ const shown = 100
 class Verdict {
   readonly old = new Tally()
   errors = 0
+  /** How many commands have failed for each reason. */
+  readonly reasons = new Map<string, number>()
   private readonly withinBound = new Tally()
   private readonly ofOthers = new Tally()
-  private readonly reasons = new Map<string, number>()
   private reads = 0
   private comparable = 0
   private writes = 0
@@ -220,6 +222,8 @@ const run = (start: (typeof places)[string][1]) =>
           me,
           processes,
           pace,
+          hasJobs: place.hasJobs === true,
+          flushes: place.lost === undefined,
           isOther: runsOther(me),
           seconds: Math.min(left, random.between(lifetime / 6, lifetime))
         }
@@ -264,7 +268,13 @@ const run = (start: (typeof places)[string][1]) =>
     verdict.add(judge.old())
     yield* Effect.forEach(verdict.failures(), (line) => Console.log(line))
     yield* print
-    if (verdict.old.count > 0 || (verdict.errors > 0 && place.trouble === undefined)) process.exitCode = 1
+    yield* Fiber.interrupt(troubles)
+    const lost = yield* place.lost ?? Effect.succeed(0)
+    if (place.lost !== undefined) yield* Console.log(`  ${lost} entries that nobody replaced are missing`)
+    const isUnexplained = [...verdict.reasons.keys()].some(
+      (reason) => place.trouble === undefined || reason.startsWith(unexplained)
+    )
+    if (verdict.old.count > 0 || lost > 0 || isUnexplained) process.exitCode = 1
   }).pipe(Effect.scoped)
 
 const compareCosts = (start: (typeof places)[string][1], release: string) =>

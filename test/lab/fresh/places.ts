@@ -9,6 +9,7 @@ import { Effect, type Scope } from "effect"
 import * as Servers from "../../redis/servers.js"
 import type { Random } from "../simulation/Random.js"
 import type { Old } from "./judge.js"
+import * as Neighbours from "./neighbours.js"
 import type { Cache } from "./user.js"
 
 /** A running cache. */
@@ -16,6 +17,10 @@ export interface Place {
   readonly cache: Cache
   /** One trouble, from its beginning to its end. */
   readonly trouble?: Effect.Effect<unknown>
+  /** Whether some commands run in clients of their own, which end with them. */
+  readonly hasJobs?: boolean
+  /** If present, nobody flushes, and this counts the entries that nobody replaced and that are missing all the same. */
+  readonly lost?: Effect.Effect<number>
   /** Whether an old read is within a bound that `examples/guide/consistency.md` states. */
   readonly excuses?: (old: Old) => boolean
 }
@@ -39,9 +44,61 @@ const isListening = (port: number) =>
 const ended = (child: ChildProcess) =>
   child.exitCode === null && child.signalCode === null ? Effect.promise(() => once(child, "exit")) : Effect.void
 
-/** Three nodes, started as users do. */
+/** Three nodes that can be made to fail. */
+interface Nodes {
+  readonly ports: ReadonlyArray<number>
+  readonly addresses: ReadonlyArray<string>
+  readonly start: (port: number) => Effect.Effect<unknown>
+  readonly end: (port: number, signal: "SIGTERM" | "SIGKILL") => Effect.Effect<unknown>
+  readonly freeze: (port: number, millis: number) => Effect.Effect<void>
+  readonly random: Random
+}
+
+type Trouble = (nodes: Nodes) => Effect.Effect<unknown>
+
+const inTurn =
+  (signal: "SIGTERM" | "SIGKILL"): Trouble =>
+  ({ end, ports, random, start }) => {
+    let turn = 0
+    return Effect.suspend(() => {
+      const port = ports[turn++ % ports.length]!
+      return end(port, signal).pipe(
+        Effect.zipRight(Effect.sleep(random.between(500, 2500))),
+        Effect.zipRight(start(port)),
+        Effect.zipRight(Effect.sleep(random.between(1000, 4000)))
+      )
+    })
+  }
+
+const restartOfAll: Trouble = ({ end, ports, random, start }) =>
+  Effect.gen(function* () {
+    yield* Effect.forEach(ports, (port) => end(port, "SIGTERM"), { concurrency: "unbounded" })
+    const first = random.int(0, ports.length - 1)
+    for (const port of [...ports.slice(first), ...ports.slice(0, first)]) {
+      yield* start(port)
+      yield* Effect.sleep(random.between(0, 3000))
+    }
+  })
+
+const freezing: Trouble = ({ freeze, ports, random }) =>
+  Effect.suspend(() => freeze(random.pick(ports), random.between(2500, 6000)))
+
+const hiccups: Trouble = ({ addresses, random }) => Effect.suspend(() => Neighbours.hiccup(addresses, random))
+
+const floods: Trouble = ({ addresses }) => Neighbours.flood(addresses, 5000)
+
+/** Each kind of trouble in turn. */
+const mixed =
+  (...troubles: ReadonlyArray<Trouble>): Trouble =>
+  (nodes) => {
+    let turn = 0
+    const all = troubles.map((trouble) => trouble(nodes))
+    return Effect.suspend(() => all[turn++ % all.length]!)
+  }
+
+/** Three nodes, started as users do. With `keeps`, the trouble must cost no entry that nobody replaced. */
 const nodes =
-  (options: ReadonlyArray<string> = [], signal?: "SIGTERM" | "SIGKILL"): Start =>
+  (options: ReadonlyArray<string> = [], trouble?: Trouble, { hasJobs = false, keeps = false } = {}): Start =>
   (folder, random) =>
     Effect.gen(function* () {
       execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
@@ -52,7 +109,7 @@ const nodes =
       const start = (port: number) =>
         Effect.gen(function* () {
           const command = [join(folder, "cli", "main.js"), "serve", "--nodes", "1", "--port", `${port}`]
-          const kept = signal === undefined ? [] : ["--data", data, "--snapshot-interval", "5s"]
+          const kept = trouble === undefined ? [] : ["--data", data, "--snapshot-interval", "5s"]
           const args = [...command, "--file", join(folder, `${port}.conf`), ...kept, ...options]
           // Its own group: `ghostdb serve` has a process for each node.
           running.set(port, spawn(process.execPath, args, { detached: true, stdio: "ignore" }))
@@ -68,25 +125,24 @@ const nodes =
       yield* Effect.addFinalizer(() => Effect.forEach(ports, (port) => end(port, "SIGKILL")))
       yield* Effect.forEach(ports, start)
       const file = join(folder, "gdb.conf")
-      writeFileSync(file, ports.map((port) => `${host}:${port}\n`).join(""))
+      const addresses = ports.map((port) => `${host}:${port}`)
+      writeFileSync(file, addresses.map((address) => `${address}\n`).join(""))
       const cache = { nodes: file }
-      if (signal === undefined) return { cache }
-      let turn = 0
-      const trouble = Effect.suspend(() => {
-        const port = ports[turn++ % ports.length]!
-        return end(port, signal).pipe(
-          Effect.zipRight(Effect.sleep(random.between(500, 2500))),
-          Effect.zipRight(start(port)),
-          Effect.zipRight(Effect.sleep(random.between(1000, 4000)))
-        )
-      })
-      return { cache, trouble }
+      if (trouble === undefined) return { cache }
+      const freeze = (port: number, millis: number) => {
+        const send = (signal: "SIGSTOP" | "SIGCONT") => Effect.sync(() => running.get(port)?.kill(signal))
+        return Effect.ensuring(Effect.zipRight(send("SIGSTOP"), Effect.sleep(millis)), send("SIGCONT"))
+      }
+      const one = trouble({ addresses, end, freeze, ports, random, start })
+      if (!keeps) return { cache, hasJobs, trouble: one }
+      // The second judge needs all nodes back.
+      return { cache, hasJobs, trouble: Effect.uninterruptible(one), lost: yield* Neighbours.keep(addresses) }
     })
 
 const withinASecond = ({ age }: Old) => age <= 1000
 
 const nearNodes: Start = (folder, random) =>
-  Effect.map(nodes([], "SIGKILL")(folder, random), (place) => ({
+  Effect.map(nodes([], inTurn("SIGKILL"))(folder, random), (place) => ({
     ...place,
     cache: { ...place.cache, isNear: true },
     excuses: withinASecond
@@ -147,8 +203,13 @@ const group =
 /** By the name of the mode, with what it is. */
 export const places: Readonly<Record<string, readonly [about: string, start: Start]>> = {
   nodes: ["three nodes without faults", nodes()],
-  restart: ["nodes with --data that are ended and started in turn", nodes([], "SIGTERM")],
-  kill: ["the same with kill -9", nodes([], "SIGKILL")],
+  restart: ["nodes with --data that are ended and started in turn", nodes([], inTurn("SIGTERM"))],
+  kill: ["the same with kill -9", nodes([], inTurn("SIGKILL"))],
+  troubles: [
+    "short jobs, and in turn: all nodes restart, one is frozen, a reader loses its network, many other keys are written",
+    nodes(["--entries", "1000000"], mixed(restartOfAll, freezing, hiccups, floods), { hasJobs: true, keeps: true })
+  ],
+  full: ["short jobs on nodes that other keys fill", nodes(["--entries", "1000"], floods, { hasJobs: true })],
   redis: ["a Redis server without faults", redis()],
   cluster: ["a Redis Cluster whose masters are killed", group(Servers.cluster(1000))],
   sentinel: ["a Redis group under Sentinel whose masters are killed", group(Servers.sentinel)],

@@ -5,7 +5,7 @@ import * as Package from "effect-ghostdb"
 import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.js"
-import type { History, Seen } from "./judge.js"
+import { type History, type Seen, unexplained } from "./judge.js"
 import { familyOf, isSweeping, keyCount } from "./ways.js"
 
 /** How to reach the cache. */
@@ -25,12 +25,16 @@ export interface Work {
   readonly seconds: number
   /** The share of the usual reads and writes in a second. */
   readonly pace: number
+  /** Whether some of its commands run in clients of their own. */
+  readonly hasJobs: boolean
+  readonly flushes: boolean
   /** Whether it runs another release, which promises nothing: a half is added to what it loads or reads. */
   readonly isOther: boolean
 }
 
 /** What a process sends every second. */
 export interface Report extends History {
+  /** Why each failed command has failed. */
   readonly errors: ReadonlyArray<string>
 }
 
@@ -61,7 +65,7 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
 }
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
-const { isOther, me, pace, processes, seconds, seed, source } = work
+const { flushes, hasJobs, isOther, me, pace, processes, seconds, seed, source } = work
 const random = Random.make(seed, `user ${me}`)
 /** Each run of a seed makes the same changes, however its reads go: one more `flush` is a hundred more loads. */
 const changes = Random.make(seed, `changes ${me}`)
@@ -91,7 +95,23 @@ const tell = Effect.async<void>((resume) => {
 
 /** One way to read asks for a timeout. */
 const note = (error: unknown) =>
-  Effect.sync(() => Predicate.isTagged(error, "LoadTimeout") || history.errors.push(String(error)))
+  Effect.sync(() => Predicate.isTagged(error, "LoadTimeout") || history.errors.push(explain(error)))
+
+/** The reasons for which servers have failed a command, or else the error's text after {@link unexplained}. */
+const explain = (error: unknown): string => {
+  if (Predicate.isTagged(error, "NotFlushed")) return "ERR_FLUSH"
+  if (Predicate.hasProperty(error, "failures") && Array.isArray(error.failures) && error.failures.length > 0) {
+    return [...new Set(error.failures.map(({ reason }) => reason))].sort().join(" and ")
+  }
+  // Effect's own services wrap the error.
+  return Predicate.hasProperty(error, "cause") && error.cause !== undefined
+    ? explain(error.cause)
+    : `${unexplained}${error}`
+}
+
+/** Now and then, a command has a client that knows nothing yet, and that ends with it. */
+const perhapsAsJob = <A>(command: Effect.Effect<A, unknown, GhostDB>, share: number) =>
+  hasJobs && random.chance(share) ? Effect.provide(command, layerOf(work.cache)) : command
 
 const reading = Effect.gen(function* () {
   yield* Effect.sleep(random.between(0, 50 / pace))
@@ -100,7 +120,7 @@ const reading = Effect.gen(function* () {
   const isImpatient = random.chance(0.02)
   const begun = now()
   const found = yield* Effect.timeoutOption(
-    Effect.option(Effect.tapError(read(key, load), note)),
+    Effect.option(Effect.tapError(perhapsAsJob(read(key, load), 0.02), note)),
     isImpatient ? random.between(0, 50) : "1 minute"
   )
   const version = found._tag === "Some" && found.value._tag === "Some" ? found.value.value : undefined
@@ -112,13 +132,13 @@ const writing = Effect.gen(function* () {
   const own = Array.from({ length: keyCount }, (_, key) => key).filter((key) => key % processes === me)
   const key = changes.pick(own)
   // It empties the cache, and then there is nothing old for a while.
-  if (isSweeping(key) && !changes.chance(0.05)) return
+  if (isSweeping(key) && !(changes.chance(0.05) && flushes)) return
   // The others load the value after the first change, and the second may come meanwhile.
   for (const _ of ["first", "second"]) {
     yield* Effect.sleep(changes.between(0, 100))
     const version = yield* ask(key, "POST")
     const [way, write] = changes.pick(Object.entries(familyOf(key).writes))
-    const written = yield* Effect.either(Effect.tapError(write(key, version), note))
+    const written = yield* Effect.either(Effect.tapError(perhapsAsJob(write(key, version), 0.2), note))
     const seen = written._tag === "Right" ? history.writes : history.failed
     seen.push([key, version, way, now(), `process ${me}`])
   }

@@ -66,6 +66,21 @@ const [first, second] = [versioned("1"), versioned("2")]
 const together = (...writes: ReadonlyArray<ReturnType<Write>>) => Effect.all(writes, { concurrency: "unbounded" })
 const keepStale = { keepStale: true } as const
 
+/** A flag's value is the last bit of its version. A read counts as the latest version that has that bit. */
+const flagOf =
+  (read: (key: string, load: Effect.Effect<number>) => ReturnType<Read>): Read =>
+  (key, load) =>
+    Effect.gen(function* () {
+      const flag = yield* read(
+        `flag-${key}`,
+        Effect.map(load(key), (version) => version % 2)
+      )
+      if (flag === undefined) return undefined
+      const latest = Math.floor(yield* load(key))
+      // Another release marks what it has loaded with a half, which is kept.
+      return (latest % 2 === Math.floor(flag) ? latest : latest - 1) + (flag % 1)
+    })
+
 /** What the source answers for some versions. */
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version }) {}
 
@@ -186,6 +201,33 @@ const families = {
     },
     writes: { delete: (key) => exact.delete(`failing-${key}`) }
   },
+  unstored: {
+    reads: {
+      "getOrElse whose load fails": (key, load) =>
+        exact
+          .getOrElse(
+            `unstored-${key}`,
+            Effect.flatMap(load(key), (version) => new Gone({ version }))
+          )
+          .pipe(Effect.catchTag("Gone", ({ version }) => Effect.succeed(version)))
+    },
+    writes: {
+      put: (key, version) => exact.put(`unstored-${key}`, version),
+      delete: (key) => exact.delete(`unstored-${key}`)
+    }
+  },
+  flag: {
+    reads: {
+      "getOrElse of a flag": flagOf(plain.getOrElse),
+      "refresh of a flag": flagOf((key, load) =>
+        isRecent ? Effect.as(plain.refresh(key, load), undefined) : plain.getOrElse(key, load)
+      )
+    },
+    writes: {
+      put: (key, version) => plain.put(`flag-${key}`, version % 2),
+      delete: (key) => plain.delete(`flag-${key}`)
+    }
+  },
   keyValueStore: {
     reads: {
       KeyValueStore: (key) =>
@@ -220,7 +262,14 @@ const families = {
   },
   flushed: {
     reads: { "getOrElse before a flush": (key, load) => exact.getOrElse(`flushed-${key}`, load(key)) },
-    writes: { flush: () => Effect.filterOrFail(GhostDB.flush, (answer) => answer === "FLUSHED") }
+    writes: {
+      flush: () =>
+        Effect.filterOrFail(
+          GhostDB.flush,
+          (answer) => answer === "FLUSHED",
+          () => ({ _tag: "NotFlushed" })
+        )
+    }
   }
 } satisfies Readonly<Record<string, Family>>
 
@@ -235,5 +284,6 @@ export const familyOf = (key: number): Family => Object.values(families)[key % n
 /** Whether changing the key ends the entries of all others, too. */
 export const isSweeping = (key: number): boolean => familyOf(key) === families.flushed
 
-/** Whether the key's loads can be compared with those of release 0.1.0, which has one version where this loads two. */
-export const isComparable = (key: number): boolean => familyOf(key) !== families.versioned
+/** Whether the key's loads can be compared with those of release 0.1.0, which has one version where this loads two. Reads of the other two families nearly always ask the source. */
+export const isComparable = (key: number): boolean =>
+  !Array.of<Family>(families.versioned, families.unstored, families.flag).includes(familyOf(key))
