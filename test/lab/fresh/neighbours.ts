@@ -6,7 +6,7 @@ import type { Random } from "../simulation/Random.js"
 const keys = Array.from({ length: 300 }, (_, at) => `kept:${at}`)
 
 const clientOf = (nodes: ReadonlyArray<string>, transport: Layer.Layer<Transport.Transport> = SocketTransport.layer) =>
-  Layer.provide(Client.layer({ nodes, replicas: 40 }), [transport, Logger.minimumLogLevel(LogLevel.None)])
+  Layer.provide(Client.layer({ nodes, replicas: 40 }), transport)
 
 /** The second judge: stores entries that nobody replaces. Its result counts those that a new client then misses. */
 export const keep = (nodes: ReadonlyArray<string>): Effect.Effect<Effect.Effect<number>> => {
@@ -50,6 +50,7 @@ export const hiccup = (nodes: ReadonlyArray<string>, random: Random): Effect.Eff
   }).pipe(
     Effect.scoped,
     Effect.provide(clientOf(nodes, Layer.provide(Layer.effect(Transport.Transport, shaky), SocketTransport.layer))),
+    Logger.withMinimumLogLevel(LogLevel.Error),
     Effect.orDie
   )
 }

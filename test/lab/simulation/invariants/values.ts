@@ -64,6 +64,15 @@ const isOneLife = (history: History, read: Entry, last: Entry, key: string): boo
   return !lost.some((time) => time >= from - 1 && time <= until)
 }
 
+/** Whether a client lost a node that may have gone on serving. Its stand-ins may then give up their entries. */
+const wasLostWhileRunning = ({ views }: History, owner: string | undefined, until: number): boolean =>
+  [...views.values()]
+    .flat()
+    .some(
+      ({ time, topology }) =>
+        time <= until && topology.dead.some(({ failure, node }) => node === owner && failure.reason !== "Refused")
+    )
+
 /**
  * Whether the node that served both had to drop the entry, which may have been replaced elsewhere: it was told so; or it
  * stood in for a node that has returned; or it was away while another one, which may have stood in, had trouble too.
@@ -72,6 +81,7 @@ const isHandedOver = (history: History, read: Entry, last: Entry, key: string): 
   const [from, until] = [last.began, read.ended ?? read.began]
   const served = ownerThroughout(history, read.operation.client, key, from, until)
   const standsIn = served !== ownerByFile(history, key)
+  if (standsIn && found(read) === null && wasLostWhileRunning(history, ownerByFile(history, key), until)) return true
   return history.executions.some(({ handover, node, process, time }) => {
     if (handover === undefined || node !== served || time < from || time > until) return false
     const { IsBack, Known, Written } = handover
