@@ -31,6 +31,10 @@ export const isTraced = (fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean =
 /** The fiber's services. */
 export const contextOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Context.Context<never> => fiber.currentContext
 
+/** A service that a context may lack. Every call of a store asks for two, so this reads the context's map directly. */
+export const optional = <Self, S>(context: Context.Context<never>, tag: Context.Tag<Self, S>): S | undefined =>
+  context.unsafeMap.get(tag.key)
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Clock =>
   Context.get(fiber.currentDefaultServices, Clock.Clock)

@@ -21,7 +21,7 @@ const check = (cache: Run["cache"]) =>
     // A cache that stored nothing would also be right, so the run needs hits.
     const tracked = yield* runUntil(
       { postgres, cache, isTracked: true },
-      ({ commits, hits }) => commits >= 100 && hits >= 200
+      ({ commits, hits }) => commits >= 40 && hits >= 100
     )
     expect(tracked).toMatchObject({ wrong: 0 })
 

@@ -4,7 +4,6 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import type { Backend } from "../../backend/Backend.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SqlTransaction from "../../runtime/SqlTransaction.js"
@@ -74,7 +73,7 @@ interface Outside {
 
 const tag = /* @__PURE__ */ Context.GenericTag<Tracked | Outside>("effect-ghostdb/Transaction/1")
 
-const declaredIn = (context: Context.Context<never>) => Option.getOrUndefined(Context.getOption(context, tag))
+const declaredIn = (context: Context.Context<never>) => Fibers.optional(context, tag)
 
 /** The innermost transaction. A fiber that was forked in one keeps it after its end, as it keeps its connection. */
 export const of = (context: Context.Context<never>): Tracked | Untracked | undefined => {

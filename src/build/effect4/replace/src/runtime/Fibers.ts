@@ -28,6 +28,10 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
 /** The fiber's services. */
 export const contextOf = (fiber: Fiber.Fiber<unknown, unknown>): Context.Context<never> => fiber.context
 
+/** A service that a context may lack. */
+export const optional = <Self, S>(context: Context.Context<never>, tag: Context.Key<Self, S>): S | undefined =>
+  Context.getOrUndefined(context, tag)
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
 
