@@ -1,5 +1,5 @@
 /**
- * A small state that many processes change without losing a change, on servers that have no compare-and-set.
+ * Counts that clients keep by themselves, without losing a change, on servers that can neither count nor compare and set.
  *
  * Each version has an id, and its successor is stored under that id by `add`: one process wins, and the others go on
  * from the winner's version. Nobody holds a lock, so a process that dies holds up nobody.
@@ -12,27 +12,15 @@ import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
 import type { Backend } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
+import * as FailOpen from "../backend/FailOpen.js"
 import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
+import { after, type Found, isVersion, type Take, type Version } from "../model/RateCount.js"
 import { type Ttl, ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-
-const Count = Schema.Struct({ tokens: Schema.Number, at: Schema.Number, until: Schema.Number })
-
-/** A number of tokens at a time. After `until`, it may be forgotten. Times are milliseconds since the epoch. */
-export type Count = typeof Count.Type
-
-/** `first` is the id of the first version that it descends from. */
-const Version = Schema.Struct({ id: Schema.String, first: Schema.String, number: Schema.Number, count: Count })
-type Version = typeof Version.Type
-
-const isVersion = Schema.is(Version)
-
-/** Gives an answer and the next count, or the same count if nothing changes. It may be called several times. */
-export type Change<A> = (count: Count | undefined, now: number) => readonly [answer: A, next: Count | undefined]
 
 /** The servers answer, but a change cannot be made. */
 export class NotCounted extends Data.TaggedError("NotCounted")<{ readonly message: string }> {}
@@ -49,7 +37,10 @@ const maxPause = 500
 /** A process that was held up until the deadline has not lost yet. */
 const minTries = 5
 
-const headOf = (key: string, number: number) => `${key}:head${number % 2}`
+/** How many links are followed beyond the heads when a server takes a count over. Other clients may keep adding more. */
+const maxLag = 3
+
+export const headOf = (key: string, number: number) => `${key}:head${number % 2}`
 const linkOf = (key: string, from: Version | undefined) => `${key}:after${from?.id ?? ""}`
 const pauseOf = (key: string) => `${key}:pause`
 
@@ -86,8 +77,15 @@ const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
     { concurrency: 128, discard: true }
   )
 
-/** Returns a function that changes the count of a key. Its links are removed for as long as the scope is open. */
-export const make = Effect.fnUntraced(function* (backend: Backend) {
+export interface RateCounts {
+  /** Counts calls on a key, in their order. */
+  readonly count: (key: string, takes: ReadonlyArray<Take>) => Effect.Effect<Found, CountError>
+  readonly latest: (key: string) => Effect.Effect<Version | undefined, NoMoreServers | KeyError>
+}
+
+/** The links that it adds are removed for as long as the scope is open. */
+export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Return<RateCounts, never, Scope.Scope> {
+  const backend = FailOpen.strict(client)
   const write = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) =>
     Batch.only(backend[command]([{ key, value, ttl }]))
   const clock = yield* Effect.clock
@@ -127,32 +125,47 @@ export const make = Effect.fnUntraced(function* (backend: Backend) {
     return next
   })
 
-  return <A>(key: string, change: Change<A>): Effect.Effect<A, CountError> =>
-    Effect.gen(function* () {
-      const startedAt = Fibers.now(clock)
-      let readAt = startedAt
-      let [version, pauseUntil] = yield* read(backend, key, pauseOf(key))
-      const pause = Number(pauseUntil) - (yield* Clock.currentTimeMillis)
-      if (pause > 0 && pause <= maxPause) yield* Effect.sleep(pause)
-      const tryingSince = Fibers.now(clock)
-      for (let tries = 0; ; tries++) {
-        const triedAt = Fibers.now(clock)
-        const [answer, count] = change(version?.count, yield* Clock.currentTimeMillis)
-        if (count === undefined || count === version?.count) return answer
-        if (tries >= minTries && triedAt - startedAt > backend.context.deadline) {
-          return yield* new NotCounted({ message: "other processes were first until the deadline" })
-        }
-        const id = crypto.randomUUID()
-        const next: Version = { id, first: version?.first ?? id, number: (version?.number ?? 0) + 1, count }
-        version = yield* append(key, version, next, readAt)
-        if (version === next) return answer
-        readAt = triedAt
-        const time = Fibers.now(clock)
-        // Otherwise a process that is slower than the others would never win.
-        if (tries > 0 && time - tryingSince > patience) {
-          const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
-          yield* write("put", pauseOf(key), until, 1)
-        }
+  const count = Effect.fnUntraced(function* (key: string, takes: ReadonlyArray<Take>) {
+    const startedAt = Fibers.now(clock)
+    let readAt = startedAt
+    let [version, pauseUntil] = yield* read(backend, key, pauseOf(key))
+    const pause = Number(pauseUntil) - (yield* Clock.currentTimeMillis)
+    if (pause > 0 && pause <= maxPause) yield* Effect.sleep(pause)
+    const tryingSince = Fibers.now(clock)
+    for (let tries = 0; ; tries++) {
+      const triedAt = Fibers.now(clock)
+      const found: Found = { count: version?.count, now: yield* Clock.currentTimeMillis }
+      const count = after(takes, found.count, found.now)
+      if (count === undefined || count === found.count) return found
+      if (tries >= minTries && triedAt - startedAt > backend.context.deadline) {
+        const message = "other processes were first until the deadline"
+        if (!client.failsOpen) return yield* new NotCounted({ message })
+        return yield* Effect.as(Effect.logWarning(`GhostDB rate limiter: calls pass uncounted: ${message}`), found)
       }
-    })
+      const id = crypto.randomUUID()
+      const next: Version = { id, first: version?.first ?? id, number: (version?.number ?? 0) + 1, count }
+      version = yield* append(key, version, next, readAt)
+      if (version === next) return found
+      readAt = triedAt
+      const time = Fibers.now(clock)
+      // Otherwise a process that is slower than the others would never win.
+      if (tries > 0 && time - tryingSince > patience) {
+        const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
+        yield* write("put", pauseOf(key), until, 1)
+      }
+    }
+  })
+
+  const latest = Effect.fnUntraced(function* (key: string) {
+    let [version] = yield* read(backend, key)
+    for (let links = 0; links < maxLag; links++) {
+      const [head, link] = yield* read(backend, key, linkOf(key, version))
+      const next = later(later(version, link), head)
+      if (next === version) break
+      version = next
+    }
+    return version
+  })
+
+  return { count, latest }
 })

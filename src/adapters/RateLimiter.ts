@@ -19,12 +19,13 @@ export interface RateLimiterOptions {
  * The store of Effect's `RateLimiter`, shared by all processes. Both algorithms answer as with Effect's store in
  * memory.
  *
- * - A call that takes tokens needs four round trips, and two more whenever another process is first; one that is
- *   refused needs one. Calls of a process on one key at the same time share them. The limit makes no difference.
+ * - Redis and this package's nodes count by their own clock, in one round trip. Calls of a process on one key at the
+ *   same time share a request. The limit makes no difference.
+ * - On GhostDB's own servers, on earlier nodes, and where scripts are forbidden, each process counts by its own `Clock`.
+ *   A call that takes tokens then needs four round trips, and two more whenever another process is first.
  * - The counts are entries of a cache: if servers lose them (a restart, a failover, full memory, `flush`), their tokens
  *   can be taken again. GhostDB's servers of versions 1 and 2 may rarely give tokens twice: their `add` is not atomic.
  * - An outage is a `RateLimitStoreError`, and the call's tokens may be taken. If the client fails open, calls pass.
- * - Time is each process's `Clock`: one that is ahead of the others gets tokens that much earlier.
  *
  * @category layers
  * @since 0.1.0

@@ -7,7 +7,7 @@ import * as RateLimits from "./RateLimits.js"
 const storeError = (cause: CountError) => new RateLimiter.RateLimitStoreError({ message: cause.message, cause })
 
 export const make = Effect.fnUntraced(function* (prefix: string) {
-  const { fixedWindow, tokenBucket } = yield* RateLimits.make({ prefix, restsWhenFull: false })
+  const { fixedWindow, tokenBucket } = yield* RateLimits.make({ prefix, window: "growingWindow", bucket: "bucket" })
   return RateLimiter.RateLimiterStore.of({
     fixedWindow: (request) => Effect.mapError(fixedWindow(request), storeError),
     tokenBucket: (request) =>

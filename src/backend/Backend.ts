@@ -9,6 +9,7 @@ import type * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import type * as Scope from "effect/Scope"
 import type * as Answer from "../model/Answer.js"
+import type { Counter } from "../model/Counter.js"
 import type { Fence } from "../model/Fence.js"
 import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.js"
 import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.js"
@@ -62,6 +63,8 @@ export interface Backend extends Commands {
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
     | undefined
+  /** Counts a rate limit on the server. An outage is always an error. A wrapper has none, since it may rename keys. */
+  readonly count?: Counter | undefined
   /** Opens more connections to the nodes for long polls, since commands must not queue behind those. */
   readonly connect?:
     | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)

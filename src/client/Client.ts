@@ -28,6 +28,7 @@ import * as PostOnly from "../transport/PostOnly.js"
 import { type Connections, Transport } from "../transport/Transport.js"
 import { admin } from "./Admin.js"
 import type { Environment } from "./Command.js"
+import { counter } from "./Count.js"
 import { commands } from "./Keys.js"
 
 /**
@@ -109,7 +110,10 @@ const start = Effect.fnUntraced(function* (
     isTraced
   }
   const connect: Backend["connect"] = (limits) => transport.connect({ ...settings, ...limits })
-  return Service.ofClient({ ...commands(env, context.forkWrite), context, admin: admin(env), connect }, settings)
+  return Service.ofClient(
+    { ...commands(env, context.forkWrite), context, admin: admin(env), connect, count: counter(env) },
+    settings
+  )
 })
 
 /** For untyped code: the compiler accepts nothing else. */

@@ -20,7 +20,7 @@ export const mark = "ghostdb-claim:"
 const maxHolders = 256
 
 /** A script on one key, which a server knows by its hash once it has run. */
-class Script {
+export class Script {
   readonly hash: string
 
   constructor(private readonly text: string) {

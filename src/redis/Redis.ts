@@ -30,6 +30,7 @@ import type { CallEnvironment } from "./Call.js"
 import { Claims } from "./Claims.js"
 import * as Clients from "./Clients.js"
 import * as Connection from "./Connection.js"
+import { counter } from "./Count.js"
 import { commands } from "./Keys.js"
 import { LastWrites } from "./LastWrites.js"
 import * as Listening from "./Listening.js"
@@ -137,7 +138,7 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
     const recheck = Recheck.make(env)
     const admin = { ...serverCommands(env), topology: topology.changes }
     const locateKey: Backend["locate"] = (key) => locate(env, `${env.prefix}${key}`)
-    return Service.ofClient({ ...commands(env), context, admin, locate: locateKey }, settings)
+    return Service.ofClient({ ...commands(env), context, admin, locate: locateKey, count: counter(env) }, settings)
   })
 
 /**

@@ -8,12 +8,12 @@ import { boundaries, counter, histogram, type Labels, upDownCounter } from "../r
 import type { Registry } from "../runtime/Registry.js"
 
 /**
- * The commands, by their names in the service.
+ * The commands, by their names in the service, and the `count` of a rate limiter.
  *
  * @category types
  * @since 0.1.0
  */
-export type Operation = Exclude<keyof GhostDBService, "ping" | "leader" | "topology">
+export type Operation = Exclude<keyof GhostDBService, "ping" | "leader" | "topology"> | "count"
 
 const memoize = <A>(make: (label: string) => A) => {
   const made = new Map<string, A>()

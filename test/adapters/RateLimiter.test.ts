@@ -1,17 +1,19 @@
 import { RateLimiter } from "@effect/experimental"
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, FastCheck, Fiber, Layer, Logger, Option, TestClock } from "effect"
+import { Clock, Effect, Either, Fiber, Layer, Logger, Option, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
 import { type Layers, onRedis } from "../redis/observed.js"
-import { anotherProcess, inMemory, Nodes } from "../support/clusters.js"
-import { algorithms, built, type Call, limiterOn, passed } from "../support/limits.js"
+import { anotherProcess, inMemory, Nodes, observedOverHttp } from "../support/clusters.js"
+import { algorithms, type Call, limiterOn, passed } from "../support/limits.js"
 import { standaloneLayer } from "../support/standalone.js"
 
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((a, b) => a + b, 0)
 const quiet = Logger.remove(Logger.defaultLogger)
 const inCluster = Effect.provide(Layer.merge(TestCluster.layer({ nodes: 1 }), quiet))
 const own = Effect.flatMap(GhostDB, (db) => limiterOn(db))
+/** A limiter on a service that was written by hand has no server that counts for it. */
+const inClient = Effect.flatMap(GhostDB, (db) => limiterOn(anotherProcess(db)))
 const entries = Effect.map(GhostDB.nodeSize("node-1"), Option.getOrThrow)
 
 /** A process that stops before its first command of that name. */
@@ -45,28 +47,20 @@ for (const algorithm of algorithms) {
           expect(sum(counts)).toBe(20)
         }).pipe(Effect.provide(layer))
       )
-    }
 
-    it.scoped("processes get the answers that one gets from Effect's store in memory", () =>
-      Effect.gen(function* () {
-        const model = yield* built(Layer.provide(RateLimiter.layer, RateLimiter.layerStoreMemory))
-        const limiters = [yield* own, yield* own, yield* own]
-        const steps = FastCheck.record({
-          by: FastCheck.nat(2),
-          key: FastCheck.constantFrom("a", "a", "a:head0"),
-          tokens: FastCheck.constantFrom(1, 1, 1, 2, 5, 6, 0.5, 0),
-          onExceeded: FastCheck.constantFrom("fail" as const, "fail" as const, "delay" as const),
-          pause: FastCheck.constantFrom(0, 0, 0, 0, 0, 130, 400, 2900)
-        })
-        for (const { by, pause, ...step } of FastCheck.sample(steps, { seed: 1, numRuns: 200 })) {
-          const next: Call = { ...step, algorithm, limit: 5, window: "2 seconds" }
-          const answerOf = ({ consume }: RateLimiter.RateLimiter) =>
-            Effect.map(Effect.either(consume(next)), (answer) => JSON.stringify({ step, answer }))
-          expect(yield* answerOf(limiters[by]!)).toBe(yield* answerOf(model))
-          if (pause > 0) yield* TestClock.adjust(pause)
-        }
-      }).pipe(inCluster)
-    )
+      // Where clients count, 200 of them need thousands of requests.
+      if (name === "raft nodes") continue
+      it.scoped.skipIf(isSkipped)(`of 200 limiters that call twice at once, exactly the limit passes on ${name}`, () =>
+        Effect.gen(function* () {
+          const limiters = yield* Effect.replicateEffect(own, 200)
+          const crowd = { ...call, limit: 150, window: "150 hours" } as const
+          const counts = yield* Effect.forEach(limiters, (limiter) => passed(limiter, crowd, 2, 2), {
+            concurrency: "unbounded"
+          })
+          expect(sum(counts)).toBe(150)
+        }).pipe(Effect.provide(layer))
+      )
+    }
 
     it.scoped("takes as many requests for a million tokens as for one, and for 1,000 calls at once as for few", () =>
       Effect.gen(function* () {
@@ -81,15 +75,25 @@ for (const algorithm of algorithms) {
         const one = yield* cost(call, 1)
         expect(yield* cost({ ...large, tokens: 1_000_000 }, 1)).toBe(one)
         expect(yield* cost(large, 1000)).toBeLessThan(50 * one)
-      }).pipe(Effect.provide(inMemory()))
+      }).pipe(Effect.provide(observedOverHttp()))
     )
 
-    it.scoped("keeps two entries for a key, until its tokens are back", () =>
+    it.scoped("keeps one entry for a key, however many limiters have counted, until its tokens are back", () =>
       Effect.gen(function* () {
-        yield* passed(yield* own, call, 15)
+        yield* Effect.replicateEffect(Effect.scoped(Effect.flatMap(own, (limiter) => limiter.consume(call))), 15)
+        expect(yield* entries).toBe(1)
+        expect(yield* passed(yield* own, call, 10)).toBe(5)
+        yield* TestClock.adjust("21 hours")
+        expect(yield* entries).toBe(0)
+      }).pipe(inCluster)
+    )
+
+    it.scoped("keeps two entries for a key where clients count, until its tokens are back", () =>
+      Effect.gen(function* () {
+        yield* passed(yield* inClient, call, 15)
         yield* TestClock.adjust("11 seconds")
         expect(yield* entries).toBe(2)
-        expect(yield* passed(yield* own, call, 10)).toBe(5)
+        expect(yield* passed(yield* inClient, call, 10)).toBe(5)
         yield* TestClock.adjust("21 hours")
         expect(yield* entries).toBe(0)
       }).pipe(inCluster)
@@ -111,7 +115,7 @@ for (const algorithm of algorithms) {
 
 const call: Call = { key: "a", limit: 10, window: "10 hours" }
 
-describe("the count is exact", () => {
+describe("where clients count, the count is exact", () => {
   it.scoped("when an add is sent again, since its reply was lost", () =>
     Effect.gen(function* () {
       const twice = anotherProcess(yield* GhostDB, (_, __, effect) => Effect.zipRight(effect, effect))
@@ -133,17 +137,17 @@ describe("the count is exact", () => {
       const { go, limiter, stopped } = yield* stopping("put")
       const late = yield* Effect.fork(limiter.consume(call))
       yield* stopped
-      expect(yield* passed(yield* own, call, 4)).toBe(4)
+      expect(yield* passed(yield* inClient, call, 4)).toBe(4)
       yield* go
       yield* Fiber.join(late)
       yield* TestClock.adjust("11 seconds")
-      expect(yield* passed(yield* own, call, 10)).toBe(5)
+      expect(yield* passed(yield* inClient, call, 10)).toBe(5)
     }).pipe(inCluster)
   )
 
   it.scoped("when a process goes on from a count that it read long ago", () =>
     Effect.gen(function* () {
-      const other = yield* own
+      const other = yield* inClient
       yield* other.consume(call)
       const { go, limiter, stopped } = yield* stopping("add")
       const late = yield* Effect.fork(passed(limiter, call, 1))
@@ -159,7 +163,7 @@ describe("the count is exact", () => {
   it.scoped("when its entries are absent for a moment", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
-      yield* passed(yield* own, call, 7)
+      yield* passed(yield* inClient, call, 7)
       yield* TestClock.adjust("11 seconds")
       let gets = 0
       const limiter = yield* limiterOn({ ...db, get: (key) => (++gets <= 3 ? Effect.succeedNone : db.get(key)) })
@@ -169,7 +173,7 @@ describe("the count is exact", () => {
 
   it.scoped("behind near caches, which hold nothing of it", () =>
     Effect.gen(function* () {
-      const other = yield* own
+      const other = yield* inClient
       yield* Effect.gen(function* () {
         const near = yield* own
         const counts = yield* Effect.forEach([near, other, near, other, near], (limiter) => passed(limiter, call, 3))
@@ -187,10 +191,10 @@ describe("the count is exact", () => {
       const waiting = yield* Effect.fork(limiter.consume(call))
       const staying = yield* Effect.fork(limiter.consume(call))
       yield* TestClock.adjust(1)
-      yield* Fiber.interrupt(sent)
       yield* Fiber.interrupt(waiting)
+      yield* Fiber.interrupt(sent)
       yield* go
-      expect(yield* Fiber.join(staying)).toMatchObject({ remaining: 8 })
+      expect(yield* Fiber.join(staying)).toMatchObject({ remaining: 9 })
     }).pipe(inCluster)
   )
 })
@@ -204,6 +208,24 @@ it.scoped("a slow process gets its turn beside a fast one that never rests", () 
     const slow = yield* Effect.fork(Effect.zipRight((yield* away(70)).consume(many), Clock.currentTimeMillis))
     yield* TestClock.adjust("1 second")
     expect(yield* Fiber.join(slow)).toBeLessThan(1000)
+  }).pipe(inCluster)
+)
+
+it.scoped("where clients count, a call that loses until its deadline fails, or passes if the client fails open", () =>
+  Effect.gen(function* () {
+    const cluster = yield* TestCluster
+    const rival = yield* inClient
+    const many = { ...call, limit: 10_000 }
+    const losing = Effect.fnUntraced(function* (failOpen: boolean) {
+      const db = yield* cluster.client({ failOpen, deadline: "1 second", attemptTimeout: "1 second" })
+      const before = Effect.zipRight(Effect.orDie(rival.consume(many)), TestClock.adjust("600 millis"))
+      const add: GhostDBService["add"] = (key, value, ttl) => Effect.zipRight(before, db.add(key, value, ttl))
+      // Its request for a pause is dropped, so that the rival is always first.
+      const put: GhostDBService["put"] = () => Effect.succeed("STORED")
+      return yield* Effect.either((yield* limiterOn({ ...db, add, put })).consume(many))
+    })
+    expect(JSON.stringify(yield* losing(false))).toContain("other processes were first")
+    expect(Either.isRight(yield* losing(true))).toBe(true)
   }).pipe(inCluster)
 )
 

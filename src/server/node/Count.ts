@@ -1,0 +1,75 @@
+/** The command `count`, by which a node counts a rate limit. `model/Counter.ts` explains it. */
+import { type CountRequest, isCountRequest, maxLead, maxReceipts, onServer } from "../../model/Counter.js"
+import type { Dialect } from "../../model/Dialect.js"
+import { parse, stringOf } from "../../model/JsonCodec.js"
+import * as RateCount from "../../model/RateCount.js"
+import { Ttl, ttlForServer } from "../../model/Ttl.js"
+import type { JsonText } from "../../model/Wire.js"
+import type { NodeEntry } from "./Keyspace.js"
+import { type NodeReply, ok } from "./ServerDialect.js"
+
+/** The reply to the last request of a sender that changed the count. */
+type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
+
+const isReceipt = (u: unknown): u is Receipt =>
+  Array.isArray(u) && typeof u[1] === "number" && typeof u[2] === "number" && typeof u[3] === "string"
+
+/** No request and no count is longer. Parsing a large value would take many times its size in memory. */
+const maxLength = 100_000
+
+// In v1, a value is a document inside a string.
+const documentOf = (dialect: Dialect, json: JsonText | undefined): unknown => {
+  if (json === undefined || json.length > maxLength) return undefined
+  const value = parse(stringOf(json))
+  return dialect === "v1" && typeof value === "string" ? parse(value) : value
+}
+
+const valueOf = (dialect: Dialect, document: string): string => (dialect === "v1" ? JSON.stringify(document) : document)
+
+/** Reads the value of a request; undefined if it is malformed. */
+export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest | undefined => {
+  const request = documentOf(dialect, value)
+  return isCountRequest(request) ? request : undefined
+}
+
+export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
+
+/** Returns the value of the reply, and the key's next entry if the count has changed. */
+export const count = (
+  dialect: Dialect,
+  { inherited, retriedFor, sender, serial, takes }: CountRequest,
+  value: JsonText | undefined,
+  now: number
+): { readonly reply: string; readonly entry?: NodeEntry } => {
+  const document = documentOf(dialect, value)
+  const stored = RateCount.isVersion(document) ? document : undefined
+  const isOwn = stored !== undefined && stored.number % 2 === 0
+  if (stored !== undefined && !isOwn && inherited === undefined) {
+    return { reply: valueOf(dialect, JSON.stringify({ now, isForeign: true })) }
+  }
+  const receipts =
+    isOwn && "receipts" in stored && Array.isArray(stored.receipts) ? stored.receipts.filter(isReceipt) : []
+  const repeated = receipts.find((receipt) => receipt[0] === sender && receipt[1] >= serial)
+  if (repeated !== undefined) return { reply: valueOf(dialect, repeated[3]) }
+
+  const last = !isOwn && inherited !== undefined && inherited.number >= (stored?.number ?? 0) ? inherited : stored
+  const found =
+    last !== undefined && last.count.at > now + maxLead
+      ? RateCount.shifted(last.count, now - last.count.at)
+      : last?.count
+  const reply = JSON.stringify({ now, count: found })
+  const next = RateCount.after(takes, found, now)
+  if (next === undefined || (isOwn && next === stored.count)) return { reply: valueOf(dialect, reply) }
+
+  const others = receipts.filter((receipt) => receipt[0] !== sender && receipt[2] > now).slice(1 - maxReceipts)
+  const version = {
+    id: `${sender}-${serial}`,
+    first: onServer,
+    number: 2 * Math.floor((last?.number ?? 0) / 2) + 2,
+    count: next,
+    receipts: [...others, [sender, serial, now + retriedFor, reply]]
+  }
+  const ttl = ttlForServer(Math.max(0, next.until - now))
+  const expiresAt = ttl === Ttl.forever ? Infinity : now + ttl * 1000
+  return { reply: valueOf(dialect, reply), entry: { value: valueOf(dialect, JSON.stringify(version)), expiresAt } }
+}

@@ -1,0 +1,138 @@
+/** The script that counts rate limits, and servers that do not run it. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, FastCheck, Logger, Redacted } from "effect"
+import * as Redis from "effect-ghostdb/Redis"
+import type { CountRequest } from "../../src/model/Counter.js"
+import type { Algorithm } from "../../src/model/RateCount.js"
+import { script } from "../../src/redis/Count.js"
+import { count } from "../../src/server/node/Count.js"
+import * as Clocks from "../support/Clocks.js"
+import { type Call, limiterOn, passed } from "../support/limits.js"
+import { isInstalled } from "./programs.js"
+import { freePort, start } from "./servers.js"
+
+const call: Call = { key: "a", limit: 10, window: "10 hours" }
+const server = (...options: ReadonlyArray<string>) =>
+  Effect.map(
+    Effect.flatMap(freePort, (port) => start(port, ...options)),
+    ({ client, port }) => ({ client, url: `redis://127.0.0.1:${port}` })
+  )
+
+const { array, boolean, constantFrom, integer, nat, option, record } = FastCheck
+
+const take = record({
+  tokens: constantFrom(1, 1, 2, 0.1, 0, -1, 7),
+  interval: constantFrom(1000 / 3, 1000 / 3, 250, 0),
+  limit: constantFrom(5, 5, 2.5, undefined),
+  allowOverflow: boolean()
+})
+
+const steps = record({
+  algorithm: constantFrom<Algorithm>("growingWindow", "window", "bucket", "restingBucket"),
+  takes: array(take, { maxLength: 3 }),
+  sender: constantFrom("a", "b", "c"),
+  isRepeated: constantFrom(false, false, false, true),
+  pause: constantFrom(0, 0, 1, 130, 900, 4000, -3000),
+  /** A client has counted by itself meanwhile, and the request may inherit a version near that one. */
+  foreign: option(nat(5), { freq: 2, nil: undefined }),
+  inherited: option(integer({ min: -1, max: 1 }), { freq: 2, nil: undefined })
+})
+
+describe.skipIf(!isInstalled)("rate limits on Redis", () => {
+  it.scopedLive("the script replies and stores what a node does, to the last digit", () =>
+    Effect.gen(function* () {
+      const { client } = yield* server()
+      const atGivenTime = script.replace("redis.pcall('TIME')", "{ math.floor(ARGV[2] / 1000), ARGV[2] % 1000 * 1000 }")
+      const onNode = new Map<string, string>()
+      let [now, serial] = [1_800_000_000_000, 0]
+      for (const [at, step] of FastCheck.sample(steps, { seed: 1, numRuns: 600 }).entries()) {
+        const { algorithm, foreign, inherited, sender } = step
+        now += step.pause
+        const version = (number: number, tokens: number) => ({
+          id: "x",
+          first: "x",
+          number,
+          count: { tokens, at: now - 100.5, until: now + 700.25 }
+        })
+        if (foreign !== undefined && at % 4 === 0) {
+          onNode.set(algorithm, JSON.stringify(version(7, foreign)))
+          yield* Effect.promise(() => client.set(algorithm, onNode.get(algorithm)!))
+        }
+        const request: CountRequest = {
+          sender,
+          serial: step.isRepeated ? serial - 20 : ++serial,
+          retriedFor: 5000,
+          takes: step.takes.map((take) => ({ ...take, algorithm })),
+          inherited: inherited === undefined ? undefined : version(7 + inherited, 1)
+        }
+        const { entry, reply } = count("v2", request, onNode.get(algorithm), now)
+        if (entry !== undefined) onNode.set(algorithm, String(entry.value))
+        const replied = yield* Effect.promise(() =>
+          client.eval(atGivenTime, 1, algorithm, JSON.stringify(request), now)
+        )
+        expect(JSON.parse(String(replied))).toEqual(JSON.parse(reply))
+        const parsed = (text: string | null | undefined) =>
+          JSON.parse(text ?? "null", (name, value) => (name === "3" ? JSON.parse(value) : value))
+        expect(parsed(yield* Effect.promise(() => client.get(algorithm)))).toEqual(parsed(onNode.get(algorithm)))
+      }
+    })
+  )
+
+  it.scopedLive("a call is one command, goes by the server's clock, and leaves one entry that expires", () =>
+    Effect.gen(function* () {
+      const { client, url } = yield* server()
+      const limiter = yield* limiterOn(yield* Redis.make({ url }))
+      expect(yield* passed(limiter, call, 6)).toBe(6)
+      const nextYear = Clocks.make({ wall: () => Date.now() + 3e10, monotonic: () => 0n, sleep: () => Effect.never })
+      expect(yield* Effect.withClock(passed(limiter, call, 6), nextYear)).toBe(4)
+      const commands = yield* Effect.promise(() => client.info("commandstats"))
+      expect(commands).toContain("cmdstat_evalsha:calls=12,")
+      expect(commands).not.toContain("cmdstat_mget")
+      const keys = yield* Effect.promise(() => client.keys("*"))
+      expect(keys).toHaveLength(1)
+      expect(Math.round((yield* Effect.promise(() => client.ttl(keys[0]!))) / 3600)).toBe(10)
+    })
+  )
+
+  it.scopedLive("an entry that is no count is replaced", () =>
+    Effect.gen(function* () {
+      const { client, url } = yield* server()
+      const limiter = yield* limiterOn(yield* Redis.make({ url }))
+      const entry = "ghostdb:\u0001RateLimiter::window:a:head1"
+      for (const spoil of [
+        () => client.set(entry, "{"),
+        () => client.set(entry, "7"),
+        () => client.rpush(entry, "a")
+      ]) {
+        yield* Effect.promise<unknown>(() => client.del(entry).then<unknown>(spoil))
+        expect(yield* passed(limiter, call, 12)).toBe(10)
+        expect(yield* Effect.promise(() => client.get(entry))).toContain('"tokens":10')
+      }
+    })
+  )
+
+  const user = (rights: string) => ["--user", "app", "on", ">secret", "~*", "+@all", rights]
+  const login = { username: "app", password: Redacted.make("secret") }
+  for (const [name, options, asUser] of [
+    ["a user without scripts", user("-@scripting"), login],
+    ["a user without TIME", user("-time"), login],
+    ["a server without EVALSHA", ["--rename-command", "EVALSHA", "HIDDEN"], {}]
+  ] as const) {
+    it.scopedLive(`the client of ${name} counts by itself, and says so once`, () => {
+      const logged: Array<unknown> = []
+      return Effect.gen(function* () {
+        const { url } = yield* server(...options)
+        const limiter = yield* limiterOn(yield* Redis.make({ url, ...asUser }))
+        expect(yield* passed(limiter, call, 12)).toBe(10)
+        expect(logged.filter((line) => String(line).includes("+time"))).toHaveLength(1)
+      }).pipe(
+        Effect.provide(
+          Logger.replace(
+            Logger.defaultLogger,
+            Logger.make(({ message }) => logged.push(message))
+          )
+        )
+      )
+    })
+  }
+})

@@ -1,0 +1,38 @@
+/** Rate limits during a deploy: the release counts with `add` and `get`, and the sources have the server count. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, TestClock } from "effect"
+import { isInstalled } from "../redis/programs.js"
+import { inProcess } from "../support/clusters.js"
+import { algorithms, built, passed } from "../support/limits.js"
+import { load, nodesOf, type Place, type Release, redis, sources } from "./releases.js"
+
+const before = await load("0.1.0-7e3bb5f")
+
+const limiterOf = (place: Place, release: Release) =>
+  Effect.flatMap(place.join(release), (db) => inProcess(db)(built(release.RateLimiter.layer())))
+
+for (const [at, make] of [
+  ["nodes of the sources", nodesOf(sources)],
+  ["nodes of the release", nodesOf(before)],
+  ["Redis", redis]
+] as const) {
+  describe.skipIf(make === redis && !isInstalled)(`on ${at}`, () => {
+    it.scoped("a limit holds however the two releases take turns", () =>
+      Effect.gen(function* () {
+        // Redis has another time than the processes.
+        yield* TestClock.setTime(1_700_000_000_000)
+        const place = yield* make
+        const limiters = [yield* limiterOf(place, before), yield* limiterOf(place, sources)]
+        for (const algorithm of algorithms) {
+          for (const turns of ["01", "001", "0001", "10", "100", "1100", "0110"]) {
+            const call = { algorithm, key: turns, limit: 7, window: "7000 days" } as const
+            const counts = yield* Effect.forEach(turns.repeat(5).slice(0, 9), (by) =>
+              passed(limiters[Number(by)]!, call, 1)
+            )
+            assert.strictEqual(counts.join(""), "111111100", `${algorithm} ${turns}`)
+          }
+        }
+      })
+    )
+  })
+}
