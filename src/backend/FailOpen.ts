@@ -7,7 +7,7 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, KeyResult, Options, Read, Results } from "./Backend.js"
+import type { Backend, CommandError, KeyResult, Options, Read, Results } from "./Backend.js"
 import { aroundWrites } from "./Middleware.js"
 import * as Outage from "./Outage.js"
 
@@ -30,7 +30,9 @@ export const failOpen = (backend: Backend): Backend => {
     ...backend,
     failsOpen: true,
     get: (key, options) =>
-      options?.strict === true ? backend.get(key, options) : otherwise(miss, backend.get(key, options)),
+      options?.strict === true
+        ? backend.get(key, options)
+        : otherwise<Read, CommandError>(miss, backend.get(key, options)),
     getMany: (keys, options) => eachOrElse<Read>(miss, options, backend.getMany(keys, options)),
     put: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.put(entries, options)),
     add: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.add(entries, options)),
