@@ -30,8 +30,8 @@ export interface Commands {
   readonly delete: (keys: ReadonlyArray<string>, options?: WriteOptions) => Results<DeleteResult>
   /**
    * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and one that does
-   * not answer gives a broken fence. With `isExact`, entries carry their own expiry, so the server may keep an old one
-   * until the load is over.
+   * not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server
+   * may keep an old one until the load is over.
    */
   readonly fences: (keys: ReadonlyArray<Located>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
   /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
@@ -57,7 +57,10 @@ export interface Backend extends Commands {
   readonly failsOpen: boolean
   /** True if a read may be answered from this process, unless it is `fresh`. */
   readonly isNear: boolean
-  /** This is set if the commands go through a user's service. It has the back end that the service spreads, if any. */
+  /**
+   * This is set if the commands go through a service that a user has written. If that was made as `{ ...client, get }`,
+   * `spreads` is the back end of that client.
+   */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
   /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
   readonly locate?:
@@ -86,7 +89,7 @@ export interface ReadOptions extends Options {
   readonly holdFor?: number | undefined
   /** If values carry their own expiry, this tells a near cache that time, in milliseconds since 1970. */
   readonly expiryOf?: ((value: Json) => number) | undefined
-  /** A hit says how long its entry has left, if the server can tell. */
+  /** If this is true, a hit says how long its entry has left, provided that the server can tell. */
   readonly withTimeLeft?: boolean | undefined
 }
 

@@ -19,9 +19,10 @@ import * as ClientContext from "./ClientContext.js"
 import * as Interception from "./Interception.js"
 import { announcingWrites } from "./Middleware.js"
 
+/** A place is a back end and a key in it, which a wrapper's read has reached. */
 type Place = Origin["places"][number]
 
-/** The fences of all places that one key stands for. Its own text is that of the first. */
+/** This fence combines those of all places that one key stands for. Its `text` is that of the first place's fence. */
 interface Fences extends Fence.Fence {
   readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
 }
@@ -75,7 +76,10 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
   })
 }
 
-/** A fence that a gateway's client gives back has lost its places. It is tried under its own key. */
+/**
+ * A gateway sends only a fence's text to its client, so a fence that comes back from there has no places. It is then
+ * released under the same key on the client that the wrapper spreads.
+ */
 const placesOf = ({ fence, key }: { readonly key: string; readonly fence: Fences }, spreads: Backend | undefined) =>
   fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
 
@@ -157,7 +161,7 @@ const store = Effect.fnUntraced(function* (
   const answers: Array<Written> = []
   let isFenced = false
   const intercept: Interception.Interceptor["store"] = (backend, command, entry) => {
-    // A fence without places comes from an outage or from a gateway's client, and holds for every put.
+    // A fence without places comes from an outage or from a gateway's client. It goes with every put of the wrapper.
     const place =
       fence !== undefined && fence.places === undefined
         ? { fence }

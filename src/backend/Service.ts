@@ -20,12 +20,12 @@ import * as ReservedKeys from "./ReservedKeys.js"
 
 const id = Symbol.for(`effect-ghostdb/${version}`)
 
-/** A derived service has this member, and so has a wrapper that spreads it. */
+/** A service from {@link make} has this member. A wrapper that is made as `{ ...db, get }` copies it. */
 interface Derived {
   readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
 }
 
-/** The service of a new client, with the middleware that its options ask for. */
+/** Makes the service of a new client, with the middleware that its options ask for. */
 export const ofClient = (
   parts: Omit<Backend, "failsOpen" | "isNear">,
   options: { readonly failOpen: boolean }
@@ -57,7 +57,10 @@ export const make = (backend: Backend): GhostDBService => {
   return service
 }
 
-/** The interceptor is taken out of the fiber, since middleware may call other services on its own account. */
+/**
+ * Runs a command through the interceptor that `FromService` has left in the fiber, if there is one. The command itself
+ * runs without it, since what middleware sends to other services is not part of the wrapper's call.
+ */
 const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.flatMap(Interception.current, (via) =>
     via === undefined ? command(Interception.direct) : Interception.within(undefined, command(via))
@@ -78,7 +81,10 @@ const afterWarnings = <A>(
 
 const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
 
-/** A service whose members the cache layer would bypass gets an adapter, which calls them. */
+/**
+ * Finds the back end of a service. If a user has written or replaced any member, the original back end would bypass
+ * that member, so the service gets an adapter that calls it.
+ */
 export const backendOf = (service: GhostDBService & Derived): Backend => {
   const derived = service[id]
   if (derived !== undefined && isUnchanged(service, derived.members)) return derived.backend
@@ -102,7 +108,7 @@ const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean 
 
 const failingOpen = /* @__PURE__ */ new WeakMap<GhostDBService, GhostDBService>()
 
-/** The service that fails open. It is made once for each service, because only callers of one back end share loads. */
+/** Makes a service fail open. The result is kept, because only callers of the same back end share loads. */
 export const failOpen = (service: GhostDBService): GhostDBService => {
   const open = failingOpen.get(service) ?? make(FailOpen.failOpen(backendOf(service)))
   failingOpen.set(service, open)

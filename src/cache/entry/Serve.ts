@@ -24,7 +24,10 @@ export interface Reader<A, F, R> {
   readonly clock: Clock.Clock
 }
 
-/** `previous` is the entry that a load replaces: at once after a miss, and otherwise in the background. */
+/**
+ * What an entry means to its reader. A hit or a stale value has `previous` if it should be reloaded in the background.
+ * A miss has it if there is an old value that the user's load may look at.
+ */
 export type Served<A, F> =
   | { readonly _tag: "Hit" | "Stale"; readonly value: A; readonly previous: StoredEntry | undefined }
   | { readonly _tag: "Failure"; readonly error: F }
@@ -59,7 +62,7 @@ export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Ef
   })
 }
 
-/** This is the one step that follows every hit: of `get` and `getOrElse`, of one key or many, shared or not. */
+/** Decodes the value of a hit. Every hit passes here, of `get` or `getOrElse`, and of one key or many. */
 const hit = <A, F, R>(
   { entries, settings }: Reader<A, F, R>,
   found: Found,

@@ -34,7 +34,7 @@ export const run = <A, E, R>(
     )
   )
 
-/** The first half of {@link run}, for a program that computes its values outside this package. */
+/** Takes the fences that the keys lack. `Persistence` calls this half of {@link run} in `get`, the other in `set`. */
 export const withFences = <T extends Target>(
   backend: Backend,
   targets: ReadonlyArray<T>,
@@ -48,7 +48,7 @@ export const withFences = <T extends Target>(
   })
 }
 
-/** The second half of {@link run}: it goes on with the fences that the keys have. */
+/** Runs `compute` with the fences that the keys already have. This is the second half of {@link run}. */
 export const resume = <A, E, R>(
   backend: Backend,
   targets: ReadonlyArray<Target>,
@@ -66,7 +66,7 @@ interface Watched extends Target {
   readonly flight: SingleFlight.Flight
 }
 
-/** Gives each key that has no flight one of its own, for as long as `use` runs. */
+/** Makes sure that the keys have flights while `use` runs, because only a flight hears of this process's writes. */
 const watching = <A, E, R>(
   { context }: Backend,
   targets: ReadonlyArray<Target>,
@@ -125,7 +125,7 @@ export class Fill {
     })
   }
 
-  /** Removes the entries of keys that got no new one, unless they were written meanwhile. */
+  /** Removes the entries of keys that got no new one, unless this process wrote them or a put was refused. */
   remove(keys: ReadonlyArray<string>): Effect.Effect<void> {
     return Effect.suspend(() => {
       const wanted = keys.filter((key) => this.#beginWrite(key))
@@ -153,7 +153,7 @@ export class Fill {
     if (target !== undefined) this.#flights.refuse(target.flight)
   }
 
-  /** Whether this process has left the key alone since the fill began. */
+  /** Whether the key's value may still be stored: this process has not written the key, and nothing has refused it. */
   isWanted(key: string): boolean {
     const target = this.#targets.get(key)
     return target !== undefined && FlightState.isWanted(target.flight.state)

@@ -56,7 +56,7 @@ export const inBackground = <A, E, R>(
   return Effect.forEach(missing, (one) => fork(lookup, one, options, (one) => inTurn(lookup, one)))
 }
 
-/** Replaces an old value in the background, unless this process, or another one under the lock, already does. */
+/** Replaces an old value in the background, unless this process already does, or another one holds the key's lock. */
 export const refresh = <A, E, R>(
   lookup: Lookup<A, E, R>,
   old: Missing & { readonly previous: StoredEntry }
@@ -153,7 +153,10 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
 const runOne = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading, awaitsStore = true) =>
   Effect.map(run(lookup, [one], awaitsStore), ([outcome]): Outcome<A, E> => outcome ?? { _tag: "Absent" })
 
-/** Loads keys inside a fill. The outcomes are in the order of the keys. */
+/**
+ * Loads keys inside a fill. The outcomes are in the order of the keys. `awaitsStore` is false if the lock's server did
+ * not answer: the value is then stored in the background, so that the caller does not wait for a second timeout.
+ */
 const run = <A, E, R>(
   lookup: Lookup<A, E, R>,
   led: ReadonlyArray<Loading>,
@@ -180,7 +183,7 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
     for (const { key } of unreachable) stats.report("Outage", key, clock)
     yield* Outage.record(backend.context, unreachable[0].outage, unreachable.length)
   }
-  // The versions of tags are read before the effect runs, for the same reason as the fences are taken before.
+  // The tag versions are read before the effect runs, so that an `expireTags` during the load invalidates the entry.
   const lookups = keys.map(({ compared }) => compared)
   const hasTags = entries.format.isExact && keys.length > 0
   const start = hasTags ? yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags), lookups) : undefined
@@ -191,7 +194,7 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
   const startedAt = Fibers.now(clock)
   const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone ? led[0] : undefined)))
   const took = Fibers.now(clock) - startedAt
-  // An interruption is no outcome, because the waiting callers were not interrupted.
+  // An interruption is not shared with the waiting callers. The flight ends without a result, and they read again.
   if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt
   for (const flight of own) flights.loaded(flight)
   stats.loaded(led.length, took)
@@ -229,7 +232,8 @@ const store = Effect.fnUntraced(function* <A, E, R>(
   const { backend, entries, settings } = lookup
   const { unencodable, writes } = yield* LoadedEntries.prepare(lookup, load)
   const invalid = yield* invalidated(lookup, load, writes)
-  // An invalid entry would take the place of a later load's, unless it is partial and tells that load its tags.
+  // An entry whose tags were expired is not stored, since it would take the place of a later load's. A partial one,
+  // whose tags were not all known before the load, is stored anyway, because the next load learns the tags from it.
   const useful = [...writes.values()].filter((write) => !invalid.has(write.key) || SeenVersions.isPartial(write))
   const { staleFor } = settings
   const answers = yield* Versions.store(backend, fill, entries.format, useful, { staleFor, hasLooked: true })
@@ -296,7 +300,10 @@ const invalidated = <A, E, R>(
 const outageOf = (answer: KeyResult<Written> | undefined) =>
   answer !== undefined && Either.isLeft(answer) && Outage.isOutage(answer.left) ? answer.left : undefined
 
-/** Whether a value equals the one it replaces. That only counts if the old one expired by age, as a TTL can change. */
+/**
+ * Whether a value equals the one it replaces. The statistics use this to tell whether a longer TTL would do, so the
+ * answer is undefined unless the old value has expired by age.
+ */
 const sameAsBefore = ({ found, previous }: Loading, json: unknown): boolean | undefined =>
   previous === undefined || found === undefined || found.isInvalidated || Number.isFinite(found.staleSince)
     ? undefined

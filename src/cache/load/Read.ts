@@ -28,13 +28,19 @@ import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
 
-/** A lookup, with the state that only its caller needs. It is a class for the same reason as a flight is. */
+/**
+ * One call of `getOrElse`, with the state that only its caller needs. It is a class because V8 would allocate an object
+ * literal that lives through a request among the long-lived objects.
+ */
 export class Caller<A, E, R> implements Lookup<A, E, R> {
-  /** The span reports this last event. */
+  /** The call's span reports the last event as its outcome. */
   outcome: CacheEvent["type"] = "Miss"
   /** The caller waits for loads until this time of the monotonic clock. Its first wait sets it. */
   deadline: number | undefined = undefined
-  /** True once a background load has ended without a result: the client was closed, or the effect interrupted itself. */
+  /**
+   * The caller loads in its own fiber once its background load has ended without a result, because the client was
+   * closed or the effect interrupted itself. Another background load would end in the same way.
+   */
   loadsItself = false
 
   constructor(
@@ -79,7 +85,7 @@ export const getOrElseMany = <A, E, R, K>(
       if (Exit.isFailure(answer)) return Effect.failCause(answer.cause)
       values.set(id, answer.value)
     }
-    // Effect refers to a fiber that has waited until the next full garbage collection, which would keep all values.
+    // A fiber that has waited stays reachable until the next full garbage collection, and would keep all these values.
     answers.clear()
     return Effect.succeed(values)
   })
@@ -104,7 +110,10 @@ type Step<A, E> =
   /** An answer without an `exit` says that the key has no value. */
   | { readonly _tag: "Answer"; readonly exit?: Exit.Exit<A, E | LookupError> }
 
-/** Most steps are known at once. A fiber that ran an effect for each of many keys would fall behind other callers. */
+/**
+ * This effect gives the next step. It has usually succeeded already, and `Eager.valueOf` then takes the step without
+ * running it. A fiber that ran an effect for each of many keys would have to yield, and fall behind other callers.
+ */
 type Next<A, E, R> = Effect.Effect<Step<A, E>, never, R>
 
 /** A flight that a caller waits for. */
@@ -223,7 +232,7 @@ const outcomeOf = <A, E>(result: KeyResult<Found | Entries.Missed>): Outcome<A, 
 
 // Answering
 
-/** The step after a flight's outcome. Only the caller that led the flight reports the outcome: `isOwn`. */
+/** Chooses the step after a flight's outcome. `isOwn` is true for the flight's leader, which alone reports it. */
 const after = <A, E, R>(
   caller: Caller<A, E, R>,
   key: string,
@@ -328,7 +337,7 @@ const timedOut = <A, E, R>(caller: Caller<A, E, R>, key: string): Cause.Cause<Lo
   return Cause.fail(new LoadTimeout({ key, waited: caller.settings.hard }))
 }
 
-/** The step after the caller has waited for a flight. */
+/** Chooses the step after the caller has waited for a flight, which may have ended or not. */
 const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A, E, R> => {
   const { key, state } = one.flight
   // All flights of one key and shape have one type.
@@ -371,6 +380,7 @@ const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: SingleFlight.Joined,
   return one.flight.kind !== "lookup" && outcome._tag === "Found" ? one.since !== "earlier" : isOutdated(one)
 }
 
+/** Whether a caller with this source may get another caller's failure. {@link Culprit} gives the reasons. */
 const canShare = <A, E, R>({ isMany, isOwnFailure }: Source<A, E, R>, culprit: Culprit): boolean => {
   if (culprit === "key" || culprit === "settings") return culprit === "key"
   if (culprit === "effect") return !isMany
