@@ -43,7 +43,8 @@ export const track =
           throw illegal(`Transactions.track: the layer provides no ${tag.key} that has a withTransaction`)
         }
         const untracked = client.withTransaction.bind(client)
-        const withTransaction: typeof untracked = (...args) => Transaction.run(untracked(...args), client)
+        const withTransaction: typeof untracked = (body, ...rest) =>
+          Transaction.run(untracked(Transaction.register(body), ...rest), client)
         // The client is changed in place, because its layer also provides it under the driver's own tag.
         Object.assign(client, { withTransaction })
       })
@@ -62,7 +63,8 @@ export const around = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, 
 
 /**
  * Lets an effect use the cache as if there were no transaction. It is for commands that have nothing to do with the
- * database: the effect's queries still run in the transaction.
+ * database: the effect's queries still run on the transaction's connection, even in a fiber that outlives the
+ * transaction, so a load in it could cache a row that is never committed.
  *
  * @category caching
  * @since 0.2.0

@@ -183,6 +183,35 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       })
     )
 
+    it.scopedLive("a savepoint in Transactions.outside leaves its removals to the transaction", () =>
+      Effect.gen(function* () {
+        const { name, rename, transaction } = yield* open(true, 2)
+        const savepoint = Transactions.outside(transaction(rename("new")))
+        expect(yield* transaction(Effect.zipRight(savepoint, elsewhere(name)))).toBe("old")
+        expect(yield* name).toBe("new")
+      })
+    )
+
+    it.scopedLive("the rule reaches an effect that gets only the connection, as a batch of SqlResolver does", () =>
+      Effect.gen(function* () {
+        const { lines, name, rename, transaction } = yield* open(true, 2)
+        const asBatch = <A, E>(effect: Effect.Effect<A, E>) =>
+          Effect.flatMap(Effect.context<never>(), (context) => {
+            const declared = Context.GenericTag<object>("effect-ghostdb/Transaction/1")
+            return elsewhere(Effect.provide(effect, Context.omit(declared)(context)))
+          })
+        for (const [to, write] of [
+          ["new", rename("new")],
+          ["newer", transaction(rename("newer"))]
+        ] as const) {
+          const before = yield* name
+          const [, other, own] = yield* transaction(Effect.all([asBatch(write), elsewhere(name), asBatch(name)]))
+          expect([other, own, yield* name]).toEqual([before, to, to])
+        }
+        expect(lines).toEqual([])
+      })
+    )
+
     it.scopedLive("a transaction that is interrupted during its commit still removes", () =>
       Effect.gen(function* () {
         const { name, rename, select, sql, transaction } = yield* open(true, 3)

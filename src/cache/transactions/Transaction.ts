@@ -75,19 +75,44 @@ const tag = /* @__PURE__ */ Context.GenericTag<Tracked | Outside>("effect-ghostd
 
 const declaredIn = (context: Context.Context<never>) => Fibers.optional(context, tag)
 
+/**
+ * The tracked transactions, by the objects that stand for them in their SQL clients. `SqlResolver` runs its batches
+ * with only that object of the caller's context, so it is all that a store there can find the transaction by.
+ */
+const registered = /* @__PURE__ */ new WeakMap<object, Tracked>()
+
+/** Wraps the body of a tracked `withTransaction`, because the SQL client's object exists only in there. */
+export const register = <A, E, R>(body: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Fibers.withCaller((fiber) => {
+    const context = Fibers.contextOf(fiber)
+    const [declared, connection] = [declaredIn(context), SqlTransaction.of(context)]
+    if (declared?._tag === "Tracked" && connection !== undefined && !registered.has(connection)) {
+      registered.set(connection, declared)
+    }
+    return body
+  })
+
 /** The innermost transaction. A fiber that was forked in one keeps it after its end, as it keeps its connection. */
 export const of = (context: Context.Context<never>): Tracked | Untracked | undefined => {
   const declared = declaredIn(context)
   if (declared?._tag === "Tracked") return declared
   const connection = SqlTransaction.of(context)
-  return connection === undefined || connection === declared?.hidden ? undefined : { _tag: "Untracked", id: connection }
+  if (connection === undefined || connection === declared?.hidden) return undefined
+  return registered.get(connection) ?? { _tag: "Untracked", id: connection }
+}
+
+/** `Transactions.outside` hides no transaction from an SQL client, which still makes a savepoint in it. */
+const enclosing = (context: Context.Context<never>, database: object | undefined): Tracked | undefined => {
+  const visible = of(context)
+  if (visible?._tag === "Tracked") return visible
+  const connection = SqlTransaction.of(context)
+  return database === undefined || connection === undefined ? undefined : registered.get(connection)
 }
 
 /** The removals are sent however the effect ends, since neither an error nor an interruption proves a rollback. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>, database: object | undefined): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
-    const outer = declaredIn(Fibers.contextOf(fiber))
-    const transaction = new Tracked(outer?._tag === "Tracked" ? outer : undefined, database)
+    const transaction = new Tracked(enclosing(Fibers.contextOf(fiber), database), database)
     return Effect.ensuring(
       Effect.provideService(self, tag, transaction),
       Effect.suspend(() => transaction.end())
