@@ -90,6 +90,23 @@ const createTrigger = (tables: string, name: string, event: string, action: stri
     execute 'alter table ' || target || ${literal(` enable always trigger ${identifier(name)}`)};
   end loop;`
 
+/**
+ * All triggers of a rule's name share one function. Replacing it with one that names other columns would make each write
+ * to a table without those columns fail, so the migration fails instead.
+ */
+const checkOtherTables = (schema: string, rule: Rule) => {
+  const before = literal(`the rule ${identifier(rule.name)} is also installed on the table `)
+  const after = literal(", which lacks one of its columns: give the rule another name, or run Outbox.removal first")
+  return `
+  for target in select distinct tgrelid::regclass from pg_trigger
+  where tgfoid = to_regprocedure(${literal(functionOf(schema, rule.name))}) loop
+    if not array[${rule.columns.map(literal).join(", ")}]::name[]
+      <@ array(select attname from pg_attribute where attrelid = target) then
+      raise exception using message = ${before} || target || ${after};
+    end if;
+  end loop;`
+}
+
 /** Partitions inherit a row trigger, even those that are made later, but each needs its own trigger for `TRUNCATE`. */
 const install = (schema: string, rule: Rule, notifies: boolean) => {
   const table = `${literal(tableOf(rule))}::regclass`
@@ -98,6 +115,7 @@ const install = (schema: string, rule: Rule, notifies: boolean) => {
   const probe = `select ${noteOf("old", rule)} from ${tableOf(rule)} as old limit 0`
   return [
     `\n  execute ${literal(probe)};`,
+    checkOtherTables(schema, rule),
     createFunction(schema, rule, notifies),
     createTrigger(
       `select ${table}`,

@@ -172,6 +172,17 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
+    it.effect("are not installed under the name of another table's rule, whose writes would then fail", () =>
+      Effect.gen(function* () {
+        yield* run("create table teams (code text)", Outbox.migration([ofUsers()]))
+        const teams = Outbox.rule({ name: "users", table: "teams", columns: { code: Schema.String }, tags: () => [] })
+        const { cause } = yield* Effect.flip(run(Outbox.migration([teams])))
+        assert.match(String(cause), /the rule "users" is also installed on the table users.*another name/)
+        yield* run("insert into users (id) values (1)")
+        assert.strictEqual(yield* count("rule = 'users'"), 1)
+      }).pipe(isolated())
+    )
+
     it.effect("are required by the layer: enabled, and with all columns of the rule", () =>
       Effect.gen(function* () {
         const missing = (rule: Outbox.Rule) =>
