@@ -63,6 +63,12 @@ interface Source extends Omit<Messages.Source, "age"> {
   readonly awaitsOwner: boolean
 }
 
+/**
+ * A node that has left the list of nodes. Nobody will ever ask it what it has written, so it is reported like one that
+ * has just lost that list.
+ */
+const removed = (node: string): Source => ({ node, isReached: true, since: Infinity, awaitsOwner: false })
+
 /** How much is told in one request. As JSON a character takes up to six bytes, and proxies often allow one MiB. */
 const portion = { keys: 5000, characters: 128 * 1024 }
 
@@ -196,9 +202,10 @@ export const make = (
   /** Hands over from nodes that could not be asked when the owner returned. Each is reported as soon as it answers. */
   const makeUp = (owner: string, nodes: ReadonlyArray<string>): Effect.Effect<void> =>
     Effect.forEach(
-      nodes.flatMap((node) => ref.current.nodes.get(node) ?? []),
-      (other) =>
-        handOverFrom(other, owner, attemptTime).pipe(
+      nodes,
+      (node) => {
+        const other = ref.current.nodes.get(node)
+        return (other === undefined ? Effect.succeed(removed(node)) : handOverFrom(other, owner, attemptTime)).pipe(
           // A node that is only out of this client's reach may have stood in for others.
           Effect.tap((source) =>
             source.isReached || isRefusing(other)
@@ -206,7 +213,8 @@ export const make = (
               : Effect.void
           ),
           Effect.ignore
-        ),
+        )
+      },
       { concurrency: "unbounded", discard: true }
     )
 
@@ -230,7 +238,8 @@ export const make = (
     const sources = yield* Effect.forEach(others, from, { concurrency: "unbounded" })
     const now = Fibers.now(clock)
     const away = absence.diedAt === undefined ? undefined : now - absence.diedAt
-    if (isBehind) yield* ask(owner, Messages.settle(withAges(sources, now), away))
+    const gone = [...absence.standIns].filter((node) => !ref.current.nodes.has(node)).map(removed)
+    if (isBehind) yield* ask(owner, Messages.settle(withAges([...sources, ...gone], now), away))
     absence.standIns.clear()
     const waiting = sources.filter(({ awaitsOwner }) => awaitsOwner)
     yield* Effect.forEach(waiting, ({ node }) => makeUp(node, [owner]), { concurrency: "unbounded", discard: true })

@@ -1,7 +1,7 @@
 /** Nodes under ordinary trouble serve no replaced value, and lose nothing that nobody has replaced. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Logger, LogLevel, Option, Schedule, Schema, type Scope, TestClock } from "effect"
-import { CacheNode, Client, GhostDB, type GhostDBOptions, type GhostDBService, Ring } from "effect-ghostdb"
+import { Effect, Fiber, Logger, LogLevel, Option, Queue, Schedule, Schema, type Scope, Stream, TestClock } from "effect"
+import { CacheNode, Client, GhostDB, type GhostDBService, Ring } from "effect-ghostdb"
 import * as FakeTransport from "../support/FakeTransport.js"
 
 const names = ["a", "b", "c"] as const
@@ -21,12 +21,15 @@ const keyOf = (owners: ReadonlyArray<Name>, start = "key:") =>
 type Obstacle = undefined | "Refused" | "Unreachable" | "silence" | number
 type Way = (node: Name, command: string, body: string) => Obstacle
 
+type Options = Partial<Client.ClientOptions>
+
 const world = Effect.gen(function* () {
   const drops: Array<string> = []
-  const make = CacheNode.make({ onDrop: (reason, entries) => void (entries > 0 && drops.push(reason)) })
+  const onDrop = (reason: string, entries: number) => void (entries > 0 && drops.push(reason))
+  const make = CacheNode.make({ onDrop })
   const nodes = yield* Effect.all({ a: make, b: make, c: make })
   const down = new Set<Name>()
-  const client = (way: Way = () => undefined, options: GhostDBOptions = {}) =>
+  const client = (way: Way = () => undefined, options: Options = {}) =>
     Effect.provide(
       Client.make({ nodes: names, replicas, retry: Schedule.stop, revive: Schedule.stop, metrics: false, ...options }),
       FakeTransport.layer((node, command, body) => {
@@ -52,10 +55,19 @@ const world = Effect.gen(function* () {
         nodes[name].start({ keep })
       )
     )
+  /** Replaces a node by one that knows only what a snapshot holds. */
+  const restart = (name: Name) =>
+    Effect.gen(function* () {
+      const before = nodes[name]
+      nodes[name] = yield* CacheNode.make({ onDrop, past: before.unsafePast(yield* TestClock.currentTimeMillis) })
+      for (const { key, value } of yield* before.entries) {
+        yield* nodes[name].handle("put", JSON.stringify({ Gobj: { Key: key, Value: JSON.parse(value), TTL: -1 } }))
+      }
+    })
   /** A process that ends after its work. */
-  const job = <A, E>(work: (db: GhostDBService) => Effect.Effect<A, E>, way?: Way, options?: GhostDBOptions) =>
+  const job = <A, E>(work: (db: GhostDBService) => Effect.Effect<A, E>, way?: Way, options?: Options) =>
     passing(Effect.scoped(Effect.flatMap(client(way, options), work)))
-  return { client, drops, job, nodes, start, stop }
+  return { client, drops, job, nodes, restart, start, stop }
 })
 
 /** Lets the test's time pass until the effect has ended, and a little beyond. */
@@ -193,6 +205,54 @@ describe("nodes that are stopped together and started in turn", () => {
       yield* nodes.a.handle("put", JSON.stringify({ Gobj: { Key, Value: "old", TTL: -1 }, Fence }))
       expect(yield* job(get(Key))).toBeNull()
     }))
+})
+
+describe("a node that is removed for good", () => {
+  const remaining = ["a", "c"]
+  const [deleted, written] = [keyOf(["a", "b"]), keyOf(["a", "c"])]
+
+  test("ends the quarantine that waited for it, so that a restart brings no replaced value back", ({
+    drops,
+    job,
+    restart,
+    start,
+    stop
+  }) =>
+    Effect.gen(function* () {
+      yield* job(putAll)
+      yield* stop("a")
+      yield* job((db) => db.delete(deleted))
+      yield* stop("b")
+      yield* start("a")
+      yield* job(put(written, "new"))
+      expect(drops).toEqual([])
+      yield* job(get(written), undefined, { nodes: remaining })
+      yield* restart("a")
+      const found = yield* job((db) => Effect.all([get(deleted)(db), get(written)(db)]), undefined, {
+        nodes: remaining
+      })
+      expect([found, drops]).toEqual([[null, "new"], ["stand_in_lost"]])
+    }))
+
+  for (const hasStoodIn of [true, false]) {
+    const outcome = hasStoodIn ? "empties that one if it has stood in for it" : "costs nothing if it was down before"
+    test(`while another one is away ${outcome}`, ({ client, drops, start, stop }) =>
+      Effect.gen(function* () {
+        const lists = yield* Queue.unbounded<ReadonlyArray<string>>()
+        const db = yield* client(undefined, { changes: Stream.fromQueue(lists), revive: Schedule.spaced("1 second") })
+        yield* putAll(db)
+        if (!hasStoodIn) yield* Effect.zipRight(stop("b"), passing(db.get(keyOf(["b"]))))
+        yield* stop("a")
+        yield* passing(db.delete(deleted))
+        yield* Queue.offer(lists, remaining)
+        yield* TestClock.adjust("5 seconds")
+        yield* start("a")
+        yield* TestClock.adjust("2 seconds")
+        expect(yield* passing(get(deleted)(db))).toBeNull()
+        expect(yield* passing(get(written)(db))).toBe(hasStoodIn ? null : "old")
+        expect(drops).toEqual([hasStoodIn ? "stand_in_lost" : "written_while_away"])
+      }))
+  }
 })
 
 describe("a node that was paused", () => {
