@@ -57,7 +57,7 @@ interface Absence {
 
 /** What one other node has contributed to a handover. */
 interface Source extends Omit<Messages.Source, "age"> {
-  /** The beginning of its age, in milliseconds of the monotonic clock. */
+  /** Since when its list is complete or, if it was not reached, when it was found dead; by the monotonic clock. */
   readonly since: number
   /** Whether it is waiting for the owner's list in turn. */
   readonly awaitsOwner: boolean
@@ -218,7 +218,10 @@ export const make = (
       { concurrency: "unbounded", discard: true }
     )
 
-  /** The first client asks all nodes; the others only those that they have used, perhaps after that. */
+  /**
+   * Brings an owner up to date. The first client to reach it asks all other nodes. A later client asks only the fallback
+   * nodes that it has used itself, since it may have written there after the first one asked.
+   */
   const handOver = Effect.fnUntraced(function* (owner: string, terms: Terms) {
     if (ref.current.nodes.get(owner)?.fences === false) return
     const absence = absenceOf(owner)
@@ -227,7 +230,8 @@ export const make = (
       ({ dialect, fences, node }) =>
         node !== owner && fences !== false && dialect !== "raft" && (isBehind || absence.standIns.has(node))
     )
-    // Commands wait for this, so it leaves them half their time. But an earlier release would drop its entries for that.
+    // Commands wait for the handover, so it leaves them half their time. A node of an earlier release gets the full
+    // timeout, because it drops its entries if another node does not answer.
     const timeout = isBehind && awaits !== undefined ? Math.min(attemptTime, commandTime / 2) : attemptTime
     const from = (other: ClusterState.NodeState) => {
       if (!isSilent(other)) return handOverFrom(other, owner, timeout, terms)
@@ -273,7 +277,7 @@ export const make = (
       if (!ref.current.nodes.has(owner)) return false
       const absence = absenceOf(owner)
       const away = awayFor(owner)
-      // What has shown it to be dead began up to an attempt earlier.
+      // The attempt that found the owner dead began up to `attemptTimeout` before its death was noted.
       const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
       const terms = mayBeBack ? absence.heard : absence.terms
       terms.set(node, term)

@@ -20,7 +20,7 @@ const maxOwners = 10_000
 const maxNamed = 1024
 export const maxAddressLength = 300
 
-/** The keys written for an owner; beyond these limits, all of them count as written. */
+/** The limits of the list of keys that were written for one owner. Beyond them, all its keys count as written. */
 const maxKeys = 100_000
 const maxCharacters = 4 * 1024 * 1024
 
@@ -201,7 +201,7 @@ export class Absences {
   /** An owner is back. Returns its next term. */
   returned(address: string, now: number): number {
     const owner = this.#owner(address)
-    // Also without a request yet: the first one may come from a client that has not noticed the return.
+    // The term ends even if it had no request: the first one may yet come from a client that has not noticed the return.
     owner.term = this.#nextTerm(now)
     this.#beginEpoch(owner, owner.term)
     this.#forgetPrefixes()
@@ -243,12 +243,12 @@ export class Absences {
     }
   }
 
-  /** What an owner has to know; undefined while another client is telling it. */
+  /** Leases the list of an owner's written keys to a client. Returns undefined while another client holds the lease. */
   lend(address: string, now: number): Takeover | undefined {
     const owner = this.#owner(address)
     const { lent } = owner
     if (lent !== undefined && now < lent.until) return undefined
-    // The first client may only be slow: if it has all, its word still counts.
+    // The earlier client may only be slow. If nothing was written since, the id stays, so that its confirmation counts.
     const id = lent !== undefined && owner.written?.size === 0 ? lent.id : ++this.#lent
     if (lent !== undefined) {
       if (lent.written === null) forget(owner)
@@ -261,7 +261,7 @@ export class Absences {
     return { id, written }
   }
 
-  /** The owner knows. */
+  /** A client confirms that the owner has received the list with this id, so this node can forget it. */
   told(address: string, id: number): void {
     const owner = this.#owner(address)
     if (owner.lent?.id !== id) return

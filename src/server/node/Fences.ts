@@ -38,9 +38,9 @@ export class Fences {
   #brokenAt = 0
   #run = ""
   #since = 0
-  /** The latest stamp that was dropped. */
+  /** The time of the latest tag version that this node may have lost. */
   #lostAt = -Infinity
-  /** Another one whenever any stamp may have been lost. */
+  /** The epoch of missing tag versions. It changes when any of them may have been lost, as in a flush or a crash. */
   #era = ""
   /** How many stamps of each group were dropped in this era. */
   #dropped: Uint32Array | undefined
@@ -64,12 +64,12 @@ export class Fences {
     return this.#since
   }
 
-  /** The era in which its next run may go on. */
+  /** The epoch that the node may keep after a restart. There is none once a tag version was dropped in it. */
   get era(): string | undefined {
     return this.#dropped === undefined ? this.#era : undefined
   }
 
-  /** Names the lack of a stamp. Whoever finds the same name twice knows that there was no stamp in between. */
+  /** Names a missing tag version. A client that gets the same name twice knows that the tag was not expired in between. */
   lackOf(key: string): string {
     const hash = this.#hashOf(key)
     let count = this.#pinned.use(hash)
@@ -104,7 +104,7 @@ export class Fences {
     this.log?.allWritten()
   }
 
-  /** A stamp is gone that had ended what was loaded until then. */
+  /** The node has lost a tag version, which had invalidated the values that were loaded until `at`. */
   dropped(key: string, at: number): void {
     const hash = this.#hashOf(key)
     const group = hash & (groups - 1)
@@ -115,7 +115,7 @@ export class Fences {
     this.lostStamps(at)
   }
 
-  /** Stamps from until then may be lost. */
+  /** The node may have lost invalidations that were made up to `at`. */
   lostStamps(at: number): void {
     this.#since = Math.max(this.#since, at + 1)
     this.#lostAt = Math.max(this.#lostAt, at)

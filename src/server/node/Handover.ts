@@ -18,21 +18,21 @@ import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
 export interface Past {
-  /** Since when it knows of all writes to its keys, up to {@link until}. */
+  /** The node knows of all writes to its keys from this time up to {@link until}. */
   readonly since: number
-  /** See `Fences`; absent if it may have lost a stamp. */
+  /** The epoch of its missing tag versions, as `Fences` names them. It is absent if a tag version may have been lost. */
   readonly era?: string | undefined
   /** When it stopped, or earlier if it was behind then. Without this time, no lost stand-in empties the node: see `NodeSnapshot`. */
   readonly until?: number | undefined
-  /** Since when it knows what it has written for others. */
+  /** The node's lists of the keys that it has written for other nodes are complete from this time on. */
   readonly standsInSince: number
-  /** What it has written for others since then, and they have not been told. */
+  /** The keys on those lists that their owners have not been told yet. */
   readonly hints?: Hints | undefined
 }
 
 const replyWith = (document: object): NodeReply => ok(`${JSON.stringify(document)}\n`)
 
-/** Makes a client look after an owner before it asks again; without one, after this node. */
+/** Refuses a request until its client has brought this owner up to date. Without an owner, this node itself is meant. */
 export const returned = (owner = ""): NodeReply => replyWith({ Returned: owner })
 
 /** In place of an owner, it asks a client to try the nodes that a quarantine waits for. Earlier releases ignore it. */
@@ -47,7 +47,7 @@ const maxReported = 10_000
 /** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
 const maxRescuedBytes = 32 * 1024 * 1024
 
-/** Objects take up to fifty times the memory of their JSON: none are made of longer stamps, or of more values. */
+/** Parsed JSON takes up to fifty times the memory of its text, so longer stamps and larger requests are not parsed. */
 const maxStampLength = 1024
 const maxParts = 120_000
 
@@ -142,7 +142,7 @@ export class Handover {
     this.fences.log?.behind(this.behindSince)
   }
 
-  /** Whether it still was what it was: `keep`. */
+  /** The node has started again, and serves after a handover. Without `keep`, it has lost all that it knew. */
   started(keep: boolean, now: number): void {
     this.isSettled = false
     if (keep) return
@@ -193,6 +193,7 @@ export class Handover {
     return !this.isSettled || (leftAt !== undefined && this.settledAt <= leftAt)
   }
 
+  /** Hands a client the keys that were written for an owner. If the owner is back, this node stops serving for it. */
   private lend(owner: string, isBack: boolean, now: number): NodeReply {
     const takeover = this.absences.lend(owner, now)
     if (takeover === undefined) return replyWith({ Busy: true })
@@ -296,7 +297,7 @@ export class Handover {
     else this.absences.wrote(absent, key, now)
   }
 
-  /** A stamp in place of two, of which nobody can tell the later one: it ends what both did. */
+  /** Makes a new tag version where two compete and their order is unknown. It invalidates whatever either one did. */
   nextStamp(key: string, now: number): Write {
     const at = Math.max(now, (atOf(this.entries.use(key, now)?.value) ?? 0) + 1)
     const stamp = JSON.stringify({ at, id: crypto.randomUUID() })
