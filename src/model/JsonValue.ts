@@ -20,8 +20,9 @@ export const freezeData = (value: unknown): void => {
   while (open.length > 0) {
     const next = open.pop()
     if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue
-    const isData = Array.isArray(next) || Object.getPrototypeOf(next) === Object.prototype
-    if (!isData) continue
+    // A list of `Data.array` passes `Array.isArray`, but is an instance too.
+    const prototype = Object.getPrototypeOf(next)
+    if (prototype !== Array.prototype && prototype !== Object.prototype) continue
     Object.freeze(next)
     for (const member of Object.values(next)) open.push(member)
   }

@@ -4,6 +4,7 @@ import { Effect, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { backendOf } from "../../src/backend/Service.js"
+import { freezeData } from "../../src/model/JsonValue.js"
 import { ownPrefix } from "../redis/observed.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
@@ -75,6 +76,14 @@ describe("a near cache", () => {
       expect(yield* orders.get("a")).toEqual(Option.none())
     }).pipe(Effect.provide(near({ shareValues: true })))
   )
+
+  // The lists of `Schema.Data` are of this kind: they store their hash in themselves when they are first compared.
+  it("with shareValues does not freeze a list that has a class of its own", () => {
+    class Row extends Array<number> {}
+    const value = { plain: [1], row: Row.of(1) }
+    freezeData(value)
+    expect([value, value.plain, value.row].map(Object.isFrozen)).toEqual([true, true, false])
+  })
 })
 
 describe.skipIf(!isInstalled)("Redis", () => {
