@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
 import { Hit, Miss, type Written } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -83,15 +84,18 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
 const placesOf = ({ fence, key }: { readonly key: string; readonly fence: Fences }, spreads: Backend | undefined) =>
   fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
 
-/** A service may be an instance of a class, whose members a spread would lose. */
+/**
+ * A service may be an instance of a class, whose members a spread would lose. Each is read only when it is used, since
+ * it may be a getter, and that of a mock may throw.
+ */
 const adminOf = (service: GhostDBService): Backend["admin"] => ({
   flush: Effect.suspend(() => service.flush),
-  ping: service.ping,
+  ping: Effect.suspend(() => service.ping),
   nodeSize: (node) => service.nodeSize(node),
-  leader: service.leader,
-  getSnitchMetrics: service.getSnitchMetrics,
-  getWatchdogMetrics: service.getWatchdogMetrics,
-  topology: service.topology
+  leader: Effect.suspend(() => service.leader),
+  getSnitchMetrics: Effect.suspend(() => service.getSnitchMetrics),
+  getWatchdogMetrics: Effect.suspend(() => service.getWatchdogMetrics),
+  topology: Stream.suspend(() => service.topology)
 })
 
 /** Calls a command of the service. A fiber that the command leaves behind is not intercepted afterwards. */

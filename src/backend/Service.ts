@@ -87,7 +87,8 @@ const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new Wea
  */
 export const backendOf = (service: GhostDBService & Derived): Backend => {
   const derived = service[id]
-  if (derived !== undefined && isUnchanged(service, derived.members)) return derived.backend
+  // A mock, such as that of `Layer.mock`, may answer for every member with a stub.
+  if (derived?.members !== undefined && isUnchanged(service, derived.members)) return derived.backend
   const adapter = adapters.get(service) ?? FromService.make(service, derived?.backend)
   adapters.set(service, adapter)
   return adapter

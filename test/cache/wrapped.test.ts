@@ -186,3 +186,29 @@ describe("callers through wrappers", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 })
+
+describe("a mock that has only the commands on keys", () => {
+  const mocks: Readonly<Record<string, (commands: object) => unknown>> = {
+    // Effect's `Layer.mock` makes such a proxy.
+    "answers every other member with a stub": (commands) =>
+      new Proxy(commands, { get: (target, name) => Reflect.get(target, name) ?? (() => Effect.die("unimplemented")) }),
+    "throws when another member is read": (commands) => {
+      const get = () => {
+        throw new Error("unimplemented")
+      }
+      const others = ["flush", "ping", "leader", "getSnitchMetrics", "getWatchdogMetrics", "topology"]
+      return Object.defineProperties(commands, Object.fromEntries(others.map((name) => [name, { get }])))
+    }
+  }
+
+  for (const [name, mock] of Object.entries(mocks)) {
+    it.effect(`serves a store, if it ${name}`, () =>
+      Effect.gen(function* () {
+        const { add, delete: remove, get, put } = yield* GhostDB
+        const mocked = inProcess(mock({ add, delete: remove, get, put }) as GhostDBService)
+        expect(yield* mocked(store.getOrElse("a", Effect.succeed("loaded")))).toBe("loaded")
+        expect(yield* store.get("a")).toEqual(Option.some("loaded"))
+      }).pipe(Effect.provide(TestCluster.layer()))
+    )
+  }
+})
