@@ -68,14 +68,16 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
         { concurrency }
       ),
     holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency }),
-    release: (unused) =>
-      Effect.forEach(
-        unused.flatMap((one) => placesOf(one, spreads)),
-        ({ backend, fence, key }) => (fence === undefined ? Effect.void : backend.release([{ key, fence }])),
-        { discard: true }
-      )
+    release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads)))
   })
 }
+
+const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =>
+  Effect.forEach(
+    places,
+    ({ backend, fence, key }) => (fence === undefined ? Effect.void : backend.release([{ key, fence }])),
+    { discard: true }
+  )
 
 /**
  * A gateway sends only a fence's text to its client, so a fence that comes back from there has no places. It is then
@@ -163,14 +165,14 @@ const store = Effect.fnUntraced(function* (
   options: WriteOptions | undefined
 ) {
   const answers: Array<Written> = []
-  let isFenced = false
+  const reached = new Set<object>()
   const intercept: Interception.Interceptor["store"] = (backend, command, entry) => {
     // A fence without places comes from an outage or from a gateway's client. It goes with every put of the wrapper.
     const place =
       fence !== undefined && fence.places === undefined
         ? { fence }
         : fence?.places?.find((place) => place.key === entry.key && place.backend.context === backend.context)
-    isFenced ||= place !== undefined
+    if (place !== undefined) reached.add(place)
     const isSameEntry = place !== undefined || entry.key === key
     const own = isSameEntry ? options : { ...options, fill: undefined }
     return Effect.map(backend[command]([{ ...entry, fence: place?.fence }], own), (results) => {
@@ -181,8 +183,11 @@ const store = Effect.fnUntraced(function* (
   }
   // The caller has checked that the value is JSON.
   const answer = yield* call({ store: intercept }, () => service[command]<Json>(key, value as Storable<Json>, ttl))
-  if (answers.includes("REFUSED")) return "REFUSED"
-  if (answer === "STORED" && fence !== undefined && !isFenced) yield* warnOnce(context)
+  const isRefused = answers.includes("REFUSED")
+  // After these answers the fill counts its fence as used, also at the places that the wrapper has only read.
+  if (isRefused || answer === "STORED") yield* releaseAt(fence?.places?.filter((place) => !reached.has(place)) ?? [])
+  if (isRefused) return "REFUSED"
+  if (answer === "STORED" && fence !== undefined && reached.size === 0) yield* warnOnce(context)
   return answer !== "STORED" && answers.includes("TOO_LARGE") ? "TOO_LARGE" : answer
 })
 

@@ -90,6 +90,21 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
+  it.scopedLive("goes from a key that a wrapper reads as a fallback, and does not write", () =>
+    Effect.gen(function* () {
+      const { db, expectClaims } = yield* setUp
+      const get = (key: string) =>
+        Effect.flatMap(db.get(key), (found) => (Option.isSome(found) ? Effect.succeed(found) : db.get(`old:${key}`)))
+      const loads = Effect.all([
+        store.getOrElse("stored", value),
+        store.getOrElse("refused", Effect.zipRight(store.delete("refused"), value))
+      ])
+      yield* Effect.provideService(loads, GhostDB, { ...db, get })
+      expect(yield* db.get("s:stored")).toEqual(Option.some("value"))
+      yield* expectClaims(0)
+    })
+  )
+
   it.scopedLive("goes if its caller has left before the reply, or the client closes at once", () =>
     Effect.gen(function* () {
       const { call, db, expectClaims, options } = yield* setUp
