@@ -290,6 +290,8 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
           return (_tag === "getOrElse" ? ["get", "put"] : [_tag]).map((name) => attemptOf(name, keyOf(entry) ?? ""))
         })
     )
+    // A store with tags reads its entry and their versions by one such command.
+    for (const key of ["store-4", "clearable:store-5", ...stampKeys]) ofMany.add(attemptOf("get", key))
     // When a node returns, a client reads all stamps that it knows by one such command.
     const sizes = (history.views.get(client) ?? []).map(({ topology }) => topology.live.length)
     if (sizes.some((size, at) => size > (sizes[at - 1] ?? size))) {
