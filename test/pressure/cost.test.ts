@@ -133,7 +133,8 @@ describe("nodes that come and go", () => {
       assert.strictEqual((yield* attempts).length, before)
       yield* comeAndGo("on", true)
       const after = yield* attempts
-      assert.isAtMost(after.length, 2001)
+      // Other copies of the package in this process, such as the recorded releases, have series of their own.
+      assert.isAtMost(after.length - before, 2001)
       assert.isDefined(after.find(({ labels }) => "otel.metric.overflow" in labels))
     })
   )
