@@ -39,7 +39,7 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
     const timer: Timer = { callbacks: new Set([first]) }
     timers.set(key, timer)
     // The runtime may be that of an uninterruptible region, whose timers could not be cancelled.
-    const sleep = Effect.interruptible(Effect.sleep(Math.max(at - Fibers.now(clock), 0)))
+    const sleep = Effect.interruptible(Fibers.sleepUntil(clock, at))
     timer.fiber = AsyncContext.outside(() => runFork(sleep))
     timer.fiber.addObserver((exit) => {
       if (timers.get(key) === timer) timers.delete(key)

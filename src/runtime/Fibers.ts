@@ -45,6 +45,16 @@ export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Cloc
  */
 export const now = (clock: Clock.Clock): number => Number(clock.unsafeCurrentTimeNanos()) / 1e6
 
+/**
+ * Sleeps until a time of the monotonic clock, as the first step of a fiber that may be interrupted at once. The fiber
+ * yields first: in Effect 3.19, it would otherwise be interrupted halfway through taking the lock of a `TestClock`,
+ * which then never moves or closes. A sleep of no time does not take that lock.
+ */
+export const sleepUntil = (clock: Clock.Clock, at: number): Effect.Effect<void> =>
+  at <= now(clock)
+    ? Effect.sleep(0)
+    : Effect.flatMap(Effect.yieldNow(), () => Effect.sleep(Math.max(at - now(clock), 0)))
+
 /** The time of an event of a span, in nanoseconds since 1970. Durations are measured by another clock in Effect 4. */
 export const unixNanos = (clock: Clock.Clock): bigint => clock.unsafeCurrentTimeNanos()
 

@@ -41,6 +41,10 @@ export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fi
  */
 export const now = (clock: Clock.Clock): number => Number(clock.monotonicTimeNanosUnsafe()) / 1e6
 
+/** Sleeps until a time of the monotonic clock. */
+export const sleepUntil = (clock: Clock.Clock, at: number): Effect.Effect<void> =>
+  Effect.sleep(Math.max(at - now(clock), 0))
+
 /** The time of an event of a span, in nanoseconds since 1970. */
 export const unixNanos = (clock: Clock.Clock): bigint => clock.currentTimeNanosUnsafe()
 
