@@ -47,7 +47,8 @@ export const modules: Names = {
   ]),
   ...moved("@effect/platform", "effect/persistence", ["KeyValueStore"]),
   ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"]),
-  ...moved("@effect/sql", "effect/sql", ["SqlClient", "SqlError", "SqlSchema"])
+  ...moved("@effect/experimental", "effect/reactivity", ["Reactivity"]),
+  ...moved("@effect/sql", "effect/sql", ["SqlClient", "SqlError", "SqlSchema", "Statement"])
 }
 
 /** Modules that tests replace by their own. */
