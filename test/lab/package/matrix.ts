@@ -105,6 +105,8 @@ const writeContract = async (path: string) => {
     outExtension: { ".js": ".mjs" },
     bundle: true,
     packages: "external",
+    // The paths in the project's tsconfig.json would lead to the sources instead of the installed package.
+    tsconfigRaw: {},
     external: ["cloudflare:*"],
     format: "esm",
     target: "es2022",
