@@ -62,6 +62,8 @@ export interface Backend extends Commands {
    * `spreads` is the back end of that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
+  /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
+  readonly peek?: ((key: string) => Read | undefined) | undefined
   /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)

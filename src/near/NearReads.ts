@@ -3,7 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
-import type { Backend, CommandError, Commands, KeyResult, Read, ReadOptions, Results } from "../backend/Backend.js"
+import type { Backend, CommandError, KeyResult, Read, ReadOptions, Results } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import type { NearRequests } from "./NearRequests.js"
@@ -23,7 +23,7 @@ export interface Tier {
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
-export const make = (backend: Backend, tier: Tier): Pick<Commands, "get" | "getMany"> => {
+export const make = (backend: Backend, tier: Tier): Pick<Backend, "get" | "getMany" | "peek"> => {
   const held = (key: string, options: ReadOptions | undefined) =>
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key)
 
@@ -48,6 +48,7 @@ export const make = (backend: Backend, tier: Tier): Pick<Commands, "get" | "getM
   }
 
   return {
+    peek: (key) => held(key, undefined),
     get: (key, options) =>
       Effect.suspend(() => {
         const found = held(key, options)

@@ -66,12 +66,29 @@ export const find = <A, R>(
   options = entries.readOptions
 ): Effect.Effect<Found | Missed, CommandError> => {
   if (entries.tagKeys(expected).length > 0) return Batch.only(findMany(backend, entries, [key], expected, options))
-  return Effect.flatMap(backend.get(key, options), (read) => {
-    const found = parse(entries, key, read)
-    return taggedOf(entries, found) === undefined
-      ? Effect.succeed(found)
-      : Batch.only(checkTags(backend, entries, [Either.right(found)]))
-  })
+  return Effect.flatMap(backend.get(key, options), (read) => checked(backend, entries, key, read))
+}
+
+/** This is {@link find} for an entry that a near cache holds. It is undefined for all others. */
+export const findHeld = <A, R>(
+  backend: Backend,
+  entries: Entries<A, R>,
+  key: string
+): Effect.Effect<Found | Missed, CommandError> | undefined => {
+  const read = backend.peek?.(key)
+  return read && checked(backend, entries, key, read)
+}
+
+const checked = <A, R>(
+  backend: Backend,
+  entries: Entries<A, R>,
+  key: string,
+  read: Read
+): Effect.Effect<Found | Missed, CommandError> => {
+  const found = parse(entries, key, read)
+  return taggedOf(entries, found) === undefined
+    ? Fibers.succeed(found)
+    : Batch.only(checkTags(backend, entries, [Either.right(found)]))
 }
 
 /** {@link find} for many keys, in their order. */
@@ -129,8 +146,8 @@ const checkTags = <A, R>(
   const tagged = results.map((result) => (Either.isRight(result) ? taggedOf(entries, result.right) : undefined))
   const toCheck = tagged.filter((one) => one !== undefined)
   if (toCheck.length === 0) return Fibers.succeed(results)
-  return Eager.map(SeenVersions.check(backend, toCheck, known), (checked) => {
-    const validities = Batch.zip<SeenVersions.Tagged | undefined, (typeof checked)[number]>(toCheck, checked)
+  return Eager.map(SeenVersions.check(backend, toCheck, known), (answers) => {
+    const validities = Batch.zip<SeenVersions.Tagged | undefined, (typeof answers)[number]>(toCheck, answers)
     return results.map((result, at) => {
       const validity = validities.get(tagged[at])
       if (validity === undefined) return result

@@ -202,18 +202,22 @@ const read = <A, E, R>(
   )
 
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
-const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> =>
-  Effect.uninterruptibleMask((restore) => {
-    const { backend, entries, flights } = caller
+const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> => {
+  const { backend, entries, flights, settings } = caller
+  const held = Entries.findHeld(backend, entries, key)
+  // An entry that a near cache holds needs no flight, since sharing its read would save nothing.
+  if (held !== undefined) {
+    const known = Eager.valueOf(held)
+    if (known !== undefined) return goOn(caller, key, known)
+    return Effect.flatMap(Effect.either(held), (result) => goOn(caller, key, outcomeOf(result)))
+  }
+  return Effect.uninterruptibleMask((restore) => {
     const flight = flights.look(key, caller)
-    const proceed = (outcome: Outcome<A, E>): Effect.Effect<A, E | LookupError, R> => {
+    const proceed = (outcome: Outcome<A, E>) => {
       flights.end(flight, outcome)
-      const next = after(caller, key, outcome, true)
-      const step = Eager.valueOf(next)
-      if (step?._tag === "Answer") return findOne(caller, key, step)
-      return restore(Effect.flatMap(next, (step) => findOne(caller, key, step)))
+      return goOn(caller, key, outcome, restore)
     }
-    return Effect.matchCauseEffect(restore(Entries.find(backend, entries, key, caller.settings.fixedTags)), {
+    return Effect.matchCauseEffect(restore(Entries.find(backend, entries, key, settings.fixedTags)), {
       onSuccess: proceed,
       onFailure: (cause) => {
         const error = Cause.failureOrCause(cause)
@@ -223,6 +227,20 @@ const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect
       }
     })
   })
+}
+
+/** Answers after the caller's own read of one key. Anything but a hit enters the loop, which `restore` lets be interrupted. */
+const goOn = <A, E, R>(
+  caller: Caller<A, E, R>,
+  key: string,
+  outcome: Outcome<A, E>,
+  restore = (rest: Effect.Effect<A, E | LookupError, R>) => rest
+): Effect.Effect<A, E | LookupError, R> => {
+  const next = after(caller, key, outcome, true)
+  const step = Eager.valueOf(next)
+  if (step?._tag === "Answer") return findOne(caller, key, step)
+  return restore(Effect.flatMap(next, (step) => findOne(caller, key, step)))
+}
 
 const outcomeOf = <A, E>(result: KeyResult<Found | Entries.Missed>): Outcome<A, E> => {
   if (Either.isRight(result)) return result.right

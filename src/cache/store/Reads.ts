@@ -36,8 +36,9 @@ export const make = <A, R>(entries: Entries.Entries<A, R>) => {
   return {
     valuesOf,
     get: (backend: Backend, key: string, clock: Clock.Clock): Effect.Effect<Option.Option<A>, ReadError, R> =>
-      Effect.flatMap(Entries.find(backend, entries, key, settings.fixedTags), (found) =>
-        valueOf(backend, clock, found)
+      Eager.flatMap(
+        Entries.findHeld(backend, entries, key) ?? Entries.find(backend, entries, key, settings.fixedTags),
+        (found) => valueOf(backend, clock, found)
       ),
     getMany: (backend: Backend, keys: ReadonlyArray<string>, clock: Clock.Clock) =>
       Effect.flatMap(Entries.findMany(backend, entries, keys, settings.fixedTags), (results) =>
