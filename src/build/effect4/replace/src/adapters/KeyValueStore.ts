@@ -10,11 +10,11 @@ import * as Option from "effect/Option"
 import * as KeyValueStore from "effect/persistence/KeyValueStore"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import * as Namespace from "./Namespace.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import { shown } from "../model/shown.js"
 import { Ttl } from "../model/Ttl.js"
+import * as Namespace from "./Namespace.js"
 
 /** The options of a `KeyValueStore` on GhostDB. */
 export interface KeyValueStoreOptions {
