@@ -177,7 +177,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         yield* run("create table teams (code text)", Outbox.migration([ofUsers()]))
         const teams = Outbox.rule({ name: "users", table: "teams", columns: { code: Schema.String }, tags: () => [] })
         const { cause } = yield* Effect.flip(run(Outbox.migration([teams])))
-        assert.match(String(cause), /the rule "users" is also installed on the table users.*another name/)
+        // Effect 4 puts one more error around the driver's.
+        const messages = `${cause} ${(cause as Error).cause}`
+        assert.match(messages, /the rule "users" is also installed on the table users.*another name/)
         yield* run("insert into users (id) values (1)")
         assert.strictEqual(yield* count("rule = 'users'"), 1)
       }).pipe(isolated())
