@@ -7,7 +7,6 @@ import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
 import { backendOf } from "../../src/backend/Service.js"
-import { load } from "../released/releases.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
 import { freePort, start } from "./servers.js"
@@ -179,7 +178,9 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
   it.scopedLive("is shared with the last release, which reads an entry that has been claimed", () =>
     Effect.gen(function* () {
       const { db, options } = yield* setUp
-      const release = yield* Effect.promise(() => load("0.1.0-7e3bb5f"))
+      const release = yield* Effect.promise(() =>
+        import("../released/releases.js").then(({ load }) => load("0.1.0-7e3bb5f"))
+      )
       const old = yield* release.Redis.make(options)
       const theirs = release.GhostDB.forSchema(Schema.String, { prefix: "s:", ttl: 60 })
       const slow = yield* begin(old, (load) => theirs.getOrElse("a", load))
