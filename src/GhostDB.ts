@@ -70,7 +70,8 @@ export const tag: Context.Tag<GhostDB, GhostDBService> = /* @__PURE__ */ Context
  * @category commands
  * @since 0.1.0
  */
-export const get: typeof GhostDB.get = (key) => Fibers.withService(tag, (db) => db.get(ReservedKeys.ofUser(key)))
+export const get: typeof GhostDB.get = (key) =>
+  Fibers.withService(tag, (db, fiber) => Service.get(db, ReservedKeys.ofUser(key), fiber))
 
 /**
  * {@link GhostDB.put} as a function: stores a value, and replaces one that is there.

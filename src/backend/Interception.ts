@@ -4,6 +4,7 @@
  * other part of a back end travels outside its arguments.
  */
 import type * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
 import type { Written } from "../model/Answer.js"
 import type { DeleteResult } from "../model/GhostDBService.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -29,6 +30,8 @@ const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
 )
 
 export const current: Effect.Effect<Interceptor | undefined> = local.get
+
+export const of: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => Interceptor | undefined = local.of
 
 export const within = <A, E, R>(
   interceptor: Interceptor | undefined,

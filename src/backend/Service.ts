@@ -1,6 +1,7 @@
 /** Derives the public service from a back end, and finds the back end of any service. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import { toOption, toStoreResult } from "../model/Answer.js"
 import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
@@ -9,7 +10,8 @@ import { Losses } from "../model/Losses.js"
 import { checkTtl, logWarnings } from "../model/misuse.js"
 import { perProcess } from "../model/perProcess.js"
 import { Ttl } from "../model/Ttl.js"
-import { type Backend, type Entry, type KeyResult, type Results, version } from "./Backend.js"
+import * as Fibers from "../runtime/Fibers.js"
+import { type Backend, type Entry, type KeyResult, type Read, type Results, version } from "./Backend.js"
 import * as Batch from "./Batch.js"
 import * as ClientContext from "./ClientContext.js"
 import * as FailOpen from "./FailOpen.js"
@@ -44,17 +46,37 @@ export const make = (backend: Backend): GhostDBService => {
   }
   const members: GhostDBService = {
     ...backend.admin,
-    get: (key) =>
-      Effect.map(
-        intercepted((via) => via.get(backend, key)),
-        toOption
-      ),
+    get: (key) => Fibers.withCaller((fiber) => read(backend, key, fiber)),
     put: (key, value, ttl = Ttl.forever) => store("put", key, value, ttl),
     add: (key, value, ttl = Ttl.forever) => store("add", key, value, ttl),
     delete: (key) => Batch.only(intercepted((via) => via.delete(backend, key)))
   }
   const service: GhostDBService & Derived = { ...members, [id]: { backend, members } }
   return service
+}
+
+const toAnswer = (read: Read) => Effect.succeed(toOption(read))
+
+const read = (backend: Backend, key: string, fiber: Fiber.RuntimeFiber<unknown, unknown>) => {
+  if (Interception.of(fiber) !== undefined)
+    return Effect.flatMap(
+      intercepted((via) => via.get(backend, key)),
+      toAnswer
+    )
+  const held = backend.peek?.(key)
+  return held === undefined ? Effect.flatMap(backend.get(key), toAnswer) : toAnswer(held)
+}
+
+/** This is `service.get` for a caller that has its fiber at hand, which saves the hot path a step. */
+export const get = (
+  service: GhostDBService & Derived,
+  key: string,
+  fiber: Fiber.RuntimeFiber<unknown, unknown>
+): ReturnType<GhostDBService["get"]> => {
+  const derived = service[id]
+  return derived?.members !== undefined && service.get === derived.members.get
+    ? read(derived.backend, key, fiber)
+    : service.get(key)
 }
 
 /**

@@ -21,8 +21,11 @@ export const flatMap = <A, E, R, B, F, S>(
   return Either.isRight(result) ? f(result.right) : Fibers.fail(result.left)
 }
 
-export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> =>
-  flatMap(effect, (value) => Fibers.succeed(f(value)))
+export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> => {
+  const result = Fibers.resultOf(effect)
+  if (result === undefined) return Effect.map(effect, f)
+  return Either.isRight(result) ? Fibers.succeed(f(result.right)) : Fibers.fail(result.left)
+}
 
 const concurrency = 128
 

@@ -83,12 +83,17 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Either.Either
 /** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */
 export interface Local<A> {
   readonly get: Effect.Effect<A>
+  readonly of: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => A
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
 export const inherited = <A>(name: string, initial: A): Local<A> => {
   const ref = globalValue(name, () => FiberRef.unsafeMake(initial, { join: (own) => own }))
-  return { get: FiberRef.get(ref), locallyWith: (effect, change) => Effect.locallyWith(effect, ref, change) }
+  return {
+    get: FiberRef.get(ref),
+    of: (fiber) => fiber.getFiberRef(ref),
+    locallyWith: (effect, change) => Effect.locallyWith(effect, ref, change)
+  }
 }
 
 // Callers

@@ -64,27 +64,29 @@ export const find = <A, R>(
   key: string,
   expected: ReadonlyArray<string>,
   options = entries.readOptions
-): Effect.Effect<Found | Missed, CommandError> => {
-  if (entries.tagKeys(expected).length > 0) return Batch.only(findMany(backend, entries, [key], expected, options))
-  return Effect.flatMap(backend.get(key, options), (read) => checked(backend, entries, key, read))
-}
+): Effect.Effect<Found | Missed, CommandError> =>
+  Effect.flatMap(fetch(backend, entries, key, expected, options), (read) => examine(backend, entries, key, read))
 
-/** This is {@link find} for an entry that a near cache holds. It is undefined for all others. */
-export const findHeld = <A, R>(
-  backend: Backend,
-  entries: Entries<A, R>,
-  key: string
-): Effect.Effect<Found | Missed, CommandError> | undefined => {
-  const read = backend.peek?.(key)
-  return read && checked(backend, entries, key, read)
-}
-
-const checked = <A, R>(
+/** This is the first half of {@link find}. The hot path runs the second half in its own step after the reply. */
+export const fetch = <A, R>(
   backend: Backend,
   entries: Entries<A, R>,
   key: string,
-  read: Read
+  expected: ReadonlyArray<string>,
+  options = entries.readOptions
+): Effect.Effect<Read | Found | Missed, CommandError> =>
+  entries.tagKeys(expected).length === 0
+    ? backend.get(key, options)
+    : Batch.only(findMany(backend, entries, [key], expected, options))
+
+/** Parses a hit, and checks its tags. Unless it has any, the result is there at once. */
+export const examine = <A, R>(
+  backend: Backend,
+  entries: Entries<A, R>,
+  key: string,
+  read: Read | Found | Missed
 ): Effect.Effect<Found | Missed, CommandError> => {
+  if (read._tag !== "Hit") return Fibers.succeed(read)
   const found = parse(entries, key, read)
   return taggedOf(entries, found) === undefined
     ? Fibers.succeed(found)

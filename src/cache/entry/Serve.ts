@@ -36,30 +36,37 @@ export type Served<A, F> =
 
 const miss = Fibers.succeed({ _tag: "Miss" } as const)
 
-export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Effect<Served<A, F>, ParseError, R> => {
+export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Effect<Served<A, F>, ParseError, R> =>
+  reader.settings.refreshAhead > 0
+    ? Effect.flatMap(Random.next, (random) => serveBy(reader, found, random))
+    : serveBy(reader, found, 1)
+
+/** `random` is from 0 to 1, and decides whether a fresh value is refreshed ahead. */
+const serveBy = <A, F, R>(
+  reader: Reader<A, F, R>,
+  found: Found,
+  random: number
+): Effect.Effect<Served<A, F>, ParseError, R> => {
   const { clock, settings } = reader
-  const chance = settings.refreshAhead > 0 ? Random.next : Fibers.succeed(1)
-  return Eager.flatMap(chance, (random): Effect.Effect<Served<A, F>, ParseError, R> => {
-    const freshness = Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings, random)
-    switch (freshness._tag) {
-      case "Fresh":
-        return hit(reader, found, "Hit", freshness.entry, freshness.isDue)
-      case "Stale":
-        return hit(reader, found, "Stale", freshness.entry, true)
-      case "Failure":
-        if (settings.failures === undefined) return miss
-        // A cached failure that does not decode is a miss, since the effect will give a new one.
-        return Eager.map(recover("miss", settings.failures.decode(freshness.entry.json)), (error) =>
-          Option.isNone(error) ? { _tag: "Miss" } : { _tag: "Failure", error: error.value }
-        )
-      case "Absence":
-        return settings.absenceLifetime > 0 ? Fibers.succeed({ _tag: "Absence" }) : miss
-      case "Broken":
-        return settings.onDecodeError === "fail" ? Fibers.fail(freshness.error) : miss
-      case "Expired":
-        return Fibers.succeed({ _tag: "Miss", previous: freshness.entry })
-    }
-  })
+  const freshness = Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings, random)
+  switch (freshness._tag) {
+    case "Fresh":
+      return hit(reader, found, "Hit", freshness.entry, freshness.isDue)
+    case "Stale":
+      return hit(reader, found, "Stale", freshness.entry, true)
+    case "Failure":
+      if (settings.failures === undefined) return miss
+      // A cached failure that does not decode is a miss, since the effect will give a new one.
+      return Eager.map(recover("miss", settings.failures.decode(freshness.entry.json)), (error) =>
+        Option.isNone(error) ? { _tag: "Miss" } : { _tag: "Failure", error: error.value }
+      )
+    case "Absence":
+      return settings.absenceLifetime > 0 ? Fibers.succeed({ _tag: "Absence" }) : miss
+    case "Broken":
+      return settings.onDecodeError === "fail" ? Fibers.fail(freshness.error) : miss
+    case "Expired":
+      return Fibers.succeed({ _tag: "Miss", previous: freshness.entry })
+  }
 }
 
 /** Decodes the value of a hit. Every hit passes here, of `get` or `getOrElse`, and of one key or many. */
@@ -69,10 +76,14 @@ const hit = <A, F, R>(
   _tag: "Hit" | "Stale",
   entry: StoredEntry,
   needsRefresh: boolean
-): Effect.Effect<Served<A, F>, ParseError, R> =>
-  Eager.map(recover(settings.onDecodeError, decode(entries, found, entry)), (value) =>
-    Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous: needsRefresh ? entry : undefined }
+): Effect.Effect<Served<A, F>, ParseError, R> => {
+  const previous = needsRefresh ? entry : undefined
+  const decoded = decode(entries, found, entry)
+  if (settings.onDecodeError === "fail") return Eager.map(decoded, (value) => ({ _tag, value, previous }))
+  return Eager.map(recover("miss", decoded), (value) =>
+    Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous }
   )
+}
 
 /** Decodes a value, or takes it from the slot of a near cache that shares values. */
 const decode = <A, R>(

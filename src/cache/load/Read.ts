@@ -10,7 +10,7 @@ import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import type { Backend, KeyResult } from "../../backend/Backend.js"
+import type { Backend, CommandError, KeyResult } from "../../backend/Backend.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { Json } from "../../model/Json.js"
 import * as JsonValue from "../../model/JsonValue.js"
@@ -204,12 +204,13 @@ const read = <A, E, R>(
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
 const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> => {
   const { backend, entries, flights, settings } = caller
-  const held = Entries.findHeld(backend, entries, key)
+  const held = backend.peek?.(key)
   // An entry that a near cache holds needs no flight, since sharing its read would save nothing.
   if (held !== undefined) {
-    const known = Eager.valueOf(held)
+    const found = Entries.examine(backend, entries, key, held)
+    const known = Eager.valueOf(found)
     if (known !== undefined) return goOn(caller, key, known)
-    return Effect.flatMap(Effect.either(held), (result) => goOn(caller, key, outcomeOf(result)))
+    return Effect.flatMap(Effect.either(found), (result) => goOn(caller, key, outcomeOf(result)))
   }
   return Effect.uninterruptibleMask((restore) => {
     const flight = flights.look(key, caller)
@@ -217,13 +218,18 @@ const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect
       flights.end(flight, outcome)
       return goOn(caller, key, outcome, restore)
     }
-    return Effect.matchCauseEffect(restore(Entries.find(backend, entries, key, settings.fixedTags)), {
-      onSuccess: proceed,
-      onFailure: (cause) => {
-        const error = Cause.failureOrCause(cause)
-        if (Either.isLeft(error)) return proceed(outcomeOf(Either.left(error.left)))
-        flights.end(flight)
-        return Effect.failCause(error.right)
+    const onFailure = (cause: Cause.Cause<CommandError>) => {
+      const error = Cause.failureOrCause(cause)
+      if (Either.isLeft(error)) return proceed(outcomeOf(Either.left(error.left)))
+      flights.end(flight)
+      return Effect.failCause(error.right)
+    }
+    return Effect.matchCauseEffect(restore(Entries.fetch(backend, entries, key, settings.fixedTags)), {
+      onFailure,
+      onSuccess: (read) => {
+        const found = Entries.examine(backend, entries, key, read)
+        const known = Eager.valueOf(found)
+        return known ? proceed(known) : Effect.matchCauseEffect(restore(found), { onFailure, onSuccess: proceed })
       }
     })
   })

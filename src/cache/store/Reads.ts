@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
-import type { Backend, CommandError, KeyResult, Miss } from "../../backend/Backend.js"
+import type { Backend, CommandError, KeyResult, Miss, Read } from "../../backend/Backend.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
@@ -35,11 +35,14 @@ export const make = <A, R>(entries: Entries.Entries<A, R>) => {
 
   return {
     valuesOf,
-    get: (backend: Backend, key: string, clock: Clock.Clock): Effect.Effect<Option.Option<A>, ReadError, R> =>
-      Eager.flatMap(
-        Entries.findHeld(backend, entries, key) ?? Entries.find(backend, entries, key, settings.fixedTags),
-        (found) => valueOf(backend, clock, found)
-      ),
+    get: (backend: Backend, key: string, clock: Clock.Clock): Effect.Effect<Option.Option<A>, ReadError, R> => {
+      const answer = (read: Read | Found) =>
+        Eager.flatMap(Entries.examine(backend, entries, key, read), (found) => valueOf(backend, clock, found))
+      const held = backend.peek?.(key)
+      return held === undefined
+        ? Effect.flatMap(Entries.fetch(backend, entries, key, settings.fixedTags), answer)
+        : answer(held)
+    },
     getMany: (backend: Backend, keys: ReadonlyArray<string>, clock: Clock.Clock) =>
       Effect.flatMap(Entries.findMany(backend, entries, keys, settings.fixedTags), (results) =>
         valuesOf(backend, clock, results)

@@ -77,6 +77,7 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Result.Result
 /** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */
 export interface Local<A> {
   readonly get: Effect.Effect<A>
+  readonly of: (fiber: Fiber.Fiber<unknown, unknown>) => A
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
@@ -84,6 +85,7 @@ export const inherited = <A>(name: string, initial: A): Local<A> => {
   const ref = Context.Reference<A>(name, { defaultValue: () => initial })
   return {
     get: Effect.withFiber((fiber) => Effect.succeed(fiber.getRef(ref))),
+    of: (fiber) => fiber.getRef(ref),
     locallyWith: (effect, change) =>
       Effect.withFiber((fiber) => Effect.provideService(effect, ref, change(fiber.getRef(ref))))
   }
