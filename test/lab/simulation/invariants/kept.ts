@@ -13,6 +13,8 @@ const mayHaveLost = ({ executions, nodes, scenario, views }: History, owner: str
     executions.some(
       ({ command, node, handover }) => node === owner && (command === "flush" || handover?.Written === null)
     ) ||
+    // A node that has left the list may have stood in, and cannot be asked what it wrote.
+    (wasAway && scenario.faults.some(({ _tag }) => _tag === "nodes file")) ||
     // A node that has lost its memory may have stood in.
     lostMemory.some(({ address }) => address === owner || wasAway)
   )
