@@ -8,10 +8,12 @@ import { type ShortText, Ttl } from "./Ttl.js"
 
 /** The stack, with room for the package's own frames: the engine keeps ten unless told otherwise. */
 const stack = (): string => {
-  const limit = Error.stackTraceLimit
-  Error.stackTraceLimit = 50
+  // Only the types of Node.js know this member, and the page of `ghostdb ui` is compiled without them.
+  const engine = Error as unknown as { stackTraceLimit: number }
+  const limit = engine.stackTraceLimit
+  engine.stackTraceLimit = 50
   const text = new Error().stack ?? ""
-  Error.stackTraceLimit = limit
+  engine.stackTraceLimit = limit
   return text
 }
 
