@@ -77,7 +77,7 @@ export const make = Effect.fnUntraced(function* (
     return stream
   })
   // The client is known for sure only when a near cache subscribes, but this guess lets the connections begin now.
-  yield* streamFor(yield* providedPlace)
+  yield* Effect.asVoid(Effect.flatMap(providedPlace, streamFor))
   const subscribed = providedPlace.pipe(
     Effect.tap((place) => logWarnings(place === undefined ? [] : mismatches(options, place))),
     Effect.flatMap(streamFor)

@@ -124,6 +124,7 @@ const kindOf = (random: Random.Random, depth: number, calls: Array<string>): Kin
     () => kind(Schema.Union(a.schema, Schema.Null).annotations({ decodingFallback: () => Either.right(null) }), either),
     () => {
       class Row extends Schema.TaggedClass<Row>()("Row", { x: a.schema }) {
+        // @effect-diagnostics-next-line overriddenSchemaConstructor:off
         constructor(props: { readonly x: unknown }, options?: Schema.MakeOptions) {
           super(props, options)
           noted(this.x)

@@ -6,6 +6,7 @@ import {
   Either,
   Exit,
   Fiber,
+  identity,
   Layer,
   Metric,
   Option,
@@ -265,7 +266,7 @@ describe("a write becomes a removal after the transaction", () => {
 describe("Transactions.track", () => {
   const [First, Second] = ["First", "Second"].map((id) => Context.GenericTag<Transactions.Transactional>(id))
   const open = (tag: NonNullable<typeof First>) =>
-    Effect.provide(tag, Layer.succeed(tag, { withTransaction: (self) => self }).pipe(Transactions.track(tag)))
+    Effect.provide(tag, Layer.succeed(tag, { withTransaction: identity }).pipe(Transactions.track(tag)))
 
   test("removes after a second database's transaction, and again after the enclosing one", () =>
     Effect.gen(function* () {
