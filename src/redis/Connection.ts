@@ -338,6 +338,8 @@ export const make = Effect.fnUntraced(function* ({
     cancelTimeout()
     endOutage()
     wake()
+    // Commands that were refused in this turn of the event loop have not begun to wait yet.
+    setImmediate(wake)
   }
   let isClosed = false
   client.on("error", lose)

@@ -3,6 +3,7 @@ import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import {
   Cause,
+  Deferred,
   Effect,
   Equal,
   Exit,
@@ -106,6 +107,34 @@ describe("without a server", () => {
 })
 
 describe.skipIf(!isInstalled)("a Redis server", () => {
+  it.scoped(
+    "a command that begins just before the connection is ready needs no timer, so a test's clock may stand",
+    () =>
+      Effect.gen(function* () {
+        const { port } = yield* Effect.flatMap(freePort, start)
+        const client = new Client({ host: "127.0.0.1", port, lazyConnect: true })
+        const lastReply = yield* Deferred.make<() => void>()
+        const { duplicate } = client
+        client.duplicate = (options) => {
+          const copy = duplicate.call(client, options)
+          const call = copy.call.bind(copy)
+          // The reply to `INFO server` is the last that a new connection waits for.
+          const hold = (onReply) => (error, reply) =>
+            Deferred.unsafeDone(
+              lastReply,
+              Exit.succeed(() => onReply(error, reply))
+            )
+          copy.call = (...args) => (args[1] === "server" ? call(args[0], args[1], hold(args[2])) : call(...args))
+          return copy
+        }
+        const db = yield* Redis.make({ client })
+        const becomeReady = yield* Deferred.await(lastReply)
+        const read = Effect.runFork(db.get("a"))
+        becomeReady()
+        expect(yield* Fiber.join(read)).toEqual(Option.none())
+      })
+  )
+
   it.scopedLive("holds plain JSON under the prefix, with the server's own TTL; a flush leaves other keys", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
