@@ -1,5 +1,6 @@
-# Three nodes for development, each a `ghostdb serve`, and their nodes file for programs on this machine:
+# Three nodes for development, each a `ghostdb serve`, and their nodes file for programs on this machine. In a clone:
 #
+#   npm ci && npm run build
 #   docker compose --file examples/compose.yaml up
 #   printf '127.0.0.1:7991\n127.0.0.1:7992\n127.0.0.1:7993\n' > gdb.conf
 #
@@ -8,7 +9,8 @@ x-node: &node
   image: node:22-slim
   init: true
   restart: unless-stopped
-  command: npx --yes --package effect-ghostdb@0 ghostdb serve --nodes 1 --host 0.0.0.0 --port 7991 --file /tmp/gdb.conf
+  volumes: ["..:/package:ro"]
+  command: node /package/dist/cli/main.js serve --nodes 1 --host 0.0.0.0 --port 7991 --file /tmp/gdb.conf
 
 services:
   node1:

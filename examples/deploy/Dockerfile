@@ -1,7 +1,10 @@
 # A node of GhostDB: docker build --tag ghostdb:0.2.0 examples/deploy
 FROM node:22-slim
 ARG VERSION=0.2.0
-RUN npm install --global effect-ghostdb@$VERSION && mkdir --mode 0700 /data && chown node /data
+# The package comes from npm, unless its file is in this folder: npm pack --pack-destination examples/deploy
+COPY Dockerfile *.tgz /tmp/package/
+RUN npm install --global "$(ls /tmp/package/effect-ghostdb-$VERSION.tgz 2>/dev/null || echo effect-ghostdb@$VERSION)"
+RUN mkdir --mode 0700 /data && chown node /data
 USER node
 VOLUME /data
 EXPOSE 7991

@@ -103,7 +103,7 @@ export const firstProgramInJavaScript = (): string => firstProgram().replaceAll(
  */
 export const composeOptions = (): ReadonlyArray<string> => {
   const compose = readFileSync(join(root, "examples", "compose.yaml"), "utf8")
-  const command = /^ {2}command: npx --yes --package effect-ghostdb@0 ghostdb serve (.*)$/m.exec(compose)?.[1] ?? ""
+  const command = /^ {2}command: node \/package\/dist\/cli\/main\.js serve (.*)$/m.exec(compose)?.[1] ?? ""
   const here = new Map([
     ["--host", "127.0.0.1"],
     ["--port", "0"],
