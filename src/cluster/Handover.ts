@@ -88,8 +88,8 @@ const portionsOf = (keys: ReadonlyArray<unknown>): ReadonlyArray<ReadonlyArray<u
   return portions
 }
 
-/** The HTTP status of a request that is too large for a node, or for a proxy in front of it. */
-const tooLarge = 413
+/** Whether a request was too large for a node, or for a proxy in front of it. */
+const isTooLarge = ({ status }: Fault): boolean => status === 413
 
 /** How long to wait while another client tells the node, in milliseconds. */
 const pause = 50
@@ -152,19 +152,16 @@ export const make = (
       found === undefined ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
     )
 
-  const tell = Effect.fnUntraced(function* (node: string, owner: string, { id, written }: Messages.Takeover) {
-    if (written?.length === 0) return
+  const tell = Effect.fnUntraced(function* (node: string, owner: string, { filter, id, written }: Messages.Takeover) {
+    if (written?.length === 0 && filter === undefined) return
     const tellAll = ask(owner, Messages.tell(null))
     const tellEach = (keys: ReadonlyArray<unknown>): Effect.Effect<void, Fault> =>
-      Effect.catchIf(
-        ask(owner, Messages.tell(keys)),
-        ({ status }) => status === tooLarge,
-        () => {
-          const half = keys.length >> 1
-          return half === 0 ? tellAll : Effect.zipRight(tellEach(keys.slice(0, half)), tellEach(keys.slice(half)))
-        }
-      )
+      Effect.catchIf(ask(owner, Messages.tell(keys)), isTooLarge, () => {
+        const half = keys.length >> 1
+        return half === 0 ? tellAll : Effect.zipRight(tellEach(keys.slice(0, half)), tellEach(keys.slice(half)))
+      })
     yield* written === null ? tellAll : Effect.forEach(portionsOf(written), tellEach, { discard: true })
+    if (filter !== undefined) yield* Effect.catchIf(ask(owner, Messages.tellFilter(filter)), isTooLarge, () => tellAll)
     yield* Effect.ignore(ask(node, Messages.told(owner, id)))
   })
 
@@ -258,10 +255,11 @@ export const make = (
 
   /** What this client has seen of a dead owner, as `server/node/Absences.ts` reads it. */
   const sightingOf = (owner: string): string => {
-    const isDown = isRefusing(ref.current.nodes.get(owner)) && absenceOf(owner).mayBeBack !== true
+    const state = ref.current.nodes.get(owner)
+    const isDown = isRefusing(state) && absenceOf(owner).mayBeBack !== true
     const heard = Math.min(always, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity))
-    // A silent node is dead after two attempts.
-    const lost = (awayFor(owner) ?? 0) + (isDown ? 0 : 2 * attemptTime)
+    // A node is found silent only after an attempt has waited in vain.
+    const lost = (awayFor(owner) ?? 0) + (state !== undefined && isSilent(state) ? attemptTimeout : 0)
     return `${Math.ceil(heard)} ${Math.ceil(lost)} ${Number(isDown)}`
   }
 

@@ -89,6 +89,8 @@ export interface Takeover {
   readonly known: number
   /** `null`: all keys. */
   readonly written: ReadonlyArray<unknown> | null
+  /** Stands for further keys, which were too many to list. Only nodes read it. */
+  readonly filter: string | undefined
   /** The nodes whose lists this node is waiting for itself. */
   readonly awaits: ReadonlyArray<string>
 }
@@ -110,15 +112,18 @@ export const standing = (away: number | undefined): OwnRequest<Standing> =>
 
 /** Asks what a node has written for an owner; with `isBack`, it stops that. Undefined while another client does so. */
 export const collect = (owner: string, isBack: boolean): OwnRequest<Takeover | undefined> =>
-  own({ Owner: owner, IsBack: isBack }, ({ Awaits, Busy, Id, Known, Term, Written }) => {
+  own({ Owner: owner, IsBack: isBack }, ({ Awaits, Busy, Filter, Id, Known, Listed, Term, Written }) => {
     if (Busy === true) return ok(undefined)
     if (typeof Id !== "number" || typeof Known !== "number") return noAnswer()
     const term = typeof Term === "number" ? Term : undefined
+    const filter = typeof Filter === "string" ? Filter : undefined
+    const written = filter === undefined ? Written : Listed
     return ok({
       term,
       id: Id,
       known: Known,
-      written: Array.isArray(Written) ? Written : null,
+      written: Array.isArray(written) ? written : null,
+      filter,
       awaits: addressesOf(Awaits) ?? []
     })
   })
@@ -128,6 +133,9 @@ const order = (body: object): OwnRequest<void> =>
 
 /** Tells a node what was written for it. */
 export const tell = (written: Takeover["written"]): OwnRequest<void> => order({ Written: written })
+
+/** Tells a node of the keys in a filter. A node of an earlier release takes that for all keys. */
+export const tellFilter = (filter: string): OwnRequest<void> => order({ Written: null, Filter: filter })
 
 /** The owner knows what {@link collect} gave. */
 export const told = (owner: string, id: number): OwnRequest<void> => order({ Told: owner, Id: id })

@@ -217,9 +217,9 @@ describe("what a client has fetched for an owner, and has not passed on", () => 
 
   it("goes to the next client soon if it is little, and later if it is much", () => {
     expect(lent(3).absences.lend("a", 100)).toBeUndefined()
-    expect(lent(3).absences.lend("a", 300)?.written?.size).toBe(3)
+    expect(lent(3).absences.lend("a", 300)?.written.listed?.size).toBe(3)
     expect(lent(90_000).absences.lend("a", 1500)).toBeUndefined()
-    expect(lent(90_000).absences.lend("a", 2500)?.written?.size).toBe(90_000)
+    expect(lent(90_000).absences.lend("a", 2500)?.written.listed?.size).toBe(90_000)
   })
 
   it("counts as told when the slow client reports, unless more was fetched since", () => {

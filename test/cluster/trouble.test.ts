@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Logger, LogLevel, Option, Queue, Schedule, Schema, type Scope, Stream, TestClock } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, Ring } from "effect-ghostdb"
 import * as FakeTransport from "../support/FakeTransport.js"
+import { overflow } from "../support/overflow.js"
 
 const names = ["a", "b", "c"] as const
 type Name = (typeof names)[number]
@@ -293,12 +294,21 @@ describe("what a job has loaded into a stand-in while the owner ran", () => {
       expect(yield* job(load(key, "new"))).toBe("new")
     }))
 
-  test("is not served to a new client when the owner falls silent later", ({ job }) =>
+  for (const obstacle of ["Unreachable", "silence"] as const) {
+    test(`is not served to a new client that loses the owner a moment later: ${obstacle}`, ({ job }) =>
+      Effect.gen(function* () {
+        yield* job(load(key, "old"), without("a"))
+        yield* job(put(key, "new"))
+        expect(yield* job(load(key, "new"), without("a", obstacle))).toBe("new")
+      }))
+  }
+
+  test("but jobs share the entries of a service that has lost a silent owner as well", ({ client, job }) =>
     Effect.gen(function* () {
-      yield* job(load(key, "old"), without("a"))
-      yield* job(put(key, "new"))
-      yield* TestClock.adjust("3 seconds")
-      expect(yield* job(load(key, "new"), without("a", "silence"))).toBe("new")
+      const service = yield* client(without("a", "silence"))
+      yield* passing(load(key, "first")(service))
+      yield* Effect.forkScoped(Effect.repeat(service.get(key), Schedule.spaced("500 millis")))
+      expect(yield* job(load(key, "second"), without("a", "silence"))).toBe("first")
     }))
 
   test("but jobs share what they load while the owner is down", ({ job, stop }) =>
@@ -307,6 +317,64 @@ describe("what a job has loaded into a stand-in while the owner ran", () => {
       yield* job(load(key, "first"))
       yield* TestClock.adjust("1 minute")
       expect(yield* job(load(key, "second"))).toBe("first")
+    }))
+})
+
+describe("more writes during an outage than a stand-in can list", () => {
+  const [first, last, tag] = [keyOf(["a", "b"], "first:"), keyOf(["a", "b"], "last:"), keyOf(["a", "b"], "\u0001tag:")]
+  const tagged = GhostDB.forSchema(Schema.String, { ttl: 3600, expiry: "exact" })
+  const read = (key: string, tag: string, value: string) => (db: GhostDBService) =>
+    Effect.provideService(tagged.getOrElse(key, Effect.succeed(value), { tags: [tag.slice(5)] }), GhostDB, db)
+  const [expired, valid] = [keyOf(["c"], "expired:"), keyOf(["c"], "valid:")]
+  const otherTag = keyOf(["a"], "\u0001tag:other:")
+
+  const outage = ({ job, nodes, start, stop }: Effect.Effect.Success<typeof world>) =>
+    Effect.gen(function* () {
+      yield* job(putAll)
+      yield* job((db) => Effect.all([put(first, "old")(db), put(last, "old")(db)]))
+      yield* job((db) => Effect.all([read(expired, tag, "old")(db), read(valid, otherTag, "old")(db)]))
+      yield* stop("a")
+      yield* job((db) => db.delete(first))
+      yield* overflow(nodes.b, "a")
+      const writes = [GhostDB.delete(last), GhostDB.expireTags([tag.slice(5)])]
+      yield* job((db) => Effect.provideService(Effect.all(writes), GhostDB, db))
+      yield* start("a")
+    })
+
+  test("cost the owner the written entries, and not the others", (world) =>
+    Effect.gen(function* () {
+      const { drops, job } = world
+      yield* outage(world)
+      expect([yield* job(get(first)), yield* job(get(last)), yield* job(getAll)]).toEqual([null, null, allOld])
+      expect([yield* job(read(expired, tag, "new")), yield* job(read(valid, otherTag, "new"))]).toEqual(["new", "old"])
+      expect(drops).toEqual(["written_while_away"])
+    }))
+
+  test("refuse a value that began to load before", ({ job, nodes, start, stop }) =>
+    Effect.gen(function* () {
+      const Key = last
+      const { Fence } = JSON.parse((yield* nodes.a.handle("get", JSON.stringify({ Gobj: { Key }, Fence: "" }))).body)
+      yield* stop("a")
+      yield* overflow(nodes.b, "a")
+      yield* job((db) => db.delete(Key))
+      yield* start("a")
+      yield* job(get(first))
+      yield* nodes.a.handle("put", JSON.stringify({ Gobj: { Key, Value: "old", TTL: -1 }, Fence }))
+      expect(yield* job(get(Key))).toBeNull()
+    }))
+
+  test("empty the owner if a proxy does not pass the filter", (world) =>
+    Effect.gen(function* () {
+      yield* outage(world)
+      const found = yield* world.job(get(first), (_, __, body) => (body.length > 100_000 ? 413 : undefined))
+      expect([found, world.drops]).toEqual([null, ["all_written_while_away"]])
+    }))
+
+  test("empty the owner if the stand-in has restarted, since a snapshot holds no filter", (world) =>
+    Effect.gen(function* () {
+      yield* outage(world)
+      yield* world.restart("b")
+      expect([yield* world.job(get(first)), world.drops]).toEqual([null, ["all_written_while_away"]])
     }))
 })
 

@@ -64,6 +64,7 @@ const step = fc.oneof(
   fc.record({ _tag: fc.constant("delete" as const), key }),
   fc.record({ _tag: fc.constant("wait" as const), millis: fc.integer({ min: 0, max: 10 }) }),
   fc.record({ _tag: fc.constant("sweep" as const), buckets: fc.integer({ min: 0, max: 5000 }) }),
+  fc.record({ _tag: fc.constant("remove" as const), keys: fc.array(key, { maxLength: 4 }) }),
   fc.constant({ _tag: "flush" as const })
 )
 
@@ -99,6 +100,13 @@ describe("OffHeapKeyspace", () => {
           case "delete":
             expect(entries.apply({ _tag: "Delete", key: step.key }, now)).toBe(model.entries.delete(step.key))
             break
+          case "remove":
+            entries.removeWhere(
+              (key) => step.keys.includes(key),
+              () => {}
+            )
+            for (const key of step.keys) model.entries.delete(key)
+            break
           case "flush":
             entries.apply({ _tag: "Flush" }, now)
             model.entries.clear()
@@ -112,6 +120,21 @@ describe("OffHeapKeyspace", () => {
     },
     { fastCheck: { seed: 58 } }
   )
+
+  it("removes many entries a few at a time, hides them meanwhile, and reports their number at the end", () => {
+    const entries = new OffHeapKeyspace(unlimited)
+    for (let i = 0; i < 20_000; i++) entries.apply(put(`${i}`, "old"), 0)
+    const matches = vi.fn((key: string) => Number(key) % 2 === 0)
+    const onDone = vi.fn()
+    entries.removeWhere(matches, onDone)
+    entries.apply(put("2", "new"), 0)
+    expect([entries.use("0", 0), text(entries.use("1", 0)?.value)]).toEqual([undefined, "old"])
+    expect(entries.sweep(0, 100)).toBe(true)
+    expect(matches.mock.calls.length).toBeLessThan(1000)
+    expect(onDone).not.toHaveBeenCalled()
+    while (entries.sweep(0, 1000));
+    expect([onDone.mock.calls, entries.length, text(entries.use("2", 0)?.value)]).toEqual([[[10_000]], 10_001, "new"])
+  })
 
   it.prop(
     "values of all sizes share one memory: it is never exceeded, and the most recent entries stay",

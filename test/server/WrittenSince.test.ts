@@ -6,6 +6,7 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, beforeEach, describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Exit, Logger, LogLevel, Scope, TestClock } from "effect"
 import * as CacheNode from "../../src/server/CacheNode.js"
+import { KeyFilter } from "../../src/server/node/KeyFilter.js"
 import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import * as Machine from "../support/Machine.js"
@@ -103,6 +104,19 @@ describe("a node that was killed", () => {
         ["b", "new"],
         ["c", 3]
       ])
+    })
+  )
+
+  it.effect("after it was told of writes by a filter, has none of their entries, whenever its snapshot was made", () =>
+    Effect.gen(function* () {
+      const filter = new KeyFilter()
+      filter.add("a")
+      const folder = yield* ended(entries)
+      const node = yield* start(folder)
+      yield* node.handover({ Written: null, Filter: filter.encode() })
+      expect(yield* (yield* start(killed(folder))).keys).toEqual([])
+      yield* node.stop
+      expect(yield* (yield* start(folder)).keys).toEqual(entries.slice(1))
     })
   )
 

@@ -17,9 +17,10 @@ describe("what a node does for absent ones takes bounded memory", () => {
         if (isLent) absences.lend(owner, 0)
       }
       const takeovers = owners.map((owner) => absences.lend(owner, 60_000))
-      expect(takeovers.filter((one) => one?.written?.has(key)).length).toBeLessThan(10)
-      expect(takeovers.every((one) => one?.written === null || one?.written.has(key))).toBe(true)
-      expect(takeovers.at(-1)?.written?.size).toBe(1)
+      const lists = takeovers.map((one) => one!.written)
+      expect(lists.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(8_000_000)
+      expect(lists.every(({ filter, listed }) => listed === null || listed.has(key) || filter?.mayHave(key))).toBe(true)
+      expect(lists.at(-1)?.listed?.size).toBe(1)
     })
   }
 

@@ -12,6 +12,8 @@
  */
 import * as Iterable from "effect/Iterable"
 import { Lru } from "../../runtime/Lru.js"
+import { keptForOthers } from "./OwnKeys.js"
+import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.js"
 
 /** The most owners that it remembers. */
 const maxOwners = 10_000
@@ -19,10 +21,6 @@ const maxOwners = 10_000
 /** How many owners of one request it reads, and how much of an address. */
 const maxNamed = 1024
 export const maxAddressLength = 300
-
-/** The limits of the list of keys that were written for one owner. Beyond them, all its keys count as written. */
-const maxKeys = 100_000
-const maxCharacters = 4 * 1024 * 1024
 
 /** The limit for all owners together, which is checked whenever so many characters were added. */
 const maxOfAll = 1.5 * maxCharacters
@@ -37,23 +35,10 @@ const leaseFor = (characters: number): number => 200 + (2000 * characters) / max
 /** How often it asks a client to tell an owner what was written: the writer may have ended, or be cut off. */
 const reminderInterval = 500
 
-/** If an owner may be running, a term that nobody has used for so many milliseconds is not trusted by a new client. */
-const longestDisuse = 1000
-
 /** The room for the combinations of absent owners that have entries here, in characters. Beyond it, all are given up. */
 const maxPrefixCharacters = 1024 * 1024
 
-/** Begins the keys of all that a node keeps for others. As a key that was written, it stands for all of them. */
-export const keptForOthers = "\u0001absent:"
-
-/** The keys written for an owner. */
-interface Keys {
-  /** `null` for all. */
-  written: Set<string> | null
-  characters: number
-}
-
-interface Owner extends Keys {
+interface Owner {
   /** About when the term began, in milliseconds since the epoch. */
   term: number
   /** Names the places of the entries. It changes with the term, and whenever the entries are given up. */
@@ -64,8 +49,10 @@ interface Owner extends Keys {
   usedAt: number
   /** Whether the client that began this epoch had no proof that the owner's process had ended. */
   mayRun: boolean
+  /** What the owner has to be told. */
+  written: WrittenKeys
   /** What a client is telling the owner. */
-  lent: (Keys & { readonly id: number; readonly until: number }) | undefined
+  lent: (Takeover & { readonly until: number }) | undefined
 }
 
 /** A request for a key of absent owners. */
@@ -81,25 +68,28 @@ export interface StandIn {
 /** What an owner has to know. */
 export interface Takeover {
   readonly id: number
-  readonly written: ReadonlySet<string> | null
+  readonly written: WrittenKeys
 }
 
-/** The keys that each owner has still to be told, as a snapshot holds them; `null` for all. */
+/** The keys that each owner has still to be told, as a snapshot holds them; `null` if they are not all listed. */
 export type Hints = ReadonlyArray<readonly [owner: string, keys: ReadonlyArray<string> | null]>
 
 /** What a client has seen of an absent owner, in milliseconds since the epoch. */
 interface Sighting {
   /** When it began its last command that the owner answered. */
   readonly heardAt: number
-  /** When its trouble with the owner began. */
+  /** A time from which it has certainly been unable to reach the owner. */
   readonly lostAt: number
   /** Whether the owner refuses connections. Then it is down for everybody, and its return will end the term. */
   readonly isDown: boolean
 }
 
-/** Whether the owner may have taken writes since entries of its epoch were stored here. */
+/**
+ * Whether the owner may have taken writes since entries of its epoch were stored here. If it may have been running
+ * then, the entries are trusted only while one client's outage overlaps with the next one's.
+ */
 const mayHaveServed = ({ mayRun, since, usedAt }: Owner, { heardAt, isDown, lostAt }: Sighting): boolean =>
-  since !== undefined && (heardAt > since || (mayRun && (isDown || lostAt > usedAt + longestDisuse)))
+  since !== undefined && (heardAt > since || (mayRun && (isDown || lostAt > usedAt)))
 
 export class Absences {
   readonly #owners = new Lru<string, Owner>(maxOwners)
@@ -176,26 +166,28 @@ export class Absences {
 
   /** A key of the first owner was written. The others may have stood in for it. */
   wrote(absent: string, key: string, now: number): void {
-    for (const [at, [address]] of read(absent).entries()) add(this.#owing(address, now), at === 0 ? key : keptForOthers)
+    for (const [at, [address]] of read(absent).entries()) {
+      this.#owing(address, now).add(at === 0 ? key : keptForOthers)
+    }
     this.#unchecked += sizeOf(key)
     if (this.#unchecked > checkedAfter) this.#makeRoom()
   }
 
-  /** Forgets the keys of the owners that were named longest ago, if all together are too many. */
+  /** Shrinks the lists of the owners that were named longest ago, if all together are too large. */
   #makeRoom(): void {
     this.#unchecked = 0
     let characters = 0
-    for (const [, owner] of [...this.#owners].reverse()) {
-      for (const keys of owner.lent === undefined ? [owner] : [owner, owner.lent]) {
-        if (characters + keys.characters > maxOfAll) forget(keys)
-        characters += keys.characters
+    for (const [, { lent, written }] of [...this.#owners].reverse()) {
+      for (const keys of lent === undefined ? [written] : [written, lent.written]) {
+        while (characters + keys.size > maxOfAll) keys.shrink()
+        characters += keys.size
       }
     }
   }
 
   /** All keys of these owners were written. */
   wroteAll(absent: string, now: number): void {
-    for (const [address] of read(absent)) forget(this.#owing(address, now))
+    for (const [address] of read(absent)) this.#owing(address, now).addEveryKey()
   }
 
   /** An owner is back. Returns its next term. */
@@ -230,34 +222,31 @@ export class Absences {
   get hints(): Hints {
     return Array.from(this.#owed, (address) => {
       const { lent, written } = this.#owner(address)
-      return [address, written === null || lent?.written === null ? null : [...written, ...(lent?.written ?? [])]]
+      const lists = lent === undefined ? [written] : [written, lent.written]
+      const isListed = lists.every(({ filter, listed }) => listed !== null && filter === undefined)
+      return [address, isListed ? lists.flatMap(({ listed }) => [...(listed ?? [])]) : null]
     })
   }
 
   /** Takes over the {@link hints} of an earlier run. */
   restore(hints: Hints, now: number): void {
     for (const [address, keys] of hints) {
-      const owner = this.#owing(address, now)
-      if (keys === null) forget(owner)
-      else for (const key of keys) add(owner, key)
+      const written = this.#owing(address, now)
+      if (keys === null) written.addEveryKey()
+      else for (const key of keys) written.add(key)
     }
   }
 
   /** Leases the list of an owner's written keys to a client. Returns undefined while another client holds the lease. */
   lend(address: string, now: number): Takeover | undefined {
     const owner = this.#owner(address)
-    const { lent } = owner
+    const { lent, written } = owner
     if (lent !== undefined && now < lent.until) return undefined
     // The earlier client may only be slow. If nothing was written since, the id stays, so that its confirmation counts.
-    const id = lent !== undefined && owner.written?.size === 0 ? lent.id : ++this.#lent
-    if (lent !== undefined) {
-      if (lent.written === null) forget(owner)
-      else for (const key of lent.written) add(owner, key)
-    }
-    const { characters, written } = owner
-    owner.lent = written?.size === 0 ? undefined : { id, until: now + leaseFor(characters), written, characters }
-    owner.written = new Set()
-    owner.characters = 0
+    const id = lent !== undefined && written.isEmpty ? lent.id : ++this.#lent
+    if (lent !== undefined) written.addAll(lent.written)
+    owner.lent = written.isEmpty ? undefined : { id, until: now + leaseFor(written.size), written }
+    owner.written = new WrittenKeys()
     return { id, written }
   }
 
@@ -266,7 +255,7 @@ export class Absences {
     const owner = this.#owner(address)
     if (owner.lent?.id !== id) return
     owner.lent = undefined
-    if (owner.written?.size === 0) this.#owed.delete(address)
+    if (owner.written.isEmpty) this.#owed.delete(address)
   }
 
   /** An owner that has something to be told, if it is time to remind a client. */
@@ -304,10 +293,11 @@ export class Absences {
     return this.#lastTerm
   }
 
-  #owing(address: string, now: number): Owner {
+  /** The list of an owner that is about to be owed something. */
+  #owing(address: string, now: number): WrittenKeys {
     if (this.isIdle) this.#remindAt = now + reminderInterval
     if (!this.#owed.has(address) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(address))
-    return this.#owner(address)
+    return this.#owner(address).written
   }
 
   #owner(named: string): Owner {
@@ -320,8 +310,7 @@ export class Absences {
         since: undefined,
         usedAt: 0,
         mayRun: false,
-        written: new Set(),
-        characters: 0,
+        written: new WrittenKeys(),
         lent: undefined
       }
       // A copy: a slice would keep all of its request in memory.
@@ -329,20 +318,6 @@ export class Absences {
     }
     return owner
   }
-}
-
-/** With what its place in a set takes. */
-const sizeOf = (key: string): number => key.length + 32
-
-const forget = (keys: Keys): void => {
-  keys.written = null
-  keys.characters = 0
-}
-
-const add = (owner: Owner, key: string): void => {
-  if (owner.written === null || owner.written.has(key)) return
-  owner.characters += sizeOf(key)
-  if (owner.written.add(key).size > maxKeys || owner.characters > maxCharacters) forget(owner)
 }
 
 /** Reads `<heard> <lost> <down>` for each owner: two ages in milliseconds, and 1 or 0. Earlier releases send none. */

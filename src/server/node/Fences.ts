@@ -3,15 +3,13 @@
  * program loaded meanwhile may then be an old one.
  */
 import { Lru } from "../../runtime/Lru.js"
-import { KeyHash } from "./KeyHash.js"
+import { KeyHash, utf8Of } from "./KeyHash.js"
 import { WriteHistory } from "./WriteHistory.js"
 
 const groups = 65_536
 
 /** For how many missing stamps a node keeps the name while other stamps are dropped. */
 const maxPinned = 100_000
-
-const encoder = new TextEncoder()
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
@@ -33,7 +31,6 @@ export interface WriteLog {
 export class Fences {
   readonly #history = new WriteHistory()
   readonly #hash = new KeyHash(random(), random())
-  #scratch = new Uint8Array(1024)
   /** No fence from before the write with this number holds. */
   #brokenAt = 0
   #run = ""
@@ -71,7 +68,7 @@ export class Fences {
 
   /** Names a missing tag version. A client that gets the same name twice knows that the tag was not expired in between. */
   lackOf(key: string): string {
-    const hash = this.#hashOf(key)
+    const hash = this.#hash.ofText(key)
     let count = this.#pinned.use(hash)
     if (count === undefined) {
       count = this.#dropped?.[hash & (groups - 1)] ?? 0
@@ -87,9 +84,9 @@ export class Fences {
 
   /** The key was stored or deleted by someone who had no fence. */
   written(key: string, isStamp = false): void {
-    const length = this.#encode(key)
-    this.#history.add(this.#hash.of(this.#scratch, length))
-    this.log?.written(this.#scratch, length)
+    const { bytes, length } = utf8Of(key)
+    this.#history.add(this.#hash.of(bytes, length))
+    this.log?.written(bytes, length)
     if (isStamp) this.log?.stamped()
   }
 
@@ -98,15 +95,20 @@ export class Fences {
     this.#brokenAt = this.#history.skip()
   }
 
-  flushed(): void {
+  /** Keys were written of which the node has no list. */
+  unlistedWritten(): void {
     this.breakAll()
-    this.#newEra()
     this.log?.allWritten()
+  }
+
+  flushed(): void {
+    this.unlistedWritten()
+    this.#newEra()
   }
 
   /** The node has lost a tag version, which had invalidated the values that were loaded until `at`. */
   dropped(key: string, at: number): void {
-    const hash = this.#hashOf(key)
+    const hash = this.#hash.ofText(key)
     const group = hash & (groups - 1)
     this.#pinned.delete(hash)
     this.#dropped ??= new Uint32Array(groups)
@@ -133,24 +135,12 @@ export class Fences {
     const [, run, count] = fence.split("-")
     const at = Number(count)
     if (run !== this.#run || !(at >= this.#brokenAt)) return false
-    return !this.#history.isWritten(this.#hashOf(key), at)
+    return !this.#history.isWritten(this.#hash.ofText(key), at)
   }
 
   #newEra(): void {
     this.#era = randomName()
     this.#dropped = undefined
     this.#pinned.clear()
-  }
-
-  #hashOf(key: string): number {
-    // First, since it may replace the buffer.
-    const length = this.#encode(key)
-    return this.#hash.of(this.#scratch, length)
-  }
-
-  /** Puts the key into {@link #scratch}, and returns how many bytes it takes there. */
-  #encode(key: string): number {
-    if (this.#scratch.length < 3 * key.length) this.#scratch = new Uint8Array(6 * key.length)
-    return encoder.encodeInto(key, this.#scratch).written
   }
 }

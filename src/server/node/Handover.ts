@@ -8,13 +8,16 @@
 import type { Dialect } from "../../model/Dialect.js"
 import { isRecord, jsonText, parse, stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
-import { Absences, type Hints, keptForOthers, maxAddressLength } from "./Absences.js"
+import { Absences, type Hints, maxAddressLength } from "./Absences.js"
 import type { OnDrop, Reason } from "./Drops.js"
 import type { Fences } from "./Fences.js"
+import { KeyFilter } from "./KeyFilter.js"
 import type { Keyspace, Write } from "./Keyspace.js"
+import { isStamp, keptForOthers } from "./OwnKeys.js"
 import { Quarantine } from "./Quarantine.js"
 import type { RecentWrites } from "./RecentWrites.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
+import { fitsFilter } from "./WrittenKeys.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
 export interface Past {
@@ -44,6 +47,9 @@ export const longPause = 1500
 /** How many nodes of one report it reads. */
 const maxReported = 10_000
 
+/** How many filters it applies at a time. Each takes half a MiB until all entries have been compared with it. */
+const maxFilters = 32
+
 /** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
 const maxRescuedBytes = 32 * 1024 * 1024
 
@@ -57,13 +63,6 @@ export const requestOf = (body: JsonText): Readonly<Record<string, unknown>> => 
   const request: unknown = document.parts > maxParts ? { Written: null } : parse(stringOf(body))
   return isRecord(request) ? request : {}
 }
-
-/**
- * The keys of stamps, which end the entries that were loaded until they were made. `backend/ReservedKeys.ts` makes them.
- */
-const stampKey = /^\u0001(?:tag|prefix|\w+-generation):/
-
-export const isStamp = (key: string): boolean => key.charCodeAt(0) === 1 && stampKey.test(key)
 
 /** When a stamp was made; undefined if the entry is none. */
 export const stampedAt = (key: string, json: JsonText | undefined): number | undefined =>
@@ -100,6 +99,8 @@ export class Handover {
   quarantine: Quarantine | undefined
   /** When a client had last asked all other nodes. */
   private settledAt = -Infinity
+  /** How many filters are being applied. */
+  private filters = 0
 
   /** `isSettled`: whether a client has asked the other nodes since this one started or paused. */
   constructor(
@@ -161,13 +162,13 @@ export class Handover {
   }
 
   handle(body: JsonText, now: number): NodeReply {
-    const { Away, Id, IsBack, Kept, Known, Owner, Told, Unreached, Written } = requestOf(body)
+    const { Away, Filter, Id, IsBack, Kept, Known, Owner, Told, Unreached, Written } = requestOf(body)
     const leftAt = typeof Away === "number" ? now - Away : undefined
     if (typeof Owner === "string") return this.lend(Owner, IsBack === true, now)
     if (typeof Told === "string") {
       this.absences.told(Told, Number(Id))
       this.writes.release()
-    } else if (Written === null) this.forgetAll("all_written_while_away", now)
+    } else if (Written === null) this.forgetMatching(KeyFilter.decode(Filter), now)
     else if (Array.isArray(Written)) {
       let dropped = 0
       for (const key of Written) if (this.forget(String(key), now)) dropped++
@@ -198,11 +199,14 @@ export class Handover {
     const takeover = this.absences.lend(owner, now)
     if (takeover === undefined) return replyWith({ Busy: true })
     if (isBack) this.endedStandingIn()
+    const { filter, listed } = takeover.written
+    const keys = listed && [...listed]
     return replyWith({
       Term: isBack ? this.absences.returned(owner, now) : undefined,
       Id: takeover.id,
       Known: now - this.past.standsInSince,
-      Written: takeover.written && [...takeover.written],
+      // A client of an earlier release knows of no filter, and must take all keys for written.
+      ...(filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter.encode() }),
       Awaits: this.awaited
     })
   }
@@ -318,6 +322,24 @@ export class Handover {
     this.quarantine?.verify(key)
     this.writes.written(key, now)
     return isDone && write._tag === "Delete"
+  }
+
+  /** More keys were written elsewhere than can be listed. Without a filter, they may be any. */
+  private forgetMatching(filter: KeyFilter | undefined, now: number): void {
+    if (filter === undefined || this.filters === maxFilters) {
+      this.forgetAll("all_written_while_away", now)
+      return
+    }
+    this.fences.unlistedWritten()
+    this.writes.allWritten()
+    this.filters++
+    this.entries.removeWhere(
+      (key) => fitsFilter(key) && filter.mayHave(key),
+      (removed) => {
+        this.filters--
+        this.onDrop("written_while_away", removed)
+      }
+    )
   }
 
   /** `rescued` entries are stored again afterwards, and are not reported as dropped. */

@@ -5,6 +5,16 @@
 
 const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))
 
+const encoder = new TextEncoder()
+
+let scratch = new Uint8Array(1024)
+
+/** The UTF-8 of a key, which is valid until the next call: the first `length` of these bytes. */
+export const utf8Of = (key: string): { readonly bytes: Uint8Array; readonly length: number } => {
+  if (scratch.length < 3 * key.length) scratch = new Uint8Array(6 * key.length)
+  return { bytes: scratch, length: encoder.encodeInto(key, scratch).written }
+}
+
 /** Hashes of 32 bits, by a secret of 64. */
 export class KeyHash {
   private v0 = 0
@@ -38,6 +48,11 @@ export class KeyHash {
     this.mix(0)
     this.mix(0)
     return this.v1 ^ this.v3
+  }
+
+  ofText(key: string): number {
+    const { bytes, length } = utf8Of(key)
+    return this.of(bytes, length)
   }
 
   private mix(word: number): void {

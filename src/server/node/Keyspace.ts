@@ -37,6 +37,8 @@ export interface Keyspace {
    * a `Put` or `Add` of an entry that is larger than all the memory: the old entry of that key is dropped.
    */
   readonly apply: (write: Write, now: number) => boolean
+  /** Removes the entries whose keys match. Their number is reported when they are all found, which may take a minute. */
+  readonly removeWhere: (matches: (key: string) => boolean, onDone: (removed: number) => void) => void
   /** All entries that have not expired, the least recently used first. */
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
@@ -95,6 +97,12 @@ class HeapKeyspace implements Keyspace {
         this.#entries.clear()
         return true
     }
+  }
+
+  removeWhere(matches: (key: string) => boolean, onDone: (removed: number) => void): void {
+    let removed = 0
+    for (const [key] of this.#entries) if (matches(key) && this.#entries.delete(key)) removed++
+    onDone(removed)
   }
 
   list(now: number): ReadonlyArray<readonly [key: string, entry: NodeEntry]> {

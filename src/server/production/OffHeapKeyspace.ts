@@ -26,6 +26,7 @@ import {
   valueLength
 } from "./EntryHeader.js"
 import { EvictionOrder, type Origin } from "./EvictionOrder.js"
+import { Removal } from "./Removal.js"
 
 /** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
 const fewEntries = 10_000
@@ -64,6 +65,8 @@ export class OffHeapKeyspace implements Keyspace {
   private readonly hasher = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
   private readonly order: EvictionOrder
   private readonly expiries: EarliestExpiries
+  /** The removals that have not reached all groups yet, the oldest first. */
+  private readonly removals: Array<Removal> = []
   /** How many entries had to go for others. */
   evictions = 0
   onEvict: Keyspace["onEvict"]
@@ -122,7 +125,12 @@ export class OffHeapKeyspace implements Keyspace {
     }
   }
 
+  removeWhere(matches: (key: string) => boolean, onDone: (removed: number) => void): void {
+    this.removals.push(new Removal(this.buckets.length / groupSize, matches, onDone))
+  }
+
   list(now: number): ReadonlyArray<readonly [key: string, entry: NodeEntry]> {
+    this.continueRemovals(Infinity)
     const entries: Array<readonly [string, NodeEntry]> = []
     for (const entry of this.order) {
       if (this.memory.time(entry, expiresAt) <= now) continue
@@ -132,7 +140,7 @@ export class OffHeapKeyspace implements Keyspace {
     return entries
   }
 
-  /** Exact for few entries. With many, expired ones count until {@link sweep} has passed. */
+  /** Exact for few entries. With many, expired and removed ones count until {@link sweep} has passed. */
   size(now: number): number {
     if (this.length <= fewEntries) this.sweep(now, Infinity)
     return this.length
@@ -143,10 +151,14 @@ export class OffHeapKeyspace implements Keyspace {
     for (const [key, entry] of entries) this.put(key, entry, 0)
   }
 
-  /** Drops what has expired in up to that many buckets, the earliest first. Returns whether there may be more. */
+  /**
+   * Drops what has expired in up to that many buckets, the earliest first, and takes removals as many buckets further.
+   * Returns whether there may be more to do.
+   */
   sweep(now: number, buckets: number): boolean {
+    this.continueRemovals(buckets)
     for (let swept = 0; swept < buckets && now >= this.expiries.time; swept += groupSize) this.sweepEarliestGroup(now)
-    return now >= this.expiries.time
+    return now >= this.expiries.time || this.removals.length > 0
   }
 
   /** The number of buckets: each entry is in one of them, and stays there. */
@@ -157,6 +169,7 @@ export class OffHeapKeyspace implements Keyspace {
   /** Visits the entries of a bucket. */
   forBucket(bucket: number, visit: (entry: PackedEntry) => void): void {
     const { memory } = this
+    this.clean(bucket)
     for (let entry = this.buckets[bucket] ?? 0; entry !== 0; entry = memory.word(entry, nextInBucket)) {
       const keyBytes = keyLengthOf(memory, entry)
       visit({
@@ -233,6 +246,7 @@ export class OffHeapKeyspace implements Keyspace {
 
   private find(): number {
     const { keySize, memory, scratch } = this
+    this.clean(this.hash & this.mask)
     let entry = this.buckets[this.hash & this.mask] ?? 0
     while (
       entry !== 0 &&
@@ -308,17 +322,52 @@ export class OffHeapKeyspace implements Keyspace {
     const { expiries, length, memory } = this
     const { group } = expiries
     let earliest = Infinity
+    this.forGroup(group, (entry) => {
+      const expiry = memory.time(entry, expiresAt)
+      if (expiry <= now) this.end(entry, this.hashOf(entry))
+      else earliest = Math.min(earliest, expiry)
+    })
+    expiries.set(group, earliest)
+    return this.length < length
+  }
+
+  /** Carries out the open removals in the group of a bucket. This must precede each use of the bucket. */
+  private clean(bucket: number): void {
+    if (this.removals.length === 0) return
+    const group = Math.floor(bucket / groupSize)
+    const removals = this.removals.filter((removal) => removal.takes(group))
+    if (removals.length === 0) return
+    this.forGroup(group, (entry) => {
+      const key = String(this.keyOf(entry))
+      const removal = removals.find(({ matches }) => matches(key))
+      if (removal === undefined) return
+      removal.removed++
+      this.end(entry, this.hashOf(entry))
+    })
+  }
+
+  private continueRemovals(buckets: number): void {
+    for (let cleaned = 0; this.removals[0] !== undefined; cleaned += groupSize) {
+      const { next } = this.removals[0]
+      if (next === undefined) this.endRemovals(1)
+      else if (cleaned < buckets) this.clean(next * groupSize)
+      else return
+    }
+  }
+
+  private endRemovals(count: number): void {
+    for (const { onDone, removed } of this.removals.splice(0, count)) onDone(removed)
+  }
+
+  /** Visits the entries of a group. The visit may drop its entry. */
+  private forGroup(group: number, visit: (entry: number) => void): void {
     for (let bucket = group * groupSize; bucket < (group + 1) * groupSize; bucket++) {
       for (let entry = this.buckets[bucket] ?? 0; entry !== 0; ) {
-        const next = memory.word(entry, nextInBucket)
-        const expiry = memory.time(entry, expiresAt)
-        if (expiry <= now) this.end(entry, this.hashOf(entry))
-        else earliest = Math.min(earliest, expiry)
+        const next = this.memory.word(entry, nextInBucket)
+        visit(entry)
         entry = next
       }
     }
-    expiries.set(group, earliest)
-    return this.length < length
   }
 
   /** Drops an entry that is deleted or has expired. */
@@ -346,5 +395,6 @@ export class OffHeapKeyspace implements Keyspace {
     this.memory.clear()
     this.order.clear()
     this.expiries.clear()
+    this.endRemovals(Infinity)
   }
 }

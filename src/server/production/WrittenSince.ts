@@ -11,8 +11,8 @@ import { randomBytes } from "node:crypto"
 import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
-import { isStamp } from "../node/Handover.js"
 import { KeyHash } from "../node/KeyHash.js"
+import { isStamp } from "../node/OwnKeys.js"
 import * as Folders from "./Folders.js"
 
 const bits = 2 ** 23

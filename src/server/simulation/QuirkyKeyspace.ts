@@ -71,6 +71,10 @@ export class QuirkyKeyspace implements Keyspace {
     }
   }
 
+  removeWhere(matches: (key: string) => boolean, onDone: (removed: number) => void): void {
+    onDone([...this.#table.keys()].filter((key) => matches(key) && this.#remove(key)).length)
+  }
+
   list(now: number): ReadonlyArray<readonly [key: string, entry: NodeEntry]> {
     this.#settle(now)
     return [...this.#list].flatMap((item) => (this.#table.get(item.key) === item ? [[item.key, item.entry]] : []))

@@ -1,5 +1,5 @@
 /** Promises about values that are read and written. */
-import { keptForOthers } from "../../../../src/server/node/Absences.js"
+import { keptForOthers } from "../../../../src/server/node/OwnKeys.js"
 import type { Execution } from "../SimulatedNode.js"
 import { isTroubled, troubles } from "../Troubles.js"
 import { attemptOf, type Entry, type History } from "../World.js"

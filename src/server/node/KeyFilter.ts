@@ -1,0 +1,53 @@
+/**
+ * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Of the
+ * other keys it takes 0.03 % for added after 100,000 additions, 3 % after 500,000, and 14 % after a million.
+ */
+import * as Either from "effect/Either"
+import * as Encoding from "effect/Encoding"
+import { KeyHash } from "./KeyHash.js"
+
+const indexBits = 22
+
+/** As Base64, a filter fits into the one MiB that proxies often allow for a request. */
+export const filterBytes = 2 ** indexBits / 8
+
+/** Each of these odd numbers turns a key's hash into the index of one bit. */
+const multipliers = [0x9e3779b1, 0x85ebca6b, 0xc2b2ae35]
+
+/** All nodes must hash alike, so there is no secret. Keys that are chosen to collide only cause misses. */
+const hash = new KeyHash(0, 0)
+
+const indexesOf = (key: string): ReadonlyArray<number> => {
+  const ofKey = hash.ofText(key)
+  return multipliers.map((multiplier) => Math.imul(ofKey, multiplier) >>> (32 - indexBits))
+}
+
+export class KeyFilter {
+  constructor(private readonly bytes: Uint8Array = new Uint8Array(filterBytes)) {}
+
+  /** The filter that {@link encode} has written; undefined for anything else. */
+  static decode(text: unknown): KeyFilter | undefined {
+    const bytes = typeof text === "string" ? Either.getOrUndefined(Encoding.decodeBase64(text)) : undefined
+    return bytes?.length === filterBytes ? new KeyFilter(bytes) : undefined
+  }
+
+  encode(): string {
+    return Encoding.encodeBase64(this.bytes)
+  }
+
+  add(key: string): void {
+    for (const index of indexesOf(key)) this.#set(index >>> 3, 1 << (index & 7))
+  }
+
+  addAll(other: KeyFilter): void {
+    for (let at = 0; at < filterBytes; at++) this.#set(at, other.bytes[at] ?? 0)
+  }
+
+  mayHave(key: string): boolean {
+    return indexesOf(key).every((index) => ((this.bytes[index >>> 3] ?? 0) & (1 << (index & 7))) !== 0)
+  }
+
+  #set(at: number, bits: number): void {
+    this.bytes[at] = (this.bytes[at] ?? 0) | bits
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * The keys that a node has written for one absent owner, in bounded memory. They are listed while they are few. Beyond
+ * that they go into a filter, by which the owner also drops some entries that were not written.
+ */
+import { filterBytes, KeyFilter } from "./KeyFilter.js"
+import { isStamp, keptForOthers } from "./OwnKeys.js"
+
+/** The limits of the list. */
+const maxKeys = 100_000
+export const maxCharacters = 4 * 1024 * 1024
+
+/** The size of a key in a list, with what its place in a set takes. */
+export const sizeOf = (key: string): number => key.length + 32
+
+/**
+ * Whether it is enough for the owner to drop this key's entry. For any other key it has to act even without an entry,
+ * and must not act by mistake, so those are always listed.
+ */
+export const fitsFilter = (key: string): boolean => !isStamp(key) && !key.startsWith(keptForOthers)
+
+export class WrittenKeys {
+  /** `null` if all keys count as written. */
+  listed: Set<string> | null = new Set()
+  /** Holds the keys that are not listed, once there have been too many. */
+  filter: KeyFilter | undefined
+  #characters = 0
+
+  /** The memory that it takes, in characters. */
+  get size(): number {
+    return this.#characters + (this.filter === undefined ? 0 : filterBytes)
+  }
+
+  get isEmpty(): boolean {
+    return this.listed?.size === 0 && this.filter === undefined
+  }
+
+  add(key: string): void {
+    if (this.listed === null || this.listed.has(key)) return
+    if (this.filter !== undefined && fitsFilter(key)) {
+      this.filter.add(key)
+      return
+    }
+    this.#characters += sizeOf(key)
+    if (this.listed.add(key).size > maxKeys || this.#characters > maxCharacters) this.shrink()
+  }
+
+  addAll({ filter, listed }: WrittenKeys): void {
+    if (listed === null) this.addEveryKey()
+    else for (const key of listed) this.add(key)
+    if (filter !== undefined) this.#toFilter()?.addAll(filter)
+  }
+
+  addEveryKey(): void {
+    this.listed = null
+    this.filter = undefined
+    this.#characters = 0
+  }
+
+  /** Takes less memory by being less exact: a long list becomes a filter, and anything else stands for all keys. */
+  shrink(): void {
+    if (this.filter === undefined && this.#characters > filterBytes) this.#toFilter()
+    else this.addEveryKey()
+  }
+
+  /** Moves the listed keys into the filter, and returns it. There is none if all keys count as written. */
+  #toFilter(): KeyFilter | undefined {
+    if (this.listed === null) return undefined
+    this.filter ??= new KeyFilter()
+    for (const key of this.listed) {
+      if (!fitsFilter(key)) continue
+      this.filter.add(key)
+      this.listed.delete(key)
+      this.#characters -= sizeOf(key)
+    }
+    return this.filter
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * The removal of all entries whose keys match, from a table that is too large to go through at once. The table is
+ * cleaned in groups: each before its first use, and the others in the background. So the entries are gone at once for
+ * whoever asks, and entries that are stored later stay.
+ */
+export class Removal {
+  /** How many entries have been removed so far. */
+  removed = 0
+  readonly #isClean: Uint8Array
+  /** All groups before this one are clean. */
+  #next = 0
+
+  constructor(
+    groups: number,
+    readonly matches: (key: string) => boolean,
+    readonly onDone: (removed: number) => void
+  ) {
+    this.#isClean = new Uint8Array(groups)
+  }
+
+  /** Whether the group has yet to be cleaned. From now on it counts as clean. */
+  takes(group: number): boolean {
+    const isClean = this.#isClean[group] === 1
+    this.#isClean[group] = 1
+    return !isClean
+  }
+
+  /** The first group that is not clean; undefined if all are. */
+  get next(): number | undefined {
+    while (this.#isClean[this.#next] === 1) this.#next++
+    return this.#next < this.#isClean.length ? this.#next : undefined
+  }
+}

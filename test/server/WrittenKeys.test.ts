@@ -1,0 +1,57 @@
+import { describe, expect, it } from "@effect/vitest"
+import { KeyFilter } from "../../src/server/node/KeyFilter.js"
+import { keptForOthers } from "../../src/server/node/OwnKeys.js"
+import { maxCharacters, WrittenKeys } from "../../src/server/node/WrittenKeys.js"
+
+const keysOf = (start: string, length: number) => Array.from({ length }, (_, i) => start + i)
+
+const writtenOf = (keys: ReadonlyArray<string>) => {
+  const written = new WrittenKeys()
+  for (const key of keys) written.add(key)
+  return written
+}
+
+const has = ({ filter, listed }: WrittenKeys, key: string) =>
+  listed === null || listed.has(key) || filter?.mayHave(key) === true
+
+describe("the keys that were written for an absent owner", () => {
+  it("stay in bounded memory and are all found, with 3 % of others among half a million", () => {
+    const keys = keysOf("user:", 500_000)
+    const written = writtenOf(keys)
+    expect(written.size).toBeLessThan(maxCharacters / 4)
+    const filter = KeyFilter.decode(written.filter?.encode())!
+    expect(keys.every((key) => filter.mayHave(key))).toBe(true)
+    expect(keysOf("order:", 20_000).filter((key) => filter.mayHave(key)).length / 20_000).toBeCloseTo(0.03, 2)
+  })
+
+  it("list tag versions and the mark for other nodes' entries, before and after the list overflows", () => {
+    const [before, after] = ["\u0001tag:before", "\u0001prefix:after"]
+    const written = writtenOf([before, ...keysOf("k".repeat(1000), 5000), after, keptForOthers])
+    expect(written.listed).toEqual(new Set([before, after, keptForOthers]))
+  })
+
+  it("stand for all keys if even the tag versions are too many", () => {
+    expect(writtenOf(keysOf(`\u0001tag:${"k".repeat(1000)}`, 5000)).listed).toBeNull()
+  })
+
+  it("lose no key when two are joined, whichever has a filter", () => {
+    const lists = [keysOf("few:", 3), keysOf("a".repeat(1000), 4200), keysOf("b".repeat(1000), 4200)]
+    for (const [one, other] of [
+      [0, 1],
+      [1, 0],
+      [1, 2]
+    ]) {
+      const joined = writtenOf(lists[one])
+      joined.addAll(writtenOf(lists[other]))
+      expect([...lists[one], ...lists[other]].every((key) => has(joined, key))).toBe(true)
+      expect(has(joined, "another")).toBe(false)
+    }
+  })
+})
+
+it("a filter of another size or form is not read", () => {
+  const text = new KeyFilter().encode()
+  for (const wrong of [undefined, 1, "", text.slice(4), `${text.slice(4)}!!!!`]) {
+    expect(KeyFilter.decode(wrong)).toBeUndefined()
+  }
+})
