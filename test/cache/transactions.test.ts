@@ -6,7 +6,6 @@ import {
   Either,
   Exit,
   Fiber,
-  identity,
   Layer,
   Metric,
   Option,
@@ -16,6 +15,7 @@ import {
   type Scope,
   TestClock
 } from "effect"
+import { identity } from "effect/Function"
 import { ClientMetrics, GhostDB, NearCache, Resolver, TestCluster, Transactions } from "effect-ghostdb"
 import { all, counter, settle } from "../support/cache.js"
 import { defectOf } from "../support/exits.js"

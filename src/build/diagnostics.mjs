@@ -1,0 +1,21 @@
+/**
+ * Reports the compiler's errors and those of Effect's language service, such as an effect that nobody runs. The
+ * service's own command builds the program anew for each file, which takes several times as long as this one pass.
+ */
+import process from "node:process"
+import transform from "@effect/language-service/transform.js"
+import ts from "typescript"
+
+const found = []
+const host = { ...ts.sys, onUnRecoverableConfigFileDiagnostic: (diagnostic) => found.push(diagnostic) }
+const { errors, fileNames, options } = ts.getParsedCommandLineOfConfigFile("tsconfig.json", undefined, host)
+const program = ts.createProgram({ rootNames: fileNames, options, configFileParsingDiagnostics: errors })
+found.push(...ts.getPreEmitDiagnostics(program))
+
+const diagnose = transform.default(program, {}, { ts, addDiagnostic: (diagnostic) => found.push(diagnostic) })()
+for (const name of fileNames) diagnose(program.getSourceFile(name))
+
+const failures = found.filter(({ category }) => category === ts.DiagnosticCategory.Error)
+const format = { getCurrentDirectory: process.cwd, getCanonicalFileName: (name) => name, getNewLine: () => "\n" }
+console.log(`${ts.formatDiagnostics(failures, format)}${fileNames.length} files, ${failures.length} errors`)
+if (failures.length > 0) process.exitCode = 1
