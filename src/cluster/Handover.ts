@@ -258,8 +258,9 @@ export const make = (
     const state = ref.current.nodes.get(owner)
     const isDown = isRefusing(state) && absenceOf(owner).mayBeBack !== true
     const heard = Math.min(always, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity))
-    // A node is found silent only after an attempt has waited in vain.
-    const lost = (awayFor(owner) ?? 0) + (state !== undefined && isSilent(state) ? attemptTimeout : 0)
+    // A node is found silent only after an attempt has waited in vain, which it does not beyond the deadline.
+    const waited = state !== undefined && isSilent(state) ? Math.min(attemptTimeout, commandTime) : 0
+    const lost = (awayFor(owner) ?? 0) + waited
     return `${Math.ceil(heard)} ${Math.ceil(lost)} ${Number(isDown)}`
   }
 

@@ -303,6 +303,22 @@ describe("what a job has loaded into a stand-in while the owner ran", () => {
       }))
   }
 
+  test("is not served to a new client whose deadline is shorter than its attemptTimeout", ({ job }) =>
+    Effect.gen(function* () {
+      yield* job(load(key, "old"), without("a"))
+      yield* job(put(key, "new"))
+      const options = { attemptTimeout: "1 minute", deadline: "1500 millis" } as const
+      const thrice = (db: GhostDBService) => Effect.replicateEffect(load(key, "new")(db), 3)
+      expect(yield* job(thrice, without("a", "silence"), options)).toEqual(["new", "new", "new"])
+    }))
+
+  test("is not served when the owner falls silent, though the job took it for ended", ({ job }) =>
+    Effect.gen(function* () {
+      yield* job(load(key, "old"), without("a", "Refused"))
+      yield* job(put(key, "new"))
+      expect(yield* job(load(key, "new"), without("a", "silence"))).toBe("new")
+    }))
+
   test("but jobs share the entries of a service that has lost a silent owner as well", ({ client, job }) =>
     Effect.gen(function* () {
       const service = yield* client(without("a", "silence"))

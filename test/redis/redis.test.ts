@@ -117,14 +117,18 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const { duplicate } = client
         client.duplicate = (options) => {
           const copy = duplicate.call(client, options)
-          const call = copy.call.bind(copy)
+          const { call } = copy
           // The reply to `INFO server` is the last that a new connection waits for.
-          const hold = (onReply) => (error, reply) =>
-            Deferred.unsafeDone(
-              lastReply,
-              Exit.succeed(() => onReply(error, reply))
-            )
-          copy.call = (...args) => (args[1] === "server" ? call(args[0], args[1], hold(args[2])) : call(...args))
+          copy.call = (...args: Array<unknown>) => {
+            const [name, section, onReply] = args
+            if (section !== "server" || typeof onReply !== "function") return Reflect.apply(call, copy, args)
+            const hold = (...reply: Array<unknown>) =>
+              Deferred.unsafeDone(
+                lastReply,
+                Exit.succeed(() => onReply(...reply))
+              )
+            return Reflect.apply(call, copy, [name, section, hold])
+          }
           return copy
         }
         const db = yield* Redis.make({ client })

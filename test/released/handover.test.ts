@@ -17,7 +17,9 @@ for (const earlier of ["client", "owner"] as const) {
       )!
       let isDown = false
       const transport = FakeTransport.layer((node, command, body) =>
-        node === "a" && isDown ? Effect.fail({ reason: "Refused", detail: "down" }) : nodes[node].handle(command, body)
+        node === "a" && isDown
+          ? Effect.fail({ reason: "Refused", detail: "down" })
+          : nodes[node === "a" ? "a" : "b"].handle(command, body)
       )
       const connect = Effect.provide(
         ofClient.Client.make({ nodes: ["a", "b"], retry: Schedule.stop, revive: Schedule.stop }),

@@ -35,15 +35,15 @@ describe("the keys that were written for an absent owner", () => {
   })
 
   it("lose no key when two are joined, whichever has a filter", () => {
-    const lists = [keysOf("few:", 3), keysOf("a".repeat(1000), 4200), keysOf("b".repeat(1000), 4200)]
+    const [few, many, more] = [keysOf("few:", 3), keysOf("a".repeat(1000), 4200), keysOf("b".repeat(1000), 4200)]
     for (const [one, other] of [
-      [0, 1],
-      [1, 0],
-      [1, 2]
-    ]) {
-      const joined = writtenOf(lists[one])
-      joined.addAll(writtenOf(lists[other]))
-      expect([...lists[one], ...lists[other]].every((key) => has(joined, key))).toBe(true)
+      [few, many],
+      [many, few],
+      [many, more]
+    ] as const) {
+      const joined = writtenOf(one)
+      joined.addAll(writtenOf(other))
+      expect([...one, ...other].every((key) => has(joined, key))).toBe(true)
       expect(has(joined, "another")).toBe(false)
     }
   })

@@ -20,9 +20,18 @@ describe("what a node does for absent ones takes bounded memory", () => {
       const lists = takeovers.map((one) => one!.written)
       expect(lists.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(8_000_000)
       expect(lists.every(({ filter, listed }) => listed === null || listed.has(key) || filter?.mayHave(key))).toBe(true)
-      expect(lists.at(-1)?.listed?.size).toBe(1)
+      expect(lists.at(-1)?.listed).not.toBeNull()
     })
   }
+
+  it("and no owner's filter is given up while another one's list could become a filter", () => {
+    const absences = new Absences()
+    const owners = Object.entries({ a: 4500, b: 3000, c: 3000 })
+    for (const [owner, count] of owners) {
+      for (let i = 0; i < count; i++) absences.wrote(`${owner} 0`, `${i}${"k".repeat(1000)}`, 0)
+    }
+    expect(owners.filter(([owner]) => absences.lend(owner, 0)?.written.listed === null)).toEqual([])
+  })
 
   it.effect(
     "a node that waits for another one gives its hidden entries up when it has lacked room for ten minutes",

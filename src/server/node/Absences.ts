@@ -80,16 +80,16 @@ interface Sighting {
   readonly heardAt: number
   /** A time from which it has certainly been unable to reach the owner. */
   readonly lostAt: number
-  /** Whether the owner refuses connections. Then it is down for everybody, and its return will end the term. */
+  /** Whether the owner refuses connections. It is then taken to be down for everybody, so that its return will end the term. */
   readonly isDown: boolean
 }
 
 /**
- * Whether the owner may have taken writes since entries of its epoch were stored here. If it may have been running
- * then, the entries are trusted only while one client's outage overlaps with the next one's.
+ * Whether the owner may have taken writes since entries of its epoch were stored here. Unless it has refused
+ * connections then and now, the entries are trusted only while one client's outage overlaps with the next one's.
  */
 const mayHaveServed = ({ mayRun, since, usedAt }: Owner, { heardAt, isDown, lostAt }: Sighting): boolean =>
-  since !== undefined && (heardAt > since || (mayRun && (isDown || lostAt > usedAt)))
+  since !== undefined && (heardAt > since || (isDown ? mayRun : lostAt > usedAt))
 
 export class Absences {
   readonly #owners = new Lru<string, Owner>(maxOwners)
@@ -173,14 +173,17 @@ export class Absences {
     if (this.#unchecked > checkedAfter) this.#makeRoom()
   }
 
-  /** Shrinks the lists of the owners that were named longest ago, if all together are too large. */
+  /** If all lists together are too large, the long ones become filters. Only then are any given up, the oldest first. */
   #makeRoom(): void {
     this.#unchecked = 0
-    let characters = 0
-    for (const [, { lent, written }] of [...this.#owners].reverse()) {
-      for (const keys of lent === undefined ? [written] : [written, lent.written]) {
-        while (characters + keys.size > maxOfAll) keys.shrink()
-        characters += keys.size
+    const lists = [...this.#owners].flatMap(([, { lent, written }]) => (lent ? [lent.written, written] : [written]))
+    let excess = lists.reduce((sum, { size }) => sum + size, -maxOfAll)
+    for (const shrink of ["compact", "addEveryKey"] as const) {
+      for (const keys of lists) {
+        if (excess <= 0) return
+        const before = keys.size
+        keys[shrink]()
+        excess -= before - keys.size
       }
     }
   }

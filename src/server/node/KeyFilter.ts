@@ -2,8 +2,6 @@
  * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Of the
  * other keys it takes 0.03 % for added after 100,000 additions, 3 % after 500,000, and 14 % after a million.
  */
-import * as Either from "effect/Either"
-import * as Encoding from "effect/Encoding"
 import { KeyHash } from "./KeyHash.js"
 
 const indexBits = 22
@@ -22,17 +20,36 @@ const indexesOf = (key: string): ReadonlyArray<number> => {
   return multipliers.map((multiplier) => Math.imul(ofKey, multiplier) >>> (32 - indexBits))
 }
 
+/** So many arguments of one call fit on any runtime's stack. */
+const maxArguments = 8192
+
+const fromBase64 = (text: string): string | undefined => {
+  try {
+    return atob(text)
+  } catch {
+    return undefined
+  }
+}
+
 export class KeyFilter {
   constructor(private readonly bytes: Uint8Array = new Uint8Array(filterBytes)) {}
 
   /** The filter that {@link encode} has written; undefined for anything else. */
   static decode(text: unknown): KeyFilter | undefined {
-    const bytes = typeof text === "string" ? Either.getOrUndefined(Encoding.decodeBase64(text)) : undefined
-    return bytes?.length === filterBytes ? new KeyFilter(bytes) : undefined
+    const latin1 = typeof text === "string" ? fromBase64(text) : undefined
+    if (latin1?.length !== filterBytes) return undefined
+    const bytes = new Uint8Array(filterBytes)
+    for (let at = 0; at < filterBytes; at++) bytes[at] = latin1.charCodeAt(at)
+    return new KeyFilter(bytes)
   }
 
+  /** Gives the filter as Base64. Effect's `Encoding` would block the node for longer than clients may wait. */
   encode(): string {
-    return Encoding.encodeBase64(this.bytes)
+    let latin1 = ""
+    for (let at = 0; at < filterBytes; at += maxArguments) {
+      latin1 += Reflect.apply(String.fromCharCode, undefined, this.bytes.subarray(at, at + maxArguments))
+    }
+    return btoa(latin1)
   }
 
   add(key: string): void {

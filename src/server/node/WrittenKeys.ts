@@ -13,8 +13,8 @@ export const maxCharacters = 4 * 1024 * 1024
 export const sizeOf = (key: string): number => key.length + 32
 
 /**
- * Whether it is enough for the owner to drop this key's entry. For any other key it has to act even without an entry,
- * and must not act by mistake, so those are always listed.
+ * Whether a key may go into a filter, by which the owner can only drop entries. That is not enough for a tag version,
+ * which the owner must replace, nor for `keptForOthers`, at which it stops standing in for others.
  */
 export const fitsFilter = (key: string): boolean => !isStamp(key) && !key.startsWith(keptForOthers)
 
@@ -41,7 +41,9 @@ export class WrittenKeys {
       return
     }
     this.#characters += sizeOf(key)
-    if (this.listed.add(key).size > maxKeys || this.#characters > maxCharacters) this.shrink()
+    if (this.listed.add(key).size <= maxKeys && this.#characters <= maxCharacters) return
+    if (this.filter === undefined) this.#toFilter()
+    else this.addEveryKey()
   }
 
   addAll({ filter, listed }: WrittenKeys): void {
@@ -56,10 +58,9 @@ export class WrittenKeys {
     this.#characters = 0
   }
 
-  /** Takes less memory by being less exact: a long list becomes a filter, and anything else stands for all keys. */
-  shrink(): void {
-    if (this.filter === undefined && this.#characters > filterBytes) this.#toFilter()
-    else this.addEveryKey()
+  /** Turns the list into a filter, if it is larger than one. */
+  compact(): void {
+    if (this.#characters > filterBytes) this.#toFilter()
   }
 
   /** Moves the listed keys into the filter, and returns it. There is none if all keys count as written. */

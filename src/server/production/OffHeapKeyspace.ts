@@ -335,7 +335,7 @@ export class OffHeapKeyspace implements Keyspace {
   private clean(bucket: number): void {
     if (this.removals.length === 0) return
     const group = Math.floor(bucket / groupSize)
-    const removals = this.removals.filter((removal) => removal.takes(group))
+    const removals = this.removals.filter((removal) => removal.markClean(group))
     if (removals.length === 0) return
     this.forGroup(group, (entry) => {
       const key = String(this.keyOf(entry))

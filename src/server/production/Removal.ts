@@ -18,8 +18,8 @@ export class Removal {
     this.#isClean = new Uint8Array(groups)
   }
 
-  /** Whether the group has yet to be cleaned. From now on it counts as clean. */
-  takes(group: number): boolean {
+  /** Counts the group as clean from now on. Returns true if it was not, so that the caller has to clean it. */
+  markClean(group: number): boolean {
     const isClean = this.#isClean[group] === 1
     this.#isClean[group] = 1
     return !isClean
