@@ -193,7 +193,12 @@ export class SimulatedNode {
     executed: (execution: Execution) => void
   ): SimulatedNode {
     const make = CacheNode.make({ dialect, keyspaceSize, raftGroup, raftHost: hostOf(address) })
-    const cache = Effect.runSync(Effect.withClock(make, clock))
+    // The nodes have entries when the world begins, so they began earlier. Otherwise one that ends at once could not
+    // tell the others' starts from restarts during its absence.
+    const earlier = Object.create(clock, {
+      unsafeCurrentTimeMillis: { value: () => clock.unsafeCurrentTimeMillis() - 1000 }
+    })
+    const cache = Effect.runSync(Effect.withClock(make, earlier))
     return new SimulatedNode(address, time, random, clock, raftGroup, executed, cache)
   }
 
