@@ -22,6 +22,12 @@ export const switchedOff = (name: string, file: string, find: string, put: strin
   changes: [{ file, find, put }]
 })
 
+const withoutFences: Change = {
+  file: "src/server/node/Fences.ts",
+  find: "if (run !== this.#run || !(at >= this.#brokenAt)) return false",
+  put: "if (run !== '') return true"
+}
+
 /** All bugs. Their texts must match the current sources. */
 export const bugs: ReadonlyArray<Bug> = [
   {
@@ -100,8 +106,10 @@ export const bugs: ReadonlyArray<Bug> = [
     ]
   },
   {
-    name: "a write does not detach the call in flight",
+    // A fence would make up for this bug, but GhostDB's own servers have none.
+    name: "a write does not detach the call in flight, on servers without fences",
     changes: [
+      withoutFences,
       {
         file: "src/cache/flight/SingleFlight.ts",
         find: "    const storing: Array<Flight> = []\n",
@@ -137,13 +145,7 @@ export const bugs: ReadonlyArray<Bug> = [
   {
     name: "a node stores what was loaded before a write",
     isFresh: true,
-    changes: [
-      {
-        file: "src/server/node/Fences.ts",
-        find: "if (run !== this.#run || !(at >= this.#brokenAt)) return false",
-        put: "if (run !== '') return true"
-      }
-    ]
+    changes: [withoutFences]
   },
   switchedOff("a node takes a fence that another one gave", "src/server/node/Fences.ts", "run !== this.#run || ", ""),
   switchedOff(
