@@ -67,12 +67,23 @@ const metrics = <Row>(
 ): Effect.Effect<Metrics<Row>, NoMoreServers> =>
   Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
 
+/**
+ * Whether a flush without failover has left out a dead node. Others may reach that node and read its entries until it
+ * is told, which is what the user of `failover: "none"` has chosen to rule out. A raft member follows its leader.
+ */
+const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
+  const { counts, nodes } = cluster.state.current
+  if (settings.failover !== "none" || ClusterState.placement(counts) === "replicated") return false
+  const flushed = new Set(answered.map(({ node }) => node))
+  return nodes.states.some(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
+}
+
 export const admin = (env: Environment): Admin => {
   const size = Telemetry.recorder("nodeSize", env.registry)
   return {
     flush: Effect.map(
       broadcast(env, "flush", (protocol) => protocol.flush, true),
-      ({ complete }) => (complete ? "FLUSHED" : "ERR_FLUSH")
+      ({ answered, complete }) => (complete && !hasMissedOwner(env, answered) ? "FLUSHED" : "ERR_FLUSH")
     ),
     ping: Effect.flatMap(env.cluster.state.get, ({ nodes }) => {
       const deadline = now(env) + env.settings.deadline

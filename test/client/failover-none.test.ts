@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Option } from "effect"
+import { Effect, Either, Option, TestClock } from "effect"
 import { GhostDB, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
 import { clientOf } from "../support/clients.js"
 import { host } from "../support/host.js"
@@ -35,6 +35,18 @@ describe(`failover: "none"`, () => {
         const held = yield* Effect.flatMap(cluster.node(name), ({ entries }) => entries)
         expect(held.filter(({ key }) => isOf("node-2")(key))).toEqual([])
       }
+    }).pipe(Effect.provide(TestCluster.layer({ client: { failover: "none", replicas: 10 } })))
+  )
+
+  it.effect("a flush says that it has not emptied a dead node, which others may still reach", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      yield* cluster.stop("node-2")
+      yield* Effect.ignore(GhostDB.get(keys.find(isOf("node-2"))!))
+      expect(yield* GhostDB.flush).toBe("ERR_FLUSH")
+      yield* cluster.start("node-2")
+      yield* TestClock.adjust("2 seconds")
+      expect(yield* GhostDB.flush).toBe("FLUSHED")
     }).pipe(Effect.provide(TestCluster.layer({ client: { failover: "none", replicas: 10 } })))
   )
 
@@ -87,6 +99,7 @@ describe(`failover: "none"`, () => {
       yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))
       yield* cluster.stop("node-3")
       yield* GhostDB.flush
+      expect(yield* GhostDB.flush).toBe("FLUSHED")
       yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))
       expect(yield* Effect.forEach(keys, GhostDB.get)).toEqual(keys.map(Option.some))
     }).pipe(Effect.provide(TestCluster.layer({ dialect: "raft", client: { failover: "none", replicas: 10 } })))
