@@ -15,14 +15,17 @@ class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id:
 
 const oldest = await load("0.1.0-61ab8d7")
 const released = await load("0.1.0-450521b")
-const newest = await load("0.1.0-7e3bb5f")
+const third = await load("0.1.0-7e3bb5f")
+const newest = await load("0.2.0-8f2ed6e")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
   { name: "0.1.0-450521b, on its client", before: released, client: released },
   { name: "0.1.0-450521b, on the sources' client", before: released, client: sources },
-  { name: "0.1.0-7e3bb5f, on its client", before: newest, client: newest },
-  { name: "0.1.0-7e3bb5f, on the sources' client", before: newest, client: sources }
+  { name: "0.1.0-7e3bb5f, on its client", before: third, client: third },
+  { name: "0.1.0-7e3bb5f, on the sources' client", before: third, client: sources },
+  { name: "0.2.0-8f2ed6e, on its client", before: newest, client: newest },
+  { name: "0.2.0-8f2ed6e, on the sources' client", before: newest, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -61,7 +64,8 @@ describe.each([
 
 it.effect.each([
   { name: "0.1.0-450521b", before: released },
-  { name: "0.1.0-7e3bb5f", before: newest }
+  { name: "0.1.0-7e3bb5f", before: third },
+  { name: "0.2.0-8f2ed6e", before: newest }
 ])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
     const [one, other] = [storeOf(before), storeOf(sources)]
@@ -100,12 +104,14 @@ it.effect("0.1.0-450521b takes absences, versions and stale entries for misses, 
 )
 
 describe.each([
-  { name: "its client", client: newest },
-  { name: "the sources' client", client: sources }
-])("0.1.0-7e3bb5f and the sources, on $name", ({ client }) => {
+  { name: "0.1.0-7e3bb5f and the sources, on its client", release: third, client: third },
+  { name: "0.1.0-7e3bb5f and the sources, on the sources' client", release: third, client: sources },
+  { name: "0.2.0-8f2ed6e and the sources, on its client", release: newest, client: newest },
+  { name: "0.2.0-8f2ed6e and the sources, on the sources' client", release: newest, client: sources }
+])("$name", ({ client, release }) => {
   for (const [who, mine, theirs] of [
-    ["the release", newest, sources],
-    ["the sources", sources, newest]
+    ["the release", release, sources],
+    ["the sources", sources, release]
   ] as const) {
     it.effect(`a function's result that ${who} refreshed or deleted is so for both`, () =>
       Effect.gen(function* () {

@@ -22,6 +22,13 @@ const recordOf = (release: string): { readonly at: number; readonly nodes: Entri
  */
 const portable = (entry: Entry): Entry => ({ ...entry, value: entry.value.replace(/"\?[0-9a-f]{8}/g, '"?') })
 
+/** Redis counts by its own clock, which no test sets. So the times in a recorded count move to the present. */
+const countedNow = (entry: Entry): Entry => {
+  if (!entry.value.includes('"first":"server"')) return entry
+  const passed = Date.now() - JSON.parse(entry.value).count.at
+  return { ...entry, value: entry.value.replace(/(?<=[:,])\d{13}\b/g, (time) => `${Number(time) + passed}`) }
+}
+
 /** Runs a step for each kind in turn, each in a new process. */
 const forKinds = (
   kinds: Kinds,
@@ -88,7 +95,10 @@ for (const name of releases) {
           const place = yield* make
           yield* TestClock.setTime(recorded.at + 60_000)
           const found = yield* forKinds(kinds, place, sources, (kind, name) =>
-            Effect.zipRight(Effect.forEach((entries[name] ?? []).map(portable), place.write), kind.read(sources))
+            Effect.zipRight(
+              Effect.forEach((entries[name] ?? []).map(make === redis ? countedNow : portable), place.write),
+              kind.read(sources)
+            )
           )
           assert.deepStrictEqual(found, expectedOf(kinds))
         })

@@ -4,7 +4,7 @@
  */
 import { RateLimiter } from "@effect/experimental"
 import type { Scope } from "effect"
-import { Deferred, Effect, Fiber, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import { Deferred, Effect, Fiber, Option, Redacted, Request, RequestResolver, Schema, TestClock } from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { isSince, type Release } from "./releases.js"
@@ -409,8 +409,24 @@ const since7e3bb5f: Kinds = {
   }
 }
 
+const since8f2ed6e: Kinds = {
+  ...keysOf("sets", Schema.Set(Schema.Number), [new Set(), new Set([2, 1, 10])]),
+  ...keysOf("maps", Schema.Map({ key: Schema.String, value: Schema.Number }), [
+    new Map([
+      ["b", 1],
+      ["a", 2]
+    ])
+  ]),
+  ...keysOf("secrets", Schema.Struct({ token: Schema.Redacted(Schema.String) }), [
+    { token: Redacted.make("one") },
+    { token: Redacted.make("two") }
+  ]),
+  ...keysOf("strings or numbers", Schema.Union(Schema.String, Schema.Number), ["7", 7, "a"])
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
-  ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {})
+  ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {}),
+  ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {})
 })

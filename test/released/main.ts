@@ -20,7 +20,7 @@ const withRedis = (part: (url: string) => Effect.Effect<void, unknown>) =>
     ? Effect.scoped(Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) => part(`redis://127.0.0.1:${port}`)))
     : Effect.void
 
-const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
+const programs: Partial<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-61ab8d7": first.program,
   "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
   "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis))

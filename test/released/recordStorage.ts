@@ -23,6 +23,7 @@ mkdirSync(out, { recursive: true })
 /** What the first entry point lacks. Releases before the last one have fewer. */
 const modules = {
   KeyValueStore: "adapters/KeyValueStore.js",
+  Outbox: "outbox/Outbox.js",
   Persistence: "adapters/Persistence.js",
   RateLimiter: "adapters/RateLimiter.js",
   Redis: "redis/Redis.js",

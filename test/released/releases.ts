@@ -3,6 +3,7 @@ import { setTimeout } from "node:timers/promises"
 import { Context, Effect, Layer, type Scope, TestClock } from "effect"
 import * as current from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as RateLimiter from "effect-ghostdb/RateLimiter"
 import * as Redis from "effect-ghostdb/Redis"
@@ -13,6 +14,7 @@ import { host } from "../support/host.js"
 /** What the entry points of a release export. */
 export type Release = typeof current & {
   readonly KeyValueStore: typeof KeyValueStore
+  readonly Outbox: typeof Outbox
   readonly Persistence: typeof Persistence
   readonly RateLimiter: typeof RateLimiter
   readonly Redis: typeof Redis
@@ -21,10 +23,10 @@ export type Release = typeof current & {
 }
 
 /** The current sources. */
-export const sources: Release = { ...current, KeyValueStore, Persistence, RateLimiter, Redis, Reports }
+export const sources: Release = { ...current, KeyValueStore, Outbox, Persistence, RateLimiter, Redis, Reports }
 
 /** The folders of the releases on record, the oldest first: a version and the commit from which it was built. */
-export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f"] as const
+export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e"] as const
 
 /** The folder of a release on record. */
 export type ReleaseName = (typeof releases)[number]
