@@ -3,6 +3,7 @@ import type * as Net from "node:net"
 import { Deque } from "./Deque.js"
 import { type Dialer, Dialing } from "./Dialing.js"
 import type { Failure } from "./Failure.js"
+import { Pace } from "./Pace.js"
 import type { ReplyError } from "./ReplyHead.js"
 import { ReplyParser } from "./ReplyParser.js"
 import type { RequestLimit } from "./RequestLimit.js"
@@ -11,6 +12,11 @@ import { failureOfSystemError } from "./SystemError.js"
 
 /** What all connections to one node share. */
 export interface HttpEndpoint extends Dialer {
+  /**
+   * How much of the time until `now` this process was paused, in milliseconds. That time does not count against the
+   * node, so attempts are timed without it.
+   */
+  readonly paused: (now: number) => number
   readonly maxReplyBytes: number
   /** The maximum number of requests in flight on a connection. */
   readonly pipelining: number
@@ -40,6 +46,8 @@ export interface Owner {
   readonly onUnprocessed: (requests: ReadonlyArray<PendingRequest>) => void
   /** The connection has had all the replies that the limit allows. */
   readonly onFull: (connection: Connection) => void
+  /** The node has closed a connection in mid-pipeline, after this number of replies. */
+  readonly onCutOff: (connection: Connection, replies: number, announced: boolean) => void
   /** A request without a reply has held up others. */
   readonly onBlocked: () => void
   /** Called once, when the connection takes no more requests. `failure` is given if it could not be made. */
@@ -48,6 +56,9 @@ export interface Owner {
   readonly onClosed: (connection: Connection) => void
 }
 
+/** A process counts as blocked if it is paused for this share of an attempt's time. */
+export const blockedShare = 1 / 4
+
 const readBytes = 64 * 1024
 
 /**
@@ -55,12 +66,6 @@ const readBytes = 64 * 1024
  * late.
  */
 const progressBytes = 64 * 1024
-
-/** A reply is expected within this many times the node's average time. */
-const intervalMargin = 1.5
-
-/** The number of replies in that average, roughly: a node may write several at once. */
-const measuredReplies = 16
 
 /** How long a connection is idle, in milliseconds, before the system probes whether the node is still there. */
 const keepAliveDelay = 30_000
@@ -83,16 +88,15 @@ export class Connection {
   /** Requests written, and replies read. */
   private requests = 0
   private replies = 0
-  /** The average time between the latest replies while requests are in flight, in milliseconds. */
-  private interval = 0
-  /**
-   * Whether there has been a reply since the node was idle. The first one is not measured: it says little about the
-   * others.
-   */
-  private isMeasured = false
+  private readonly pace: Pace
+  /** For how long this process had been paused when the latest replies were read. */
+  private paused = 0
   /** The bytes written that have been counted. */
   private counted = 0
-  /** When the connection last made progress: it began, a reply was read, or a part of one, or the socket took bytes. */
+  /**
+   * When the connection last made progress, in running time: it began, a reply was read, or a part of one, or the socket
+   * took bytes.
+   */
   private progressAt: number
   /** The same without parts of replies. */
   private repliedAt: number
@@ -117,7 +121,8 @@ export class Connection {
       },
       endpoint.maxReplyBytes
     )
-    this.progressAt = endpoint.now()
+    this.pace = new Pace(endpoint.attemptTimeout)
+    this.progressAt = this.runningTime()
     this.repliedAt = this.progressAt
     // One for all reads of the connection: a stream would allocate one for each.
     const buffer = Buffer.allocUnsafeSlow(readBytes)
@@ -137,22 +142,27 @@ export class Connection {
   }
 
   private onReady(socket: Net.Socket): void {
-    const { endpoint, owner } = this
     this.socket = socket
     socket.setNoDelay(true)
     socket.setKeepAlive(true, keepAliveDelay)
-    socket.on("drain", () => {
-      this.progressAt = endpoint.now()
-      this.repliedAt = this.progressAt
-      owner.onWritable()
-    })
+    socket.on("drain", () => this.onUploaded())
     socket.on("end", () => {
       this.parser.end()
       this.onClosedByNode()
     })
     socket.on("error", (error) => this.onError(error))
     socket.on("close", () => this.onClosedByNode())
-    owner.onWritable()
+    this.owner.onWritable()
+  }
+
+  /** The time of the monotonic clock, without the pauses of this process. */
+  private runningTime(now = this.endpoint.now()): number {
+    return now - this.endpoint.paused(now)
+  }
+
+  /** Whether the connection waits for requests, after at least this many replies. */
+  isIdleAfter(replies: number): boolean {
+    return this.inFlight.length === 0 && this.replies >= replies
   }
 
   /** Requests written that have no reply. */
@@ -170,31 +180,19 @@ export class Connection {
     return Math.min(this.endpoint.pipelining - this.inFlight.length, this.owner.limit.requests - this.requests)
   }
 
-  /**
-   * How many more requests the node can answer in half an `attemptTimeout`. With more, a slow node answers all of them
-   * too late.
-   */
-  private get roomInTime(): number {
-    const most = this.interval === 0 ? Infinity : this.endpoint.attemptTimeout / 2 / this.interval
-    return Math.max(Math.floor(most), 1) - this.inFlight.length
-  }
-
-  /** Writes waiting requests, `most` at most, as far as the pipeline and the socket's buffer have room. */
-  write(most: number): void {
+  /** Writes waiting requests, `share` at most, as far as the pipeline and the socket's buffer have room. */
+  write(share: number): void {
     const { socket } = this
     if (socket === undefined) return
     const now = this.endpoint.now()
-    const half = Math.max(Math.ceil(most / 2), smallWrite)
-    let left = most
+    const writtenAt = this.runningTime(now)
+    const half = Math.max(Math.ceil(share / 2), smallWrite)
+    let left = share
     while (left > 0) {
-      const room = Math.min(this.room, this.roomInTime)
-      const batch = this.owner.queue.take(
-        Math.min(left, room, half),
-        now,
-        this.inFlight,
-        this.interval * intervalMargin,
-        room
-      )
+      if (this.inFlight.length === 0) this.pace.resume(writtenAt)
+      const room = Math.min(this.room, this.pace.window - this.inFlight.length)
+      const most = Math.min(left, room, half)
+      const batch = this.owner.queue.take(most, now, this.inFlight, this.pace.delay, room, writtenAt)
       if (batch === undefined) return
       left -= batch.requests
       this.requests += batch.requests
@@ -218,11 +216,16 @@ export class Connection {
     }
     socket.write(bytes.subarray(0, progressBytes), () => {
       if (this.closed) return
-      this.progressAt = this.endpoint.now()
-      this.repliedAt = this.progressAt
       this.upload(socket, bytes.subarray(progressBytes))
-      this.owner.onWritable()
+      this.onUploaded()
     })
+  }
+
+  private onUploaded(): void {
+    this.progressAt = this.runningTime()
+    this.repliedAt = this.progressAt
+    this.pace.uploaded(this.progressAt)
+    this.owner.onWritable()
   }
 
   /**
@@ -235,7 +238,7 @@ export class Connection {
    */
   expire(tick: Tick): number {
     const { attemptTimeout } = this.endpoint
-    const since = tick.now - attemptTimeout
+    const since = tick.now - tick.paused - attemptTimeout
     if (!this.isReady) {
       if (this.progressAt <= since) {
         this.fail({ reason: "ConnectTimeout", detail: `no connection in ${attemptTimeout} ms` })
@@ -262,13 +265,6 @@ export class Connection {
     else if (Number.isFinite(this.fullBefore)) this.lingersForLong = true
     else if (this.draining) this.closeIfUnused()
     return nextDeadline
-  }
-
-  /** Discounts time during which this process was blocked: it does not count against the node. */
-  postpone(millis: number): void {
-    this.progressAt += millis
-    this.repliedAt += millis
-    for (const request of this.inFlight) request.writtenAt += millis
   }
 
   /** Ends every request and closes the connection at once. */
@@ -317,7 +313,7 @@ export class Connection {
    */
   closeIfIdle(now: number, idleTimeout: number): number {
     if (!this.isReady || this.inFlight.length > 0) return now + idleTimeout
-    const idleAt = this.progressAt + idleTimeout
+    const idleAt = this.progressAt + this.endpoint.paused(now) + idleTimeout
     if (now < idleAt) return idleAt
     // From now on, a restart of the node goes unnoticed.
     this.endpoint.onDisconnect(true)
@@ -343,13 +339,7 @@ export class Connection {
     this.partial += chunk.length
     if (this.replies !== replies || this.partial >= progressBytes) {
       this.partial = 0
-      if (this.replies !== replies || this.isAwaited) {
-        const now = this.endpoint.now()
-        this.measure(this.replies - replies, now - this.progressAt)
-        this.progressAt = now
-        if (this.replies !== replies) this.repliedAt = now
-        this.owner.replyCount += 1
-      }
+      if (this.replies !== replies || this.isAwaited) this.onProgress(this.replies - replies)
     }
     if (violation !== undefined) this.onViolation(violation)
   }
@@ -375,10 +365,16 @@ export class Connection {
     return oldest?.isWanted === true && !this.owner.isUrgent(oldest)
   }
 
-  /** Updates the average time between replies. */
-  private measure(replies: number, millis: number): void {
-    if (this.isMeasured) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)
-    this.isMeasured = this.inFlight.length > 0
+  /** Replies were read; none if it was a large part of one. */
+  private onProgress(replies: number): void {
+    const now = this.endpoint.now()
+    const paused = this.endpoint.paused(now)
+    if (paused - this.paused > this.endpoint.attemptTimeout * blockedShare) this.pace.blocked()
+    this.paused = paused
+    this.progressAt = now - paused
+    if (replies > 0) this.repliedAt = this.progressAt
+    this.pace.measure(replies, this.progressAt)
+    this.owner.replyCount += 1
   }
 
   /** The reply that is being read is too large. Its request fails now, but keeps its place until the reply's end. */
@@ -423,7 +419,7 @@ export class Connection {
    * The node closes the connection. If it announced that, or requests are in flight, the node may have a request limit.
    */
   private noteLimit(announced: boolean): void {
-    if (!this.closed && (announced || this.inFlight.length > 0)) this.owner.limit.closedAfter(this.replies, announced)
+    if (!this.closed && (announced || this.inFlight.length > 0)) this.owner.onCutOff(this, this.replies, announced)
   }
 }
 

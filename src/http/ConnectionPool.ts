@@ -52,6 +52,8 @@ export class ConnectionPool implements Owner {
       this.urgent.add(request)
       this.queue.putBack([request])
     } else this.queue.push(request)
+    // No timer runs while nothing is in flight, so the time of spreading may have ended unnoticed.
+    this.isSpread &&= this.endpoint.now() < this.spreadUntil
     this.connect()
     this.flushLater()
   }
@@ -66,11 +68,6 @@ export class ConnectionPool implements Owner {
       this.inFlightDeadline = Math.min(this.inFlightDeadline, connection.expire(tick))
     }
     this.queue.expire(tick, failure)
-  }
-
-  /** Discounts time during which this process was blocked: it does not count against the node. */
-  postpone(millis: number): void {
-    for (const connection of this.open) connection.postpone(millis)
   }
 
   /** Closes the connections that no request has used for `idleTimeout` milliseconds, and returns when to look again. */
@@ -119,6 +116,12 @@ export class ConnectionPool implements Owner {
   onBlocked(): void {
     this.isSpread = true
     this.spreadUntil = this.endpoint.now() + spreadAttempts * this.endpoint.attemptTimeout
+  }
+
+  onCutOff(connection: Connection, replies: number, announced: boolean): void {
+    // An open connection that has had as many replies disproves the limit, and under it would never get a request again.
+    if (this.connections.some((other) => other !== connection && other.isIdleAfter(replies))) return
+    this.limit.closedAfter(replies, announced)
   }
 
   onWritable(): void {

@@ -15,6 +15,8 @@ export type Payload = string | Uint8Array
 /** A moment at which requests are checked for timeouts. Times are milliseconds of one monotonic clock. */
 export interface Tick {
   readonly now: number
+  /** How much of the time until `now` this process was paused. */
+  readonly paused: number
   /**
    * Since when the process was blocked: a deadline that has passed meanwhile says nothing about the node. Infinite if
    * it was not blocked.
@@ -34,7 +36,7 @@ export interface Requester {
 
 /** A request, from its creation to its only outcome. */
 export class PendingRequest {
-  /** When it was last written. */
+  /** When it was last written, without the time in which this process was paused. */
   writtenAt = 0
 
   constructor(
@@ -186,7 +188,14 @@ export class RequestQueue {
    * others that can be answered. With nothing in flight, a request is always sent: the node may be faster now. One with
    * {@link PendingRequest.earlier} requests may take more than `most`, up to the connection's `room`.
    */
-  take(most: number, now: number, inFlight: Deque<PendingRequest>, interval = 0, room = most): Packet | undefined {
+  take(
+    most: number,
+    now: number,
+    inFlight: Deque<PendingRequest>,
+    interval = 0,
+    room = most,
+    writtenAt = now
+  ): Packet | undefined {
     let requests = 0
     let text = ""
     let bytes: Uint8Array | undefined
@@ -214,7 +223,7 @@ export class RequestQueue {
         request.drop()
         continue
       }
-      request.writtenAt = now
+      request.writtenAt = writtenAt
       if (earlier.length > 0) {
         const sent = fits ? earlier : earlier.slice(0, 1)
         text += sent.join("")

@@ -11,10 +11,17 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
-import type { HttpEndpoint } from "../http/Connection.js"
+import { blockedShare, type HttpEndpoint } from "../http/Connection.js"
 import { ConnectionPool, released } from "../http/ConnectionPool.js"
 import type { Failure } from "../http/Failure.js"
-import { LaterRequest, type Payload, PendingRequest, type Requester, requestText } from "../http/RequestQueue.js"
+import {
+  LaterRequest,
+  type Payload,
+  PendingRequest,
+  type Requester,
+  requestText,
+  type Tick
+} from "../http/RequestQueue.js"
 import type { Fault } from "../model/GhostDBError.js"
 import { stringOf } from "../model/JsonCodec.js"
 import { format, parseAddress } from "../model/NodeAddress.js"
@@ -52,7 +59,7 @@ export const connect = Effect.fnUntraced(function* (
   const secureContext = settings.protocol === "https" ? Certificates.secureContext(settings.tls) : undefined
   const pools = new Map<string, ConnectionPool>()
   const deadlines = yield* Deadlines.make(true)
-  const endBy = endLate(pools, settings.attemptTimeout, now, deadlines)
+  const { endBy, paused } = endLate(pools, settings.attemptTimeout, now, deadlines)
   const onConnect = closeIdle(pools, settings.idleTimeout, now, deadlines)
   let closed = false
 
@@ -71,6 +78,7 @@ export const connect = Effect.fnUntraced(function* (
         registry,
         secureContext,
         now,
+        paused,
         onConnect,
         onDisconnect: (isIdle) => onDisconnect(node, isIdle)
       })
@@ -210,20 +218,26 @@ class ManyRequester implements Requester {
 
 /**
  * Ends requests that have taken too long, with one timer for all connections, which rests while nothing is in flight.
- * The function that it returns must be called for each request, which must end by `deadline`.
+ * `endBy` must be called for each request. The timer's delays show for how long this process was `paused`.
  */
 const endLate = (
   pools: ReadonlyMap<string, ConnectionPool>,
   attemptTimeout: number,
   now: () => number,
   deadlines: Deadlines.Deadlines
-): ((deadline: number) => void) => {
+): Pick<HttpEndpoint, "paused"> & { readonly endBy: (deadline: number) => void } => {
   const interval = Math.max(attemptTimeout / 16, 1)
   let wakesAt = Infinity
   let cancel = () => {}
+  let pausedBefore = 0
+
+  // A timer that is overdue counts at once, because replies may be read before it runs. A small part of its delay does
+  // not count: a silent node must time out even if the event loop is always busy, after ten turns or more.
+  const paused = (time: number) => pausedBefore + Math.max(time - wakesAt - interval / 2, 0)
 
   const sleep = () => {
     const start = now()
+    pausedBefore = paused(start)
     let nextDeadline = Infinity
     for (const pool of pools.values()) nextDeadline = Math.min(nextDeadline, pool.nextDeadline)
     wakesAt = start + Math.min(Math.max(nextDeadline - start, 1), interval)
@@ -234,27 +248,25 @@ const endLate = (
   // Replies that arrived while the process was busy elsewhere are read before anything times out. The timer runs again
   // meanwhile: otherwise a test clock could skip it, which would look like a blocked process.
   const wake = () => {
-    setImmediate(pass, now(), wakesAt)
+    const time = now()
+    const blockedSince = time - wakesAt > attemptTimeout * blockedShare ? wakesAt : Infinity
+    setImmediate(pass, { now: time, paused: paused(time), blockedSince })
     sleep()
   }
 
-  const pass = (time: number, dueAt: number) => {
-    const delay = time - dueAt
-    // A delay of this process does not count as the node's time, so that an attempt lasts at least ten turns of the
-    // event loop. A small part does count: a silent node must time out even if the event loop is always busy.
-    const lag = delay - interval / 2
-    const blockedSince = delay > attemptTimeout / 4 ? dueAt : Infinity
-    for (const pool of pools.values()) {
-      if (lag > 0) pool.postpone(lag)
-      pool.expire({ now: time, blockedSince })
-    }
+  const pass = (tick: Tick) => {
+    for (const pool of pools.values()) pool.expire(tick)
     if ([...pools.values()].some((pool) => pool.busy)) return
     cancel()
+    pausedBefore = paused(now())
     wakesAt = Infinity
   }
 
-  return (deadline) => {
-    if (deadline < wakesAt || wakesAt === Infinity) sleep()
+  return {
+    paused,
+    endBy: (deadline) => {
+      if (deadline < wakesAt || wakesAt === Infinity) sleep()
+    }
   }
 }
 
@@ -284,7 +296,7 @@ const closeIdle = (
 }
 
 /** What the pools of a transport share, and callbacks for when a connection is made or lost. */
-interface Surroundings extends Pick<HttpEndpoint, "now" | "onDisconnect"> {
+interface Surroundings extends Pick<HttpEndpoint, "now" | "paused" | "onDisconnect"> {
   readonly registry: Registry.Registry
   readonly secureContext: Tls.SecureContext | undefined
   readonly onConnect: () => void
@@ -311,7 +323,7 @@ const resolverOf = (host: string): HttpEndpoint["resolve"] => {
 const makePool = (
   node: string,
   settings: TransportSettings,
-  { now, onConnect, onDisconnect, registry, secureContext }: Surroundings
+  { now, onConnect, onDisconnect, paused, registry, secureContext }: Surroundings
 ): ConnectionPool => {
   const { host, port } = parseAddress(node, settings.port)
   // Server name indication does not allow IP addresses.
@@ -340,6 +352,7 @@ const makePool = (
       maxReplyBytes: settings.maxReplyBytes,
       attemptTimeout: settings.attemptTimeout,
       now,
+      paused,
       onBytes: (read, written) => {
         Telemetry.read(registry, read)
         Telemetry.wrote(registry, written)

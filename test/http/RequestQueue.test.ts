@@ -74,13 +74,13 @@ describe("RequestQueue", () => {
     push("before", 10)
     push("meanwhile", 20)
     push("after", 2000)
-    queue.expire({ now: 1000, blockedSince: 15 })
+    queue.expire({ now: 1000, paused: 0, blockedSince: 15 })
     expect(ends).toEqual([
       ["before", expect.objectContaining({ reason: "QueueTimeout" })],
       ["meanwhile", { reason: "Overloaded", detail: "this process was blocked for 985 ms" }]
     ])
     expect([queue.length, queue.nextDeadline]).toEqual([1, 2000])
-    queue.expire({ now: 3000, blockedSince: unblocked })
+    queue.expire({ now: 3000, paused: 0, blockedSince: unblocked })
     expect([queue.length, queue.nextDeadline]).toEqual([0, unblocked])
   })
 

@@ -38,7 +38,7 @@ export const bugs: ReadonlyArray<Bug> = [
         find: "    if (urgent) {\n      this.urgent.add(request)\n",
         put: "    request.writtenAt = this.endpoint.now()\n    if (urgent) {\n      this.urgent.add(request)\n"
       },
-      { file: "src/http/RequestQueue.ts", find: "      request.writtenAt = now\n", put: "" },
+      { file: "src/http/RequestQueue.ts", find: "      request.writtenAt = writtenAt\n", put: "" },
       {
         file: "src/http/Connection.ts",
         find: "const isOverdue = request.writtenAt <= since && this.repliedAt <= since",

@@ -1,0 +1,57 @@
+/** The number of replies in the average, roughly: a node may write several at once. */
+const measuredReplies = 16
+
+/** A reply is expected within this many times the node's average time. */
+const margin = 1.5
+
+/**
+ * Estimates the time that a node takes for each request of a connection, which limits the requests in flight. A narrow
+ * pipeline gives few measurements, so the estimate also falls without them: by half at each quick round trip, and to
+ * nothing when the connection has been idle for an attempt's time. Times are milliseconds in which this process ran.
+ */
+export class Pace {
+  /** The average time between replies; 0 if it is not known. */
+  private interval = 0
+  /** When the measurement of the next replies began. */
+  private since = 0
+  /** Whether that measurement is only an upper bound, because it includes more than the node's work. */
+  private isBound = true
+
+  constructor(private readonly attemptTimeout: number) {}
+
+  /** How many requests the node answers in half an attempt. With more in flight, it would answer all too late. */
+  get window(): number {
+    return this.interval === 0 ? Infinity : Math.max(Math.floor(this.attemptTimeout / 2 / this.interval), 1)
+  }
+
+  /** How long each request in flight delays those behind it, at worst. */
+  get delay(): number {
+    return this.interval * margin
+  }
+
+  /** Requests are written while none is in flight. Their first reply includes the network's round trip. */
+  resume(now: number): void {
+    if (now - this.since > this.attemptTimeout) this.interval = 0
+    this.since = now
+    this.isBound = true
+  }
+
+  /** The socket has taken bytes: the time until now was the network's. */
+  uploaded(now: number): void {
+    this.since = now
+  }
+
+  /** This process was blocked, so the next replies may have waited to be read. */
+  blocked(): void {
+    this.isBound = true
+  }
+
+  /** Replies were read; none if it was a large part of one. */
+  measure(replies: number, now: number): void {
+    const millis = now - this.since
+    if (!this.isBound) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)
+    else if (millis < replies * this.interval) this.interval = Math.max(millis / replies, this.interval / 2)
+    this.since = now
+    this.isBound = false
+  }
+}
