@@ -57,6 +57,9 @@ const ended: OnReply = () => {}
 /** The most keys of one request: a server serves nobody else meanwhile. */
 const maxGets = 128
 
+/** A server that refuses the database is asked again after this many milliseconds. */
+const selectPause = 1000
+
 const notConnected: Fault = { reason: "Reset", detail: "there is no connection" }
 const notReady: Fault = {
   reason: "Reset",
@@ -375,11 +378,19 @@ export const make = Effect.fnUntraced(function* ({
       if (lost?.fault.reason !== "BadReply") setLost(notReady)
     })
     client.on("ready", () => {
-      const { db = 0 } = client.options
+      const { options, stream } = client
       const start = () => identify(client, found)
       // If there is no such database, ioredis would go on with the first one.
-      if (db === 0) start()
-      else client.select(db).then(start, lose)
+      const select = (db: number) => {
+        if (stream.destroyed) return
+        client.select(db).then(start, (error) => {
+          lose(error)
+          // The connection stays open after a refusal, so no other one would ask again.
+          deadlines.add(now() + selectPause, () => select(db))
+        })
+      }
+      if (options.db) select(options.db)
+      else start()
     })
   }
   const { flush, get, post } = sender(client, () => lost?.fault ?? notConnected)

@@ -18,7 +18,7 @@ import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { type Connect, isCluster } from "./Connection.js"
-import { faultOf } from "./Faults.js"
+import { faultOf, isPassing } from "./Faults.js"
 import { withOptionalInfo } from "./Login.js"
 import { type Reply, ReplyError, reader } from "./Resp3.js"
 
@@ -31,7 +31,7 @@ const interval = 500
 /** A connection without replies for that long is given up. A busy server is not asked for others. */
 const patience = 5000
 
-/** When a server that refuses is asked again. */
+/** A server that refuses for a lasting reason is asked again after this time. */
 const refusalPause = 30_000
 
 const server = "redis"
@@ -103,7 +103,7 @@ const listen = (client: Redis, listening: Listening): Listener => {
       const unlessRefused = (then: () => void) => (reply: Reply) => {
         if (!(reply instanceof ReplyError)) return then()
         refused(reply)
-        later(refusalPause, track)
+        later(isPassing(faultOf(reply, silent)) ? interval : refusalPause, track)
       }
       const tracked = unlessRefused(() => {
         isTracking = true

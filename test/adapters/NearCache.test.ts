@@ -111,7 +111,7 @@ describe("NearCache: races", () => {
     }).pipe(Effect.provide(inMemory()))
   )
 
-  it.scoped("an interrupted write drops the value", () =>
+  it.scoped("an interrupted write drops the value, and the key is held again after twice the deadline", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       const stuck = anotherProcess(db, (command, _, effect) =>
@@ -127,7 +127,13 @@ describe("NearCache: races", () => {
       const write = yield* Effect.fork(Effect.provide(GhostDB.put("race", 2), context))
       yield* settle
       yield* Fiber.interrupt(write)
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some(2))
+      const read = Effect.provide(GhostDB.get("race"), context)
+      expect(yield* read).toEqual(Option.some(2))
+      yield* TestClock.adjust("10 seconds")
+      yield* db.put("race", 3)
+      expect(yield* read).toEqual(Option.some(3))
+      yield* db.put("race", 4)
+      expect(yield* read).toEqual(Option.some(3))
     }).pipe(Effect.provide(inMemory()))
   )
 })
