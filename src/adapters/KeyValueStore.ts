@@ -11,7 +11,7 @@ import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import { illegal, shown } from "../model/shown.js"
+import { illegal, kindOf } from "../model/shown.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
 import * as Namespace from "./Namespace.js"
 
@@ -133,7 +133,7 @@ export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.
 const toStored = (value: string | Uint8Array): typeof Stored.Type => {
   if (typeof value === "string") return value
   if (ArrayBuffer.isView(value)) return { base64: Encoding.encodeBase64(value) }
-  throw illegal(`a value is a string or a Uint8Array, not ${shown(value)}`)
+  throw illegal(`a value is a string or a Uint8Array, not ${kindOf(value)}`)
 }
 
 const Stored = Schema.Union(Schema.String, Schema.Struct({ base64: Schema.String }))

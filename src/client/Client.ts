@@ -20,7 +20,7 @@ import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { logWarnings } from "../model/misuse.js"
-import { escaped, illegal, shown } from "../model/shown.js"
+import { escaped, illegal, kindOf } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
@@ -65,7 +65,7 @@ const start = Effect.fnUntraced(function* (
   background: ClientContext.Background
 ) {
   if (!isList(options.nodes)) {
-    const problem = `nodes must be an array of addresses, as "10.0.0.1" or "10.0.0.1:7991", not ${shown(options.nodes)}`
+    const problem = `nodes must be an array of addresses, as "10.0.0.1" or "10.0.0.1:7991", not ${kindOf(options.nodes)}`
     return yield* Effect.die(illegal(problem))
   }
   // A program that fails open may start before its nodes are known.

@@ -30,7 +30,7 @@ export interface Parsed {
 export interface Problem {
   /** The line's number, from 1. */
   readonly line?: number
-  /** At most the first 200 characters of the line. */
+  /** At most the first 200 characters of the line, without a password or a query. */
   readonly text?: string
   readonly reason: string
 }
@@ -43,12 +43,15 @@ interface NodeLine {
   readonly address: string
 }
 
+/** A URL in the place of an address may have a password before its host, or a token in its query. */
+const withoutSecrets = (text: string): string => text.replace(/:(\/\/)?.*@/s, ":$1…@").replace(/\?.*=.*/s, "?…")
+
 const collect = (entries: ReadonlyArray<NodeLine>): Result => {
   const lines = new Map<string, number>()
   const warnings: Array<Warning> = []
   for (const { address, line, text } of entries) {
     const reason = addressProblem(address)
-    if (reason !== undefined) return { ok: false, problem: { line, text: shorten(text), reason } }
+    if (reason !== undefined) return { ok: false, problem: { line, text: shorten(withoutSecrets(text)), reason } }
     const first = lines.get(address)
     if (first === undefined) lines.set(address, line)
     else warnings.push({ line, text, reason: `line ${first} has this address: dropped` })

@@ -10,7 +10,7 @@ import { Dialect } from "./Dialect.js"
 import { fromEither } from "./fromEither.js"
 import type { NodeFailure } from "./GhostDBError.js"
 import * as RequestHeaders from "./RequestHeaders.js"
-import { escaped, illegal, shown } from "./shown.js"
+import { escaped, illegal, kindOf, shown } from "./shown.js"
 import { type DurationLike, parseDuration, type ShortText } from "./Ttl.js"
 
 /**
@@ -306,7 +306,7 @@ const millis = (input: DurationLike | ShortText): number => Option.getOrElse(par
  * @since 0.1.0
  */
 export const resolve = (options: GhostDBOptions): Either.Either<Settings, string> => {
-  if (!isObject(options)) return Either.left(`the options must be an object, not ${shown(options)}`)
+  if (!isObject(options)) return Either.left(`the options must be an object, not ${kindOf(options)}`)
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const inMillis = durations.flatMap((name) => {
     const value = options[name]
@@ -316,7 +316,8 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
   const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
   for (const [expected, ok, names] of rules) {
     for (const name of names) {
-      if (!ok(settings[name])) return Either.left(`${name} must be ${expected}, not ${shown(options[name])}`)
+      if (ok(settings[name])) continue
+      return Either.left(`${name} must be ${expected}, not ${(name === "tls" ? kindOf : shown)(options[name])}`)
     }
   }
   return Either.map(RequestHeaders.resolve(settings.headers), (headers) => ({ ...settings, headers }))

@@ -37,9 +37,21 @@ export interface Flaw {
 
 const identifier = /^[A-Za-z_$][\w$]*$/
 
-/** Formats a path as in code: `$.prices[0]`. */
-export const showPath = (path: ReadonlyArray<string | number>): string =>
-  `$${path.map((at) => (typeof at === "number" ? `[${at}]` : identifier.test(at) ? `.${at}` : `[${quoted(at)}]`)).join("")}`
+/**
+ * Formats a path as in code: `$.prices[0]`. A name may be data, as the key of a record is, and then stands as `*`.
+ * Without a schema, all that can be told is whether a name looks like one in a program.
+ */
+export const showPath = (
+  path: ReadonlyArray<PropertyKey>,
+  isShown = (name: string | symbol): boolean => identifier.test(String(name))
+): string => {
+  const step = (at: PropertyKey) => {
+    if (typeof at === "number") return `[${at}]`
+    if (!isShown(at)) return ".*"
+    return identifier.test(String(at)) ? `.${String(at)}` : `[${quoted(String(at))}]`
+  }
+  return `$${path.map(step).join("")}`
+}
 
 /** Objects that keep what they hold where JSON does not look. */
 const opaque = /^\[object (Map|Set|WeakMap|WeakSet|Error|RegExp|Promise|ArrayBuffer|DataView|\w+Array)\]$/

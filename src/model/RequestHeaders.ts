@@ -2,7 +2,7 @@
 import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
-import { shown } from "./shown.js"
+import { kindOf, shown } from "./shown.js"
 
 /** Headers by name. Their values may be secrets. */
 export type RequestHeaders = Readonly<Record<string, Redacted.Redacted<string>>>
@@ -33,14 +33,17 @@ const pairsOf = (headers: unknown): ReadonlyArray<readonly [name: string, value:
 /** The headers, their values Redacted; `Left` is one line that names what is wrong, and shows no value. */
 export const resolve = (headers: unknown): Either.Either<RequestHeaders, string> => {
   const pairs = pairsOf(headers)
-  if (pairs === undefined) return Either.left(`headers must be an object, not ${shown(headers)}`)
+  if (pairs === undefined) return Either.left(`headers must be an object, not ${kindOf(headers)}`)
   const resolved: Array<readonly [name: string, value: Redacted.Redacted<string>]> = []
   for (const [name, value] of pairs) {
+    // The name is not shown, since it may be a whole header line with its token.
+    if (!validName.test(name)) {
+      return Either.left(`headers: name number ${resolved.length + 1} is not a valid HTTP header name`)
+    }
     const text: unknown = Redacted.isRedacted(value) ? Redacted.value(value) : value
     if (typeof text !== "string") {
       return Either.left(`headers: the value of ${shown(name)} must be a string, or one that is Redacted`)
     }
-    if (!validName.test(name)) return Either.left(`headers: ${shown(name)} is not a valid HTTP header`)
     if (ofTransport.has(name.toLowerCase())) return Either.left(`headers: ${name} is set by the transport`)
     // A secret that was read from a file often ends in a line break.
     const line = text.replace(/\r?\n$/, "")

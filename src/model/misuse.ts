@@ -3,7 +3,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
-import { illegal, shown } from "./shown.js"
+import { illegal, kindOf, shown } from "./shown.js"
 import { type ShortText, Ttl } from "./Ttl.js"
 
 /** The stack, with room for the package's own frames: the engine keeps ten unless told otherwise. */
@@ -34,7 +34,7 @@ const place = (): string => {
 /** What should be an effect. Throws if it is none, as the promise of an `async` function. */
 export const effect = <A, E, R>(expected: string, given: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
   if (Effect.isEffect(given)) return given
-  const found = Predicate.isPromiseLike(given) ? "a promise: see Effect.promise" : shown(given)
+  const found = Predicate.isPromiseLike(given) ? "a promise: see Effect.promise" : kindOf(given)
   throw illegal(`${expected}, not ${found}`)
 }
 

@@ -7,12 +7,17 @@ const maximum = 200
 /** The first 200 characters: a key of a megabyte, or a web page in one line, must not fill the log. */
 export const shorten = (text: string): string => (text.length > maximum ? `${text.slice(0, maximum)}…` : text)
 
-// Control characters but line feeds and tabs, other line breaks, and characters that change the direction of text.
-const harmful = /(?![\n\t])[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu
+// Control characters but tabs, line breaks, and characters that change the direction of text.
+const harmful = /(?!\t)[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu
 
-/** The text without characters that a terminal would interpret rather than show: they are written as `\uXXXX`. */
+/**
+ * The text in one line, so that no part of it can pass for a line of the log, and without characters that a terminal
+ * would interpret rather than show. They are written as `\n` and `\uXXXX`.
+ */
 export const escaped = (text: string): string =>
-  text.replace(harmful, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`)
+  text.replace(harmful, (character) =>
+    character === "\n" ? "\\n" : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
+  )
 
 /** The text in quotes, shortened, in one line. */
 export const quoted = (text: string): string => escaped(JSON.stringify(shorten(text)))
@@ -25,6 +30,10 @@ export const shown = (value: unknown): string => {
   if (typeof value !== "object" || value === null) return String(value)
   return Array.isArray(value) ? "an array" : "an object"
 }
+
+/** Only the kind of something that may be a cached value or a secret. */
+export const kindOf = (value: unknown): string =>
+  value === undefined || value === null || typeof value === "object" ? shown(value) : `a ${typeof value}`
 
 /** The defect of a call that the compiler, or the manual, does not allow. */
 export const illegal = (problem: string): Cause.IllegalArgumentException => new Cause.IllegalArgumentException(problem)

@@ -7,6 +7,7 @@ import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Internals from "../cache/store/Internals.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { illegal, shown } from "../model/shown.js"
+import * as Withheld from "../telemetry/Withheld.js"
 
 /**
  * The columns that a rule needs, each with a schema that decodes its text: `Schema.String`, `Schema.NumberFromString`,
@@ -133,7 +134,11 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   check(options)
   const { columns = {}, keys, name, schema, store, table, tags } = options
   // Each column has been checked to be a schema, and the struct of them decodes to a row.
-  const decode = Schema.decodeUnknownSync(Schema.Struct(columns)) as (note: unknown) => Row<C>
+  const Row = Schema.Struct(columns)
+  const decode = (note: unknown) =>
+    Either.getOrThrowWith(Schema.decodeUnknownEither(Row)(note), (error) =>
+      Withheld.withoutValue(error, Row.ast)
+    ) as Row<C>
   const internals = Internals.of<unknown, unknown, unknown>(Object(store))
   if (keys !== undefined && internals === undefined) {
     throw illegal(`keys need a store of GhostDB.forSchema or a cached function, not ${shown(store)}`)

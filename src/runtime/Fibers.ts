@@ -78,6 +78,12 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Either.Either
   // As an effect, an Either has the same type parameters.
   Either.isEither(effect) ? (effect as Either.Either<A, E>) : undefined
 
+/** Every failure and defect of a cause. */
+export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> => [
+  ...Cause.failures(cause),
+  ...Cause.defects(cause)
+]
+
 // Values
 
 /** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */

@@ -2,49 +2,68 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as ParseResult from "effect/ParseResult"
+import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
+import type * as SchemaAST from "effect/SchemaAST"
+import * as Fibers from "../runtime/Fibers.js"
+import * as SchemaMessages from "./SchemaMessages.js"
 
 /** Errors of the package whose messages hold a key. */
 const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])
 
-/** Errors that {@link withoutValue} has changed. */
-const changed = new WeakSet<object>()
+/** Says whether an error's message may hold a value. It is a member, because Effect wraps the errors of spans. */
+const mayShowValue = Symbol.for("effect-ghostdb/mayShowValue")
 
-/** Whether the message of the error holds a value, as that of a decoder does. */
-const holdsValue = (error: unknown): boolean =>
-  Predicate.isTagged(error, "ParseError") && Predicate.isObject(error) && !changed.has(error)
+const mark = (error: object, value: boolean) =>
+  Reflect.defineProperty(error, mayShowValue, { value, configurable: true })
+
+/** Whether the message of the error may hold a value, as that of a decoder does. Tracers also show its `cause`. */
+const holdsValue = (error: unknown, depth = 0): boolean => {
+  if (!Predicate.isObject(error) || depth > 8) return false
+  if (mayShowValue in error) return error[mayShowValue] === true
+  return Predicate.isTagged(error, "ParseError") || ("cause" in error && holdsValue(error.cause, depth + 1))
+}
 
 /**
  * The error of a decoder, whose message says what was expected and where, but not what was found: users log errors, and
  * their spans end with them. Its `issue` still has the value.
  */
-export const withoutValue = (error: ParseResult.ParseError): ParseResult.ParseError => {
-  if (changed.has(error)) return error
-  changed.add(error)
+export const withoutValue = (error: ParseResult.ParseError, ast: SchemaAST.AST): ParseResult.ParseError => {
+  mark(error, false)
   // Made when it is read: an error that counts as a miss needs no message.
-  const text = () => ParseResult.parseError(error.issue).message.replace(/, (?:actual|got) .*$/gm, "")
+  const text = () => SchemaMessages.of(error, ast)
   Object.defineProperty(error, "message", { get: text, configurable: true })
   Object.defineProperty(error, "toString", { value: text, configurable: true })
   return error
 }
 
+/** What a function of a schema has thrown may quote its input, as `JSON.parse` does. Only its caller gets to see it. */
+export const thrownBySchema = (defect: unknown): unknown => {
+  if (Predicate.isObject(defect)) mark(defect, true)
+  return defect
+}
+
 const holdsKey = (error: unknown): boolean =>
   Cause.isIllegalArgumentException(error) || (Predicate.hasProperty(error, "_tag") && withKey.has(error._tag))
+
+const nameOf = (error: unknown): string =>
+  Predicate.hasProperty(error, "_tag") ? String(error._tag) : error instanceof Error ? error.name : "Error"
 
 /** Stands for an error whose message is not shown. */
 class Withheld extends Error {
   constructor(error: unknown) {
     super("the message may hold a key or a value, and is not shown")
-    this.name = Predicate.hasProperty(error, "_tag") ? String(error._tag) : "Error"
+    this.name = nameOf(error)
     this.stack = `${this.name}: ${this.message}`
   }
 }
 
 /** The text of a cause for a log: an error that holds a value is only named. */
 export const pretty = (cause: Cause.Cause<unknown>): string => {
-  const error = Cause.squash(cause)
-  return holdsValue(error) ? "ParseError: a value does not match its schema, and is not shown" : Cause.pretty(cause)
+  const error = Fibers.errorsOf(cause).find((error) => holdsValue(error))
+  return error === undefined
+    ? Cause.pretty(cause)
+    : `${nameOf(error)}: a value does not match its schema, and is not shown`
 }
 
 /**
@@ -61,8 +80,8 @@ export const spanned = <A, E, R>(
       Effect.matchCauseEffect(effect, {
         onFailure: (cause) => {
           result = Exit.failCause(cause)
-          const error = Cause.squash(cause)
-          return holdsValue(error) || holdsKey(error) ? Effect.die(new Withheld(error)) : result
+          const error = Fibers.errorsOf(cause).find((error) => holdsValue(error) || holdsKey(error))
+          return error === undefined ? result : Effect.die(new Withheld(error))
         },
         onSuccess: (value) => {
           result = Exit.succeed(value)

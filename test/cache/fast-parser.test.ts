@@ -1,11 +1,13 @@
-/** The fast parser against Effect's: the same values, the same errors, and the same calls of the user's functions. */
+/** The fast parser against Effect's: the same values and the same errors, from JSON that nobody writes to. */
 import { inspect } from "node:util"
 import { expect, it } from "@effect/vitest"
-import { Cause, Effect, Either, Exit, ParseResult, Schema } from "effect"
+import { Cause, Effect, Either, Exit, Layer, ParseResult, Schema } from "effect"
+import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as FastPath from "../../src/cache/entry/FastPath.js"
 import * as SafeDecode from "../../src/cache/entry/SafeDecode.js"
 import * as ValueCodec from "../../src/cache/entry/ValueCodec.js"
 import { isPlainObject } from "../../src/cache/keys/Difference.js"
+import * as JsonValue from "../../src/model/JsonValue.js"
 import * as Random from "../lab/simulation/Random.js"
 import type { AnySchema } from "../support/schemas.js"
 import { seeds } from "../support/seeds.js"
@@ -43,6 +45,7 @@ const kindOf = (random: Random.Random, depth: number, calls: Array<string>): Kin
       among(Schema.BigInt, "1", "2"),
       among(Schema.Unknown, 1, null, [[]], { a: { b: 1 } }),
       among(Schema.Struct({}), 1, { a: 1 }),
+      kind(Schema.Struct({}).pipe(Schema.attachPropertySignature("kind", "none")), () => ({})),
       among(Schema.Enums({ A: "a", B: 1 }), "a", 1),
       among(Schema.TemplateLiteral("id-", Schema.Number), "id-1", "id-"),
       among(Schema.parseJson(Schema.Struct({ a: Schema.Number })), '{"a":1}', "{")
@@ -175,7 +178,20 @@ const outcome = (calls: Array<string>, parse: () => Effect.Effect<unknown, Parse
   calls.length = 0
   const exit = Effect.runSyncExit(Effect.suspend(parse))
   const result = Exit.isSuccess(exit) ? show(exit.value) : String(Cause.squash(exit.cause))
-  return { exit, seen: { kind: exit._tag, result, calls: [...calls] } }
+  return { exit, seen: { kind: exit._tag, result }, calls: [...calls] }
+}
+
+/** Effect's parser starts over, so only the calls of an attempt that was given up may come before its own. */
+const expectSame = (fast: ReturnType<typeof outcome>, effects: ReturnType<typeof outcome>, what: string) => {
+  expect(fast.seen, what).toEqual(effects.seen)
+  const extra = fast.calls.length - effects.calls.length
+  expect(fast.calls, what).toEqual([...effects.calls.slice(0, extra), ...effects.calls])
+}
+
+const frozen = (json: unknown) => {
+  const copy = structuredClone(json)
+  JsonValue.freeze(copy as never)
+  return copy
 }
 
 it("generated schemas decode and encode generated values as Effect's parser does", () => {
@@ -188,14 +204,14 @@ it("generated schemas decode and encode generated values as Effect's parser does
     for (let count = 0; count < 8; count++) {
       const stored = count % 2 === 0 ? json() : mutated(random, json(), oddJson)
       const decoded = outcome(calls, () => SafeDecode.decoder(schema)(structuredClone(stored)))
-      const fast = outcome(calls, () => codec.decode(structuredClone(stored)))
-      expect(fast.seen, `seed ${seed}: decoding ${show(stored)}`).toEqual(decoded.seen)
+      const fast = outcome(calls, () => codec.decode(count % 4 < 2 ? frozen(stored) : structuredClone(stored)))
+      expectSame(fast, decoded, `seed ${seed}: decoding ${show(stored)}`)
       counts[Exit.isSuccess(decoded.exit) ? "decoded" : "refused"]++
       if (Exit.isFailure(decoded.exit)) continue
       for (const value of [decoded.exit.value, mutated(random, decoded.exit.value, oddValues)]) {
         const encoded = outcome(calls, () => ValueCodec.encoder(schema)(value, "key"))
         const fast = outcome(calls, () => codec.encode("key", value))
-        expect(fast.seen, `seed ${seed}: encoding ${show(value)}`).toEqual(encoded.seen)
+        expectSame(fast, encoded, `seed ${seed}: encoding ${show(value)}`)
         counts[Exit.isSuccess(encoded.exit) ? "encoded" : "notEncoded"]++
       }
     }
@@ -237,12 +253,52 @@ it("the limit of depth is exactly that of Effect's way", () => {
   }
 })
 
-it("a transformation may use a codec itself, and still runs once if a later member is refused", () => {
-  const inner = ValueCodec.make(Schema.NumberFromString)
-  let runs = 0
-  const decode = (text: string) => Effect.runSync(inner.decode(text)) + runs++
-  const Counted = Schema.transform(Schema.String, Schema.Number, { decode, encode: String })
-  const codec = ValueCodec.make(Schema.Tuple(Counted, Schema.NumberFromString, Counted, Schema.Boolean))
-  expect(Effect.runSync(Effect.flip(codec.decode(["1", "2", "3", null]))).message).toContain("Expected boolean")
-  expect(runs).toBe(2)
+it("a filter that changes its mind gives no item the members of another", () => {
+  let now = 0
+  const Offer = Schema.Struct({ id: Schema.BigInt, until: Schema.Number })
+  const Open = Offer.pipe(Schema.filter(({ until }) => until > now))
+  const Late = Schema.String.pipe(Schema.filterEffect(() => Effect.succeed(++now > 0)))
+  const codec = ValueCodec.make(Schema.Tuple(Schema.Array(Schema.Union(Open, Offer)), Late))
+  const json = [1, 2, 3, 4].map((id) => ({ id: `${id}`, until: id }))
+  const [offers] = Effect.runSync(codec.decode([json, ""]))
+  expect(offers.map(({ id }) => id)).toEqual([1n, 2n, 3n, 4n])
 })
+
+it("a transformation runs once for a value that fits, also in a schema that is known to run effects", () => {
+  let runs = 0
+  const Counted = Schema.transform(Schema.String, Schema.Number, { decode: () => ++runs, encode: String })
+  const runsOf = (Last: Schema.Schema<string>) => {
+    const codec = ValueCodec.make(Schema.Tuple(Counted, Last))
+    return [1, 2, 3].map(() => {
+      runs = 0
+      Effect.runSync(codec.decode(["", ""]))
+      return runs
+    })
+  }
+  expect(runsOf(Schema.String)).toEqual([1, 1, 1])
+  expect(runsOf(Schema.String.pipe(Schema.filterEffect(() => Effect.succeed(true))))).toEqual([2, 1, 1])
+})
+
+const Point = Schema.Struct({}).pipe(Schema.attachPropertySignature("kind", "point"))
+
+it.effect.each([
+  ["alone", Point, { kind: "point" }],
+  ["beside an effect", Point.pipe(Schema.filterEffect(() => Effect.succeed(true))), { kind: "point" }],
+  ["in a record", Schema.Record({ key: Schema.NonEmptyString, value: Point }), { a: { kind: "point" } }],
+  ["behind Unknown", Schema.compose(Schema.Unknown, Point), { kind: "point" }]
+] as const)("a variant without members is read from a near cache: %s", ([, schema, value]) =>
+  Effect.gen(function* () {
+    const values = GhostDB.forSchema(schema as Schema.Schema<unknown, string>).getOrElse("a", Effect.succeed(value))
+    const failing = GhostDB.forSchema(Schema.String, {
+      expiry: "exact",
+      failure: { schema: schema as Schema.Schema<unknown, string>, ttl: "1 minute" }
+    })
+    let loads = 0
+    const failure = Effect.suspend(() => Effect.fail(++loads && value))
+    for (let count = 0; count < 4; count++) {
+      expect(yield* values).toEqual(value)
+      expect(yield* Effect.flip(failing.getOrElse("b", failure))).toEqual(value)
+    }
+    expect(loads).toBe(1)
+  }).pipe(Effect.provide(Layer.provide(NearCache.layer({ capacity: 10, ttl: "1 minute" }), GhostDBTest)))
+)

@@ -76,7 +76,7 @@ describe("misuse", () => {
   }
 
   for (const [what, nodes, shown] of [
-    ["one address", "10.0.0.1", '"10.0.0.1"'],
+    ["one address", "10.0.0.1", "a string"],
     ["nothing", undefined, "undefined"],
     ["numbers", [7991], "an array"],
     ["an object", { a: "10.0.0.1" }, "an object"]
@@ -184,7 +184,7 @@ describe("misuse", () => {
 
   const program = Effect.succeed(1)
   for (const [what, call, problem] of [
-    ["a value", ["a", 1], "getOrElse takes an effect, or a function that returns one, not 1"],
+    ["a value", ["a", 1], "getOrElse takes an effect, or a function that returns one, not a number"],
     ["a promise", ["a", Promise.resolve(1)], "or a function that returns one, not a promise: see Effect.promise"],
     ["an async function", ["a", async () => 1], "or a function that returns one, not a promise: see Effect.promise"],
     ["nothing", ["a"], "or a function that returns one, not undefined"]
@@ -203,7 +203,7 @@ describe("misuse", () => {
       () => Effect.succeed(new Date(0)),
       "many values [key, value] are an array or another iterable"
     ],
-    ["a loader of values", () => Effect.succeed([1, 2]), "a loader returns pairs [key, value], not 1"]
+    ["a loader of values", () => Effect.succeed([1, 2]), "a loader returns pairs [key, value], not a number"]
   ] as const) {
     it.effect(`getOrElseMany with ${what}`, () =>
       Effect.map(

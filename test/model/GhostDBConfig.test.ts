@@ -260,8 +260,8 @@ describe("GhostDBConfig", () => {
     it("headers and tls", () => {
       for (const [value, shown] of [
         [[["a", "b"]], "an array"],
-        [true, "true"],
-        ["a: b", '"a: b"'],
+        [true, "a boolean"],
+        ["a: b", "a string"],
         [null, "null"]
       ]) {
         strictEqual(problem({ headers: value }), `headers must be an object, not ${shown}`)
@@ -280,8 +280,8 @@ describe("GhostDBConfig", () => {
 
     it("anything but an object", () => {
       for (const [options, shown] of [
-        [3, "3"],
-        ["fast", '"fast"'],
+        [3, "a number"],
+        ["fast", "a string"],
         [[], "an array"],
         [() => {}, "a function"]
       ]) {
@@ -359,7 +359,7 @@ describe("GhostDBConfig", () => {
       for (const name of ["", " ", "a b", "a:", "a\r\nb", "a\u0000", "é", "X-Token ", "(a)", '"a"', "\ud800"]) {
         strictEqual(
           problem({ headers: { [name]: "hunter2" } }),
-          `headers: ${JSON.stringify(name)} is not a valid HTTP header`
+          "headers: name number 1 is not a valid HTTP header name"
         )
       }
     })

@@ -20,3 +20,7 @@ export const withOptional = (first: AnySchema, ...others: ReadonlyArray<AnySchem
 
 /** A struct whose member `page` may be absent, but not undefined. */
 export const paged = (page: AnySchema): AnySchema => Schema.Struct({ page: Schema.optionalWith(page, { exact: true }) })
+
+/** A schema with a filter, which may answer with the text of its complaint. */
+export const filtered = <A, I>(schema: Schema.Schema<A, I>, filter: (value: A) => boolean | string) =>
+  schema.pipe(Schema.filter(filter))

@@ -5,7 +5,6 @@ export const files: Readonly<Record<string, string>> = {
   "src/cli/": "the command is bundled with an Effect of its own: both packages have the same bundle",
   "src/build/effect4/": "this program",
   "src/cache/entry/Parsers.ts": "the fast parser reads the schemas of Effect 3; Effect 4 has one of its own",
-  "src/cache/entry/Replay.ts": "part of the fast parser",
   "src/cache/entry/UnionTags.ts": "part of the fast parser",
   "test/cache/fast-parser.test.ts": "tests the fast parser",
   "test/lab/effect4/": "tests this program",

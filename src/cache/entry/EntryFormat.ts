@@ -121,7 +121,8 @@ export const exact: Format = {
   isExact: true,
   read: (json) => {
     if (!isEnvelope(json)) {
-      return Either.left(Withheld.withoutValue(ParseResult.parseError(new ParseResult.Type(EntrySchema.ast, json))))
+      const error = ParseResult.parseError(new ParseResult.Type(EntrySchema.ast, json))
+      return Either.left(Withheld.withoutValue(error, EntrySchema.ast))
     }
     const isValue = Object.hasOwn(json, "value")
     const isAbsence = !isValue && isEnd(json.absentUntil)

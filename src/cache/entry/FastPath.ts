@@ -1,10 +1,13 @@
-/** Tries the fast parser of a schema before Effect's, which has the last word on every value that the first refuses. */
+/**
+ * Tries the fast parser of a schema before Effect's. If the first does not finish a value, Effect's starts over and
+ * takes nothing from it, so the result is always one that Effect's parser gives.
+ */
 
 import type * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
+import type * as Schema from "effect/Schema"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Parsers from "./Parsers.js"
-import * as Replay from "./Replay.js"
+import * as SafeDecode from "./SafeDecode.js"
 
 /**
  * A function with the results of the one that `byEffect` makes of the schema, which either decodes JSON or encodes a
@@ -15,25 +18,26 @@ export const make = <A, I, R, In, With, Out, E>(
   mode: "read" | "write",
   byEffect: (schema: Schema.Schema<A, I, R>) => (input: In, extra: With) => Effect.Effect<Out, E, R>
 ): ((input: In, extra: With) => Effect.Effect<Out, E, R>) => {
-  const ast = Replay.onTape(schema.ast)
-  const parser = Parsers.of(ast, mode)
+  let parser: Parsers.Parser | undefined = Parsers.of(schema.ast, mode)
   const fast = (input: In): unknown => {
+    if (parser === undefined) return Parsers.unfit
     try {
       const result = parser(input, 0)
       return result === undefined && mode === "write" ? Parsers.unfit : result
     } catch (thrown) {
-      if (thrown === Parsers.handOver) return Parsers.unfit
-      throw thrown
+      // A schema that runs effects would otherwise be parsed twice for every value.
+      if (thrown === Parsers.needsFiber) parser = undefined
+      else if (thrown !== Parsers.handOver) throw thrown
+      return Parsers.unfit
     }
   }
   let slow: ReturnType<typeof byEffect> | undefined
   return (input, extra) => {
-    const tape: Replay.Tape = []
-    const result = Replay.record(tape, fast, input)
+    const result = fast(input)
     // The parser has checked the result against the schema.
     if (result !== Parsers.unfit) return Fibers.succeed(result as Out)
-    slow ??= byEffect(Schema.make(ast))
-    const parse = slow
-    return Replay.play(tape, (input) => parse(input, extra), input)
+    slow ??= byEffect(schema)
+    // Effect's parser may write to its input, and JSON that callers share is frozen. A copy has the same type.
+    return slow(mode === "read" && Object.isFrozen(input) ? (SafeDecode.copy(input) as In) : input, extra)
   }
 }

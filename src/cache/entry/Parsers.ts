@@ -3,7 +3,7 @@
  * for each part of a value; these return the part itself. They never say why a value does not fit, and they leave the
  * kinds of schema that they do not know to Effect's parser.
  *
- * They must call the schema's functions in the order in which Effect's parser calls them: see `Replay`.
+ * They never write to their input, because Effect's parser may start over with it, and callers may share it.
  */
 
 import * as Either from "effect/Either"
@@ -19,8 +19,11 @@ import * as UnionTags from "./UnionTags.js"
 /** The result for a part that does not fit. A union then tries its next member. */
 export const unfit: unique symbol = Symbol("unfit")
 
-/** Thrown when only Effect's parser can go on with a value: a part needs a fiber, or is not harmless JSON. */
+/** Thrown when only Effect's parser can judge a value, because a part is not harmless JSON. */
 export const handOver: unique symbol = Symbol("handOver")
+
+/** Thrown when a function of the schema returns an effect that has to be run. */
+export const needsFiber: unique symbol = Symbol("needsFiber")
 
 /** `depth` is the number of levels around the part. */
 export type Parser = (part: unknown, depth: number) => unknown
@@ -41,7 +44,7 @@ const giveUp = (): never => {
 }
 
 const valueOf = (result: unknown): unknown => {
-  if (!Either.isEither(result)) return giveUp()
+  if (!Either.isEither(result)) throw needsFiber
   return result._tag === "Right" ? result.right : unfit
 }
 
@@ -87,7 +90,7 @@ const own = (ast: SchemaAST.AST, mode: Mode): Parser | undefined => {
       return transformation(ast, mode)
     case "Declaration": {
       const parse = (isDecoding(mode) ? ast.decodeUnknown : ast.encodeUnknown)(...ast.typeParameters)
-      return opaque((part) => valueOf(parse(part, options, ast)), mode)
+      return opaque((part) => valueOf(parse(ownCopy(part, mode), options, ast)), mode)
     }
     case "Suspend":
       return suspended(ast, mode)
@@ -98,8 +101,15 @@ const own = (ast: SchemaAST.AST, mode: Mode): Parser | undefined => {
 
 const byEffect = (ast: SchemaAST.AST, mode: Mode): Parser => {
   const parse = (isDecoding(mode) ? ParseResult.decodeUnknown : ParseResult.encodeUnknown)(Schema.make(ast))
-  return opaque((part) => valueOf(parse(part)), mode)
+  return opaque((part) => valueOf(parse(isPassedOn(ast) ? part : ownCopy(part, mode))), mode)
 }
+
+/** These schemas give the stored JSON itself, and do nothing to it. */
+const isPassedOn = ({ _tag }: SchemaAST.AST): boolean =>
+  _tag === "UnknownKeyword" || _tag === "AnyKeyword" || _tag === "ObjectKeyword"
+
+/** Effect's parser passes some JSON on as it is, as for a struct without members, and may then write to it. */
+const ownCopy = (part: unknown, mode: Mode): unknown => (mode === "read" ? SafeDecode.copy(part) : part)
 
 /** Checks the JSON of a part that no parser here looks into. The others copy only the members that a schema names. */
 const opaque = (parse: (part: unknown) => unknown, mode: Mode): Parser => {
@@ -233,7 +243,8 @@ const refinement = (ast: SchemaAST.Refinement, mode: Mode): Parser => {
 
 const transformation = (ast: SchemaAST.Transformation, mode: Mode): Parser => {
   const decodes = isDecoding(mode)
-  const first = decodes ? of(ast.from, mode) : of(ast.to, "encode")
+  const from = decodes ? of(ast.from, mode) : of(ast.to, "encode")
+  const first = decodes && isPassedOn(ast.from) ? andThen(from, (part) => ownCopy(part, mode)) : from
   const last = decodes ? of(ast.to, "decode") : of(ast.from, mode)
   const kind = ast.transformation
   if (kind._tag === "ComposeTransformation") return andThen(first, last)

@@ -3,6 +3,7 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
 import { maxDepth } from "../../model/Losses.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Withheld from "../../telemetry/Withheld.js"
@@ -19,22 +20,30 @@ export const isPlain = (json: unknown, depth: number): boolean => {
   return true
 }
 
-/** A copy without `__proto__` members, down to `depth`. */
-const toPlain = (json: unknown, depth: number): unknown => {
+/** A copy of JSON without `__proto__` members, down to the depth that is decoded. */
+export const copy = (json: unknown, depth = maxDepth): unknown => {
   if (typeof json !== "object" || json === null || depth === 0) return json
-  if (Array.isArray(json)) return json.map((item) => toPlain(item, depth - 1))
-  return Object.fromEntries(
-    Object.entries(json).flatMap(([name, member]) => (name === "__proto__" ? [] : [[name, toPlain(member, depth - 1)]]))
-  )
+  if (Array.isArray(json)) return json.map((item) => copy(item, depth - 1))
+  const members: Record<string, unknown> = {}
+  for (const name of Object.keys(json)) {
+    if (name !== "__proto__") members[name] = copy(json[name as keyof typeof json], depth - 1)
+  }
+  return members
 }
 
 /** The result of a schema; the message of its error does not show the value. */
 export const withoutValue = <A, R>(
-  result: Effect.Effect<A, ParseResult.ParseError, R>
+  result: Effect.Effect<A, ParseResult.ParseError, R>,
+  ast: SchemaAST.AST
 ): Effect.Effect<A, ParseResult.ParseError, R> => {
   const immediate = Fibers.resultOf(result)
-  if (immediate === undefined) return Effect.mapError(result, Withheld.withoutValue)
-  return Either.isLeft(immediate) ? Fibers.fail(Withheld.withoutValue(immediate.left)) : result
+  if (immediate === undefined) {
+    return Effect.mapError(
+      Effect.catchAllDefect(result, (defect) => Effect.die(Withheld.thrownBySchema(defect))),
+      (error) => Withheld.withoutValue(error, ast)
+    )
+  }
+  return Either.isLeft(immediate) ? Fibers.fail(Withheld.withoutValue(immediate.left, ast)) : result
 }
 
 /**
@@ -51,12 +60,12 @@ export const decoder = <A, I, R>(
     )
   return (json) => {
     try {
-      if (isPlain(json, maxDepth)) return withoutValue(decode(json))
+      if (isPlain(json, maxDepth)) return withoutValue(decode(json), schema.ast)
       // A record schema would use `__proto__` as the prototype of its result; deep nesting overflows its recursion.
-      const plain = toPlain(json, maxDepth)
-      return isPlain(plain, maxDepth) ? withoutValue(decode(plain)) : Fibers.fail(tooDeep(json))
+      const plain = copy(json)
+      return isPlain(plain, maxDepth) ? withoutValue(decode(plain), schema.ast) : Fibers.fail(tooDeep(json))
     } catch (defect) {
-      return Effect.die(defect)
+      return Effect.die(Withheld.thrownBySchema(defect))
     }
   }
 }
@@ -66,7 +75,7 @@ export const decoderOption = <A, I>(schema: Schema.Schema<A, I>): ((json: unknow
   const decode = Schema.decodeUnknownOption(schema)
   return (json) => {
     if (isPlain(json, maxDepth)) return decode(json)
-    const plain = toPlain(json, maxDepth)
+    const plain = copy(json)
     return isPlain(plain, maxDepth) ? decode(plain) : Option.none()
   }
 }

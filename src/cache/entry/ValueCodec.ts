@@ -8,6 +8,8 @@ import type { Json } from "../../model/Json.js"
 import * as Losses from "../../model/Losses.js"
 import { shown } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
+import * as Withheld from "../../telemetry/Withheld.js"
 import * as FastPath from "./FastPath.js"
 import * as SafeDecode from "./SafeDecode.js"
 
@@ -29,14 +31,15 @@ export const encoder = <A, I, R>(
       const wrong = Losses.unstorable(json)
       // The compiler has checked that the encoded type is JSON, and `unstorable` that the value is.
       if (wrong === undefined) return Fibers.succeed(json as Json)
-      const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${Losses.showPath(wrong.path)}`
+      const place = SchemaMessages.paths(schema.ast)(wrong.path)
+      const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${place}`
       return Fibers.fail(ParseResult.parseError(new ParseResult.Type(schema.ast, json, message)))
     }
     const encoded = encode(value)
     const result = Fibers.resultOf(encoded)
     return result !== undefined && Either.isRight(result)
       ? check(result.right)
-      : Effect.flatMap(SafeDecode.withoutValue(encoded), check)
+      : Effect.flatMap(SafeDecode.withoutValue(encoded, schema.ast), check)
   }
 }
 
@@ -46,15 +49,19 @@ export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> 
   let decode: ((json: unknown, extra: undefined) => Effect.Effect<A, ParseResult.ParseError, R>) | undefined
   return {
     encode: (key, value) => {
-      encode ??= FastPath.make(schema, "write", encoder)
-      return encode(value, key)
+      try {
+        encode ??= FastPath.make(schema, "write", encoder)
+        return encode(value, key)
+      } catch (defect) {
+        throw Withheld.thrownBySchema(defect)
+      }
     },
     decode: (json) => {
       try {
         decode ??= FastPath.make(schema, "read", SafeDecode.decoder)
         return decode(json, undefined)
       } catch (defect) {
-        return Effect.die(defect)
+        return Effect.die(Withheld.thrownBySchema(defect))
       }
     }
   }

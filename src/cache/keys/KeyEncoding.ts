@@ -35,7 +35,7 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
 
   // Effect's parsers are asked for with each key, since a suspended schema may not be declared yet when a store is made.
   const encode = (id: K, onExcessProperty: OnExcess) =>
-    Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty })))
+    Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty }), schema.ast))
 
   // A schema passes some parts through as they are, which the copy must not share with the original.
   const decode = (encoded: unknown, onExcessProperty: OnExcess) =>

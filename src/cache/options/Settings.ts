@@ -10,7 +10,7 @@ import type { Json } from "../../model/Json.js"
 import { named } from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText, Ttl } from "../../model/Ttl.js"
-import * as SafeDecode from "../entry/SafeDecode.js"
+import * as ValueCodec from "../entry/ValueCodec.js"
 import * as Lock from "../flight/Lock.js"
 import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, PutOptions } from "./StoreOptions.js"
 
@@ -102,7 +102,7 @@ const failuresOf = <F, R>({
     ? undefined
     : {
         lifetime: lifetime(ttl),
-        decode: (json) => SafeDecode.decoder(schema)(json),
+        decode: ValueCodec.make(schema).decode,
         encode: (error) => (Schema.is(schema)(error) ? Effect.asSome(Schema.encode(schema)(error)) : Effect.succeedNone)
       }
 

@@ -8,7 +8,7 @@ import * as Batch from "../../backend/Batch.js"
 import type { ClientContext } from "../../backend/ClientContext.js"
 import * as Outage from "../../backend/Outage.js"
 import * as misuse from "../../model/misuse.js"
-import { illegal, shown } from "../../model/shown.js"
+import { illegal, kindOf } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Source } from "../load/Lookup.js"
@@ -89,7 +89,7 @@ const pairsOf = <K, A, E, R>(
     for (const pair of pairs) {
       if (Array.isArray(pair)) continue
       throw illegal(
-        `a loader returns pairs [key, value], not ${shown(pair)}; for rows, pass { rows: loader, key: (row) => row.id }`
+        `a loader returns pairs [key, value], not ${kindOf(pair)}; for rows, pass { rows: loader, key: (row) => row.id }`
       )
     }
     return pairs

@@ -32,13 +32,10 @@ const piecesOf = (value: object): Array<Piece> => {
 }
 
 /** A valid JSON text as Go writes what it says. */
-export const goJson = (json: string): string => goValue(JSON.parse(json))
-
-/** A value as Go writes it, however deeply it is nested. */
-export const goValue = (value: unknown): string => {
+export const goJson = (json: string): string => {
   const written: Array<string> = []
   // Recursion would exhaust the stack on values that Go still reads.
-  const pending = [pieceOf(value)]
+  const pending = [pieceOf(JSON.parse(json))]
   for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     if (typeof next === "string") written.push(next)
     else for (const piece of piecesOf(next).reverse()) pending.push(piece)

@@ -3,8 +3,7 @@
 import type { Buffer } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import { refusal } from "../node/Requests.js"
-import type { NodeReply } from "../node/ServerDialect.js"
+import { type NodeReply, ok } from "../node/ServerDialect.js"
 import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
@@ -191,6 +190,11 @@ const readHeaders = (rawHeaders: ReadonlyArray<string>): RequestFields => {
   }
   return { authorization, contentLength, host, origin, fetchSite }
 }
+
+const refusal = (status: number, message: string): NodeReply => ({
+  ...ok(`${JSON.stringify({ Message: message })}\n`),
+  status
+})
 
 const notPost = refusal(405, "GhostDB commands are POST requests")
 

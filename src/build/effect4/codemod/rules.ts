@@ -230,8 +230,6 @@ export const methods: Names = {
 /** Texts that are tags of errors and the like. */
 export const texts: Names = {
   ParseError: "SchemaError",
-  "ParseError: a value does not match its schema, and is not shown":
-    "SchemaError: a value does not match its schema, and is not shown",
   "let the schema encode it, as Schema.Date does": "let the schema encode it, as Schema.DateFromString does"
 }
 

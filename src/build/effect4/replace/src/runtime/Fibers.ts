@@ -5,6 +5,7 @@
  * that forked fibers would inherit values. An `Exit`, not an `Either`, is an effect, and is what schemas return. The
  * time in nanoseconds is the wall clock's there, while the sources measure by the monotonic clock.
  */
+import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -71,6 +72,12 @@ export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Result.Result
   const error = Exit.findError(exit)
   return Result.isSuccess(error) ? Result.fail(error.success) : undefined
 }
+
+/** Every failure and defect of a cause. */
+export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
+  cause.reasons.flatMap((reason) =>
+    reason._tag === "Interrupt" ? [] : [reason._tag === "Fail" ? reason.error : reason.defect]
+  )
 
 // Values
 

@@ -20,3 +20,7 @@ export const withOptional = (first: AnySchema, ...others: ReadonlyArray<AnySchem
 
 /** A struct whose member `page` may be absent, but not undefined. */
 export const paged = (page: AnySchema): AnySchema => Schema.Struct({ page: Schema.optionalKey(page) })
+
+/** A schema with a filter, which may answer with the text of its complaint. */
+export const filtered = <A, I>(schema: Schema.Codec<A, I>, filter: (value: A) => boolean | string) =>
+  schema.check(Schema.makeFilter(filter))

@@ -1,0 +1,38 @@
+/** Messages about values that do not fit their schema. They are made of paths and expected types, and show no value. */
+import type * as ParseResult from "effect/ParseResult"
+import type * as SchemaAST from "effect/SchemaAST"
+import { showPath } from "../model/Losses.js"
+import { escaped, shorten } from "../model/shown.js"
+import * as SchemaParts from "./SchemaParts.js"
+
+/** A suspended schema may make new nodes without end. */
+const mostNodes = 10_000
+
+/** A union has a problem for each of its members. */
+const mostProblems = 5
+
+const declaredNames = (ast: SchemaAST.AST): ReadonlySet<PropertyKey> => {
+  const nodes = new Set([ast])
+  for (const node of nodes) {
+    if (nodes.size > mostNodes) break
+    for (const child of SchemaParts.childrenOf(node)) nodes.add(child)
+  }
+  return new Set([...nodes].flatMap(SchemaParts.namesOf))
+}
+
+/** Formats paths. A name that the schema does not declare, such as a key of a record, is part of the value. */
+export const paths = (ast: SchemaAST.AST): ((path: ReadonlyArray<PropertyKey>) => string) => {
+  const names = declaredNames(ast)
+  return (path) => showPath(path, (name) => names.has(name))
+}
+
+/** One line, such as `Expected number at $.items[2].price`. */
+export const of = (error: ParseResult.ParseError, ast: SchemaAST.AST): string => {
+  const show = paths(ast)
+  const problems = SchemaParts.problemsOf(error.issue)
+  const lines = problems
+    .slice(0, mostProblems)
+    .map(({ path, text }) => `${escaped(shorten(text))}${path.length === 0 ? "" : ` at ${shorten(show(path))}`}`)
+  const more = problems.length > mostProblems ? [`and ${problems.length - mostProblems} more`] : []
+  return [...new Set(lines), ...more].join("; ")
+}
