@@ -313,3 +313,23 @@ it("a clearable store needs exact expiry and a prefix", () => {
   expect(() => GhostDB.forSchema(User, { clearable: true, prefix: "a:" })).toThrow(/exact/)
   expect(() => GhostDB.forSchema(User, { clearable: true, expiry: "exact" })).toThrow(/prefix/)
 })
+
+it.effect("an invalidation leaves the loads alone that it does not concern", () =>
+  Effect.gen(function* () {
+    const plain = GhostDB.forSchema(Schema.Number, { prefix: "p:", ttl: 60 })
+    const tagged = GhostDB.forSchema(Schema.Number, { prefix: "t:", expiry: "exact", ttl: 60, tags: ["own"] })
+    for (const store of [plain, tagged]) {
+      const { close, effect, open, state } = yield* counter
+      yield* close
+      const readers = []
+      for (const end of [GhostDB.expireTags(["other"]), users.clear, users.expireAll({ keepStale: true })]) {
+        readers.push(yield* Effect.fork(store.getOrElse("a", effect)))
+        yield* settle
+        yield* end
+      }
+      yield* open
+      expect(yield* Effect.forEach(readers, Fiber.join)).toEqual([1, 1, 1])
+      expect([state.runs, yield* store.get("a")]).toEqual([1, Option.some(1)])
+    }
+  }).pipe(Effect.provide(inMemory()))
+)

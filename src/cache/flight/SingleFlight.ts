@@ -65,6 +65,8 @@ class OwnedFlight implements Flight {
   /** The first waiting caller creates the audience. Most flights have none, and it costs as much as all the rest. */
   audience: Audience | undefined = undefined
   hasLateCallers = false
+  /** A load says which tag versions its entry will record. */
+  versions: Versions | undefined = undefined
   /** The flights of one key form a list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
@@ -78,6 +80,9 @@ class OwnedFlight implements Flight {
     public state: FlightState.FlightState
   ) {}
 }
+
+/** Tag versions, by their keys. */
+type Versions = ReadonlyMap<string, unknown>
 
 /** The callers that wait for a flight. */
 interface Audience {
@@ -338,8 +343,15 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /** Runs the effect that loads the values of these flights. */
-  run<A, E, R>(flights: ReadonlyArray<Flight>, load: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    for (const flight of flights) owned(flight).state = FlightState.begin(flight.state)
+  run<A, E, R>(
+    flights: ReadonlyArray<Flight>,
+    versions: Versions | undefined,
+    load: () => Effect.Effect<A, E, R>
+  ): Effect.Effect<A, E, R> {
+    for (const flight of flights.map(owned)) {
+      flight.state = FlightState.begin(flight.state)
+      flight.versions = versions
+    }
     return within(flights, Effect.suspend(load))
   }
 
@@ -379,10 +391,17 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /**
-   * Stops callers from joining the work in flight. If another caller then runs its own, the older value is not stored.
+   * Stops callers from joining the loads that have recorded one of these tag versions, since they would wait for a value
+   * that they may not have. If such a caller runs a load of its own, the older value is not stored.
    */
-  retire(): void {
-    for (const key of this.#flights.keys()) this.#retire(key)
+  outdate(expired: Versions): void {
+    for (const first of this.#flights.values()) {
+      for (let flight: OwnedFlight | undefined = first; flight !== undefined; flight = flight.next) {
+        for (const key of flight.versions?.keys() ?? []) {
+          if (expired.has(key)) flight.state = FlightState.retire(flight.state)
+        }
+      }
+    }
   }
 
   #retire(key: string): void {

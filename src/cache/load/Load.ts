@@ -192,7 +192,7 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
   const isRefresh = own[0]?.kind === "refresh"
   const isAlone = isRefresh || settings.lock !== undefined || Number.isFinite(settings.hard)
   const startedAt = Fibers.now(clock)
-  const exit = yield* Effect.exit(flights.run(own, () => source.load(led, isAlone ? led[0] : undefined)))
+  const exit = yield* Effect.exit(flights.run(own, start?.states, () => source.load(led, isAlone ? led[0] : undefined)))
   const took = Fibers.now(clock) - startedAt
   // An interruption is not shared with the waiting callers. The flight ends without a result, and they read again.
   if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt

@@ -203,8 +203,7 @@ const writeVersions = Effect.fnUntraced(function* (
       hard.push(memory.expire(key, now))
     else soft.push(entryOf(key, memory.next(key, now, state.right)))
   }
-  // Later callers must not join a load that began before the new versions.
-  SingleFlight.of(context).retire()
+  SingleFlight.of(context).outdate(states)
   yield* watchNodes(backend)
   // Reading and writing share one deadline. If reading has used it up, its error is the one to report.
   const isLate = Fibers.now(yield* Effect.clock) >= startedAt + context.deadline
