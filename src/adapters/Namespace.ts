@@ -47,7 +47,10 @@ export interface Namespace {
   readonly getMany: (
     keys: ReadonlyArray<string>
   ) => Effect.Effect<Array<Option.Option<unknown>>, NoMoreServers | KeyError>
-  /** `NOT_STORED` if it is too large. A value that JSON cannot represent exactly is a defect that names the path. */
+  /**
+   * `NOT_STORED` if it is too large, and the old value is then removed. A value that JSON cannot represent exactly is a
+   * defect that names the path.
+   */
   readonly set: (
     key: string,
     value: unknown,
@@ -178,7 +181,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       const written = yield* backend.put(given.map((one) => entryOf(one, generation)))
       const answers = yield* fromEither(Either.all([...filled.values(), ...written]))
       // A refused value counts as stored, as if it had come just before the write that replaced it.
-      return answers.every((answer) => answer === "STORED" || answer === "REFUSED") ? "STORED" : "NOT_STORED"
+      const keys = [...filled.keys(), ...given.map(({ key }) => key)]
+      const unstored = keys.filter((_, at) => answers[at] !== "STORED" && answers[at] !== "REFUSED")
+      if (unstored.length === 0) return "STORED"
+      yield* fromEither(Either.all(yield* backend.delete(unstored)))
+      return "NOT_STORED"
     })
     return orElse("OUTAGE" as const, Fibers.withCaller(set))
   }

@@ -87,8 +87,10 @@ export interface StoreOf<
    * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone
    * surrogate, is a `ParseError` that names the key and the path. @see GhostDBService.put
    *
-   * @param ttl a TTL, or `{ ttl, tags, extraTags }`. Default: the store's. `NOT_STORED` if the store's is a function
-   * and returns 0
+   * `NOT_STORED` if the value is too large, or if the store's `ttl` is a function and returns 0. The old value is then
+   * removed.
+   *
+   * @param ttl a TTL, or `{ ttl, tags, extraTags }`. Default: the store's
    */
   readonly put: StoreWrite<
     A,

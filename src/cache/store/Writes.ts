@@ -9,7 +9,7 @@ import type { Backend, CommandError, Entry } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import { announce } from "../../backend/Middleware.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import { toStoreResult } from "../../model/Answer.js"
+import { toStoreResult, type Written } from "../../model/Answer.js"
 import { fromEither } from "../../model/fromEither.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
@@ -41,8 +41,8 @@ const write = <A, R>(
 ): Effect.Effect<Array<Result>, never, R> =>
   Effect.flatMap(Prepare.values(backend, entries, values, settings, given), (prepared) => {
     const results: Array<Result> = []
-    const writes: Array<Entry> = []
-    const positions: Array<number> = []
+    const writes = new Map<number, Entry>()
+    const unstored: Array<number> = []
     for (const [at, exit] of prepared.entries()) {
       if (Exit.isFailure(exit)) {
         const error = Cause.failureOrCause(exit.cause)
@@ -50,18 +50,29 @@ const write = <A, R>(
         results.push(Either.left(error.left))
       } else {
         results.push(Either.right("NOT_STORED"))
-        if (exit.value === undefined) continue
-        writes.push(exit.value.entry)
-        positions.push(at)
+        if (exit.value === undefined) unstored.push(at)
+        else writes.set(at, exit.value.entry)
       }
     }
-    return Effect.map(backend[command](writes), (answers) => {
-      for (const [i, answer] of answers.entries()) results[positions[i] ?? 0] = Either.map(answer, toStoreResult)
-      return results
+    return Effect.flatMap(backend[command]([...writes.values()]), (answers) => {
+      for (const [at, answer] of Batch.zip(writes.keys(), answers)) {
+        results[at] = Either.map(answer, toStoreResult)
+        if (Either.isRight(answer) && leavesOldValue(backend, answer.right)) unstored.push(at)
+      }
+      if (command === "add" || unstored.length === 0) return Effect.succeed(results)
+      return Effect.map(backend.delete(unstored.map((at) => values[at]?.key ?? "")), (removed) => {
+        for (const [at, one] of Batch.zip(unstored, removed))
+          if (Either.isLeft(one)) results[at] = Either.left(one.left)
+        return results
+      })
     })
   })
 
-/** Stores values. The results are in the order of the values. */
+/** A back end that fails open answers `NOT_STORED` in an outage, where a removal would only wait a second time. */
+const leavesOldValue = ({ failsOpen }: Backend, answer: Written): boolean =>
+  answer === "TOO_LARGE" || (answer === "NOT_STORED" && !failsOpen)
+
+/** Stores values, and answers in their order. A value that is not stored still removes the one that it was to replace. */
 export const put = <A, R>(
   backend: Backend,
   entries: Entries.Entries<A, R>,
