@@ -378,19 +378,20 @@ export const make = Effect.fnUntraced(function* ({
       if (lost?.fault.reason !== "BadReply") setLost(notReady)
     })
     client.on("ready", () => {
-      const { options, stream } = client
+      const { stream } = client
+      const { db = 0 } = client.options
       const start = () => identify(client, found)
       // If there is no such database, ioredis would go on with the first one.
-      const select = (db: number) => {
+      const select = () => {
         if (stream.destroyed) return
         client.select(db).then(start, (error) => {
           lose(error)
           // The connection stays open after a refusal, so no other one would ask again.
-          deadlines.add(now() + selectPause, () => select(db))
+          deadlines.add(now() + selectPause, select)
         })
       }
-      if (options.db) select(options.db)
-      else start()
+      if (db === 0) start()
+      else select()
     })
   }
   const { flush, get, post } = sender(client, () => lost?.fault ?? notConnected)
