@@ -1,6 +1,5 @@
 /** Nodes in processes of their own, which are started again if they end or hang. */
 import { type ChildProcess, fork } from "node:child_process"
-import { createSecureContext } from "node:tls"
 import { fileURLToPath } from "node:url"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -8,7 +7,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { ServeError } from "../server/NodeServer.js"
-import { tlsOptions } from "../server/production/Listener.js"
+import { tlsOptions } from "../server/production/Certificates.js"
 import type { StandaloneNode } from "../server/StandaloneNode.js"
 import type { NodeSettings } from "./commands/serve/settings.js"
 import type { NodeMessage, ParentMessage } from "./nodeProgram.js"
@@ -153,7 +152,8 @@ export const make = (
       renew: (credentials) =>
         Effect.try({
           try: () => {
-            if (credentials.tls !== undefined) createSecureContext(tlsOptions(credentials.tls))
+            // The node's process would end at certificates that it cannot use.
+            if (credentials.tls !== undefined) tlsOptions(credentials.tls)
             settings = { ...settings, ...credentials }
             if (current !== undefined) send(current.child, { _tag: "Renew", credentials })
           },

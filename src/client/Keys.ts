@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
-import type { Commands, Entry, Fenced, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
+import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
@@ -12,7 +12,7 @@ import * as Fence from "../model/Fence.js"
 import { stringify } from "../model/JsonCodec.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Dialects from "../protocol/Dialects.js"
-import { fencesOf, type OwnRequest, unusedFences } from "../protocol/Handover.js"
+import { type OwnRequest, send, takeFences } from "../protocol/Handover.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import type { ForkWrite } from "../runtime/BackgroundWrites.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
@@ -118,7 +118,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
       if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
     }
-    return yield* ask(to.node, fencesOf(keys, isExact))
+    return yield* ask(to.node, takeFences(keys, isExact))
   })
   return (located, isExact) =>
     Effect.suspend(() => {
@@ -168,16 +168,18 @@ const release =
   (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
   (unused) =>
     Effect.suspend(() => {
-      const groups = new Map<string, Array<Fenced>>()
-      for (const one of unused) {
-        const to = Routing.route(env.cluster.state.current, one.key, false)
+      const groups = new Map<string, Array<readonly [key: string, fence: string]>>()
+      for (const { fence, key } of unused) {
+        const to = Routing.route(env.cluster.state.current, key, false)
         if (typeof to === "string" || to.fencesByKey !== true) continue
+        const one = [key, fence.text] as const
         if (groups.get(to.node)?.push(one) === undefined) groups.set(to.node, [one])
       }
       const deadline = now(env) + env.settings.attemptTimeout
       return Effect.forEach(
         groups,
-        ([node, own]) => forkWrite(Effect.ignore(request(env, node, unusedFences(own), deadline))),
+        ([node, unused]) =>
+          forkWrite(Effect.ignore(request(env, node, send({ _tag: "ReleaseFences", unused }), deadline))),
         { discard: true }
       )
     }).pipe(Effect.uninterruptible)

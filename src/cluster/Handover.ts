@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
+import * as Handoff from "../model/Handoff.js"
 import * as Messages from "../protocol/Handover.js"
 import type { Protocol } from "../protocol/Protocol.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -56,7 +57,7 @@ interface Absence {
 }
 
 /** What one other node has contributed to a handover. */
-interface Source extends Omit<Messages.Source, "age"> {
+interface Source extends Omit<Handoff.Peer, "age"> {
   /** Since when its list is complete or, if it was not reached, when it was found dead; by the monotonic clock. */
   readonly since: number
   /** Whether it is waiting for the owner's list in turn. */
@@ -72,12 +73,12 @@ const removed = (node: string): Source => ({ node, isReached: true, since: Infin
 /** How much is told in one request. As JSON a character takes up to six bytes, and proxies often allow one MiB. */
 const portion = { keys: 5000, characters: 128 * 1024 }
 
-const portionsOf = (keys: ReadonlyArray<unknown>): ReadonlyArray<ReadonlyArray<unknown>> => {
-  const portions: Array<Array<unknown>> = []
+const portionsOf = (keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> => {
+  const portions: Array<Array<string>> = []
   let characters = 0
   for (const key of keys) {
     const last = portions.at(-1)
-    const { length } = String(key)
+    const { length } = key
     characters += length
     if (last !== undefined && last.length < portion.keys && characters <= portion.characters) last.push(key)
     else {
@@ -142,27 +143,27 @@ export const make = (
     Effect.suspend(() => request(connections, node, message, until ?? deadline()))
 
   /** Asks a node what it has written, until no other client is in the way. Its first answer must come by `until`. */
-  const collect = (
-    node: string,
-    owner: string,
-    isBack: boolean,
-    until?: number
-  ): Effect.Effect<Messages.Takeover, Fault> =>
+  const collect = (node: string, owner: string, isBack: boolean, until?: number): Effect.Effect<Handoff.Hints, Fault> =>
     Effect.flatMap(ask(node, Messages.collect(owner, isBack), until), (found) =>
-      found === undefined ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
+      found === Handoff.busy ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
     )
 
-  const tell = Effect.fnUntraced(function* (node: string, owner: string, { filter, id, written }: Messages.Takeover) {
+  const tell = Effect.fnUntraced(function* (node: string, owner: string, { filter, id, keys: written }: Handoff.Hints) {
     if (written?.length === 0 && filter === undefined) return
-    const tellAll = ask(owner, Messages.tell(null))
-    const tellEach = (keys: ReadonlyArray<unknown>): Effect.Effect<void, Fault> =>
-      Effect.catchIf(ask(owner, Messages.tell(keys)), isTooLarge, () => {
+    const tellAll = ask(owner, Messages.send({ _tag: "InvalidateAll" }))
+    const tellEach = (keys: ReadonlyArray<string>): Effect.Effect<void, Fault> =>
+      Effect.catchIf(ask(owner, Messages.send({ _tag: "Invalidate", keys })), isTooLarge, () => {
         const half = keys.length >> 1
         return half === 0 ? tellAll : Effect.zipRight(tellEach(keys.slice(0, half)), tellEach(keys.slice(half)))
       })
     yield* written === null ? tellAll : Effect.forEach(portionsOf(written), tellEach, { discard: true })
-    if (filter !== undefined) yield* Effect.catchIf(ask(owner, Messages.tellFilter(filter)), isTooLarge, () => tellAll)
-    yield* Effect.ignore(ask(node, Messages.told(owner, id)))
+    if (filter !== undefined)
+      yield* Effect.catchIf(
+        ask(owner, Messages.send({ _tag: "InvalidateMatching", filter })),
+        isTooLarge,
+        () => tellAll
+      )
+    yield* Effect.ignore(ask(node, Messages.send({ _tag: "Confirm", owner, id })))
   })
 
   /** A node that was not asked, or has not answered. It may have stood in until it was found dead. */
@@ -186,14 +187,14 @@ export const make = (
       return { node, isReached: true, since: -Infinity, awaitsOwner: false }
     const found = yield* Effect.either(collect(node, owner, true, until))
     if (Either.isLeft(found)) return unreached(node)
-    const { awaits, known, term = 0 } = found.right
-    const since = Fibers.now(clock) - known
+    const { age, awaits, term = 0 } = found.right
+    const since = Fibers.now(clock) - age
     terms?.set(node, term)
     yield* tell(node, owner, found.right)
     return { node, isReached: true, since, awaitsOwner: awaits.includes(owner) }
   })
 
-  const withAges = (sources: ReadonlyArray<Source>, now: number): ReadonlyArray<Messages.Source> =>
+  const withAges = (sources: ReadonlyArray<Source>, now: number): ReadonlyArray<Handoff.Peer> =>
     sources.map(({ isReached, node, since }) => ({ node, isReached, age: Math.min(always, Math.max(0, now - since)) }))
 
   /** Hands over from nodes that could not be asked when the owner returned. Each is reported as soon as it answers. */
@@ -206,7 +207,7 @@ export const make = (
           // A node that is only out of this client's reach may have stood in for others.
           Effect.tap((source) =>
             source.isReached || isRefusing(other)
-              ? ask(owner, Messages.report(withAges([source], Fibers.now(clock))))
+              ? ask(owner, Messages.send({ _tag: "Report", peers: withAges([source], Fibers.now(clock)) }))
               : Effect.void
           ),
           Effect.ignore
@@ -222,7 +223,7 @@ export const make = (
   const handOver = Effect.fnUntraced(function* (owner: string, terms: Terms) {
     if (ref.current.nodes.get(owner)?.fences === false) return
     const absence = absenceOf(owner)
-    const { awaits, isBehind } = yield* ask(owner, Messages.standing(awayFor(owner)))
+    const { awaits, isBehind } = yield* ask(owner, Messages.send({ _tag: "Status", away: awayFor(owner) }))
     const others = ref.current.nodes.states.filter(
       ({ dialect, fences, node }) =>
         node !== owner && fences !== false && dialect !== "raft" && (isBehind || absence.standIns.has(node))
@@ -240,7 +241,8 @@ export const make = (
     const now = Fibers.now(clock)
     const away = absence.diedAt === undefined ? undefined : now - absence.diedAt
     const gone = [...absence.standIns].filter((node) => !ref.current.nodes.has(node)).map(removed)
-    if (isBehind) yield* ask(owner, Messages.settle(withAges([...sources, ...gone], now), away))
+    if (isBehind)
+      yield* ask(owner, Messages.send({ _tag: "Settle", peers: withAges([...sources, ...gone], now), away }))
     absence.standIns.clear()
     const waiting = sources.filter(({ awaitsOwner }) => awaitsOwner)
     yield* Effect.forEach(waiting, ({ node }) => makeUp(node, [owner]), { concurrency: "unbounded", discard: true })
@@ -270,7 +272,9 @@ export const make = (
     },
     catchUp: (owner) =>
       Effect.ignore(
-        Effect.flatMap(ask(owner, Messages.standing(undefined)), ({ awaits = [] }) => makeUp(owner, awaits))
+        Effect.flatMap(ask(owner, Messages.send({ _tag: "Status", away: undefined })), ({ awaits = [] }) =>
+          makeUp(owner, awaits)
+        )
       ),
     heard: (node, owner, term, age) => {
       if (!ref.current.nodes.has(owner)) return false

@@ -103,8 +103,9 @@ export const maxNumber = 1e100
 
 const isNumber = (u: unknown): u is number => typeof u === "number" && Math.abs(u) <= maxNumber
 
+/** Further members must be numbers too: a count is written again as it is, which fails if it is nested too deeply. */
 export const isCount = (u: unknown): u is Count =>
-  isRecord(u) && [u.tokens, u.at, u.until].every((member) => Number.isFinite(member))
+  isRecord(u) && [u.tokens, u.at, u.until, ...Object.values(u)].every((member) => Number.isFinite(member))
 
 export const isVersion = (u: unknown): u is Version =>
   isRecord(u) && typeof u.id === "string" && typeof u.first === "string" && isNumber(u.number) && isCount(u.count)

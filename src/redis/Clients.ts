@@ -6,6 +6,7 @@ import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import { type RedisOptions as ClientOptions, Cluster, type ClusterOptions, Redis } from "ioredis"
 import type { Settings } from "../model/GhostDBConfig.js"
+import * as Pem from "../model/Pem.js"
 import { type Connect, isCluster, type Refused } from "./Connection.js"
 import { isDemoted } from "./Faults.js"
 import * as Login from "./Login.js"
@@ -65,6 +66,20 @@ const tlsOf = ({ tls: { ca, cert, key, rejectUnauthorized, servername } }: Setti
   ...(rejectUnauthorized === undefined ? {} : { rejectUnauthorized })
 })
 
+/** With an empty `ca`, Node.js would trust the system's authorities instead. */
+const certificateProblem = ({ tls: { ca = [], cert, key } }: Settings): string | undefined => {
+  const problems = (option: string, texts: string | ReadonlyArray<string>, kind: Pem.Kind) =>
+    [texts]
+      .flat()
+      .flatMap((text) => Pem.incompleteness(text, kind) ?? [])
+      .map((problem) => `tls.${option} ${problem}`)
+  return [
+    ...problems("ca", ca, "certificate"),
+    ...problems("cert", cert ?? [], "certificate"),
+    ...problems("key", key === undefined ? [] : Redacted.value(key), "private key")
+  ][0]
+}
+
 /** Runs an Effect of the options. */
 export type Run = <A>(effect: Effect.Effect<A, unknown>) => Promise<A>
 
@@ -119,6 +134,8 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
       return Either.left("several URLs need cluster: true, or sentinel with the name of the servers")
     }
     const { db, host, isEncrypted, port } = first
+    const problem = isEncrypted || options.sentinelTls === true ? certificateProblem(settings) : undefined
+    if (problem !== undefined) return Either.left(problem)
     const { password = first.password, username = first.username } = options
     const addresses = urls.map(({ host, port }) => ({ host, port }))
     // A certificate is for the name, not for the address that it stands for.

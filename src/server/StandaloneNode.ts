@@ -6,7 +6,6 @@
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../model/Dialect.js"
 import { format } from "../model/NodeAddress.js"
@@ -18,9 +17,9 @@ import * as Drops from "./node/Drops.js"
 import { memoryUsage } from "./node/NodeMetrics.js"
 import { type Answer, FoundReply } from "./node/ServerDialect.js"
 import * as Access from "./production/Access.js"
-import * as CertificateTimes from "./production/CertificateTimes.js"
+import * as Certificates from "./production/Certificates.js"
 import * as Garbage from "./production/Garbage.js"
-import { type Certificates, type Listener, listen } from "./production/Listener.js"
+import { type Listener, listen } from "./production/Listener.js"
 import * as NodeSnapshot from "./production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
 import { type Figures, pages } from "./production/OperatorPages.js"
@@ -28,7 +27,7 @@ import * as Pauses from "./production/Pauses.js"
 
 /** How a node knows its clients, and they know it. Both can change while it runs. */
 export interface Credentials {
-  readonly tls: Certificates | undefined
+  readonly tls: Certificates.Certificates | undefined
   /** Of these tokens, requests must carry one; none lets anyone in. */
   readonly tokens: ReadonlyArray<string>
 }
@@ -116,15 +115,6 @@ const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<
   return Effect.forever(second)
 }
 
-/** Tells of certificates that end soon: at once, and then every day. */
-const reportCertificates = (credentials: () => Credentials): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    const { tls } = credentials()
-    if (tls === undefined) return
-    const warnings = CertificateTimes.warnings(tls, yield* Clock.currentTimeMillis)
-    yield* Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })
-  }).pipe(Effect.repeat(Schedule.spaced("1 day")), Effect.asVoid)
-
 /**
  * Starts a node with the entries of its snapshot. When the scope closes, it answers what it has read, writes a last
  * snapshot and ends, all in bounded time.
@@ -185,7 +175,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       entryBytes: entries.taken,
       maxEntryBytes: entryBytes,
       processBytes: memoryUsage()?.rss,
-      certificateEnd: credentials.tls === undefined ? undefined : CertificateTimes.end(credentials.tls),
+      certificateEnd: credentials.tls === undefined ? undefined : Certificates.end(credentials.tls),
       snapshot: snapshot?.figures()
     })
     const listener: Listener = yield* Effect.acquireRelease(
@@ -204,7 +194,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     ).pipe(Effect.mapError((cause) => new ServeError({ host, port, cause })))
     address = format(host, listener.port)
     yield* Fibers.forkScoped(lookAfter(listener, entries))
-    yield* Fibers.forkScoped(reportCertificates(() => credentials))
+    yield* Fibers.forkScoped(Certificates.warnDaily(() => credentials.tls))
     if (snapshot !== undefined) yield* snapshot.begin(node.unsafePast)
     return {
       address,

@@ -4,9 +4,8 @@ import { X509Certificate } from "node:crypto"
 import * as Tls from "node:tls"
 import * as Redacted from "effect/Redacted"
 import type { TlsOptions } from "../model/GhostDBConfig.js"
+import * as Pem from "../model/Pem.js"
 import { illegal } from "../model/shown.js"
-
-type Kind = "CERTIFICATE" | "PRIVATE KEY"
 
 /** A PEM text in one line, as environment variables hold it: its line feeds are spelt `\n`, or have become blanks. */
 const inLines = (text: string): string => {
@@ -18,24 +17,22 @@ const inLines = (text: string): string => {
       )
 }
 
-/** The text with the lines of a PEM file. Throws, without showing the text, if it holds nothing of that kind. */
-const pem = (option: "ca" | "cert" | "key", text: string, kind: Kind): string => {
+/** The text with the lines of a PEM file. Throws, without showing the text, if it is not wholly of that kind. */
+const pem = (option: "ca" | "cert" | "key", text: string, kind: Pem.Kind): string => {
   const lines = inLines(text)
-  if (/-----BEGIN [A-Z0-9 ]*-----/.test(lines) && lines.includes(`${kind}-----`)) return lines
-  const what = kind === "CERTIFICATE" ? "certificate" : "private key"
-  if (text.trim() === "") throw illegal(`tls.${option} is empty: it must be the PEM text of a ${what}`)
+  const problem = Pem.problemOf(lines, kind)
+  if (problem === undefined) return lines
+  const mayBePath = lines.trim() !== "" && !lines.includes("-----")
   throw illegal(
-    text.includes("-----BEGIN ")
-      ? `tls.${option} holds no ${what}, but something else in PEM`
-      : `tls.${option} must be the PEM text of a ${what}, not the path of a file: readFileSync(path, "utf8") reads it`
+    `tls.${option} ${problem}${mayBePath ? ', not the path of a file: readFileSync(path, "utf8") reads it' : ""}`
   )
 }
 
 /** Node.js skips an authority that it cannot read. */
-const authority = (text: string): string => {
-  const lines = pem("ca", text, "CERTIFICATE")
+const authorities = (text: string): string => {
+  const lines = pem("ca", text, "certificate")
   try {
-    new X509Certificate(lines)
+    for (const block of Pem.blocksOf(lines, "certificate")) new X509Certificate(block)
   } catch (error) {
     throw illegal(`tls.ca cannot be read as a certificate: ${error instanceof Error ? error.message : String(error)}`)
   }
@@ -44,11 +41,11 @@ const authority = (text: string): string => {
 
 /** Throws if a certificate or a key cannot be used: without the authorities that are given, others would be trusted. */
 export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
-  const authorities = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authority)
-  if (authorities?.length === 0) throw illegal("tls.ca is an empty list: no node could be trusted")
+  const trusted = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authorities)
+  if (trusted?.length === 0) throw illegal("tls.ca is an empty list: no node could be trusted")
   return Tls.createSecureContext({
-    ...(authorities === undefined ? {} : { ca: authorities }),
-    ...(cert === undefined ? {} : { cert: pem("cert", cert, "CERTIFICATE") }),
-    ...(key === undefined ? {} : { key: pem("key", Redacted.value(key), "PRIVATE KEY") })
+    ...(trusted === undefined ? {} : { ca: trusted }),
+    ...(cert === undefined ? {} : { cert: pem("cert", cert, "certificate") }),
+    ...(key === undefined ? {} : { key: pem("key", Redacted.value(key), "private key") })
   })
 }

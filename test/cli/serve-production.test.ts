@@ -5,6 +5,8 @@ import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import { exchange } from "../support/oddRequests.js"
+import { pem, serverTls } from "../support/tls.js"
 import { isLinux } from "../support/tools.js"
 import { build, type Ended, start, until } from "./support.js"
 
@@ -230,12 +232,50 @@ describe("ghostdb serve for production", () => {
     })
   )
 
+  it.scopedLive("warns of an empty GHOSTDB_TOKEN, also on loopback", () =>
+    Effect.gen(function* () {
+      const running = yield* serve(["--port", "0"], { cwd: folder(), env: { GHOSTDB_TOKEN: "" } })
+      assert.strictEqual((yield* post(running.nodes[0] ?? "", "ping", "{}")).status, 200)
+      assert.include((yield* end(running)).stderr, "GHOSTDB_TOKEN is empty")
+    })
+  )
+
+  it.scopedLive("keeps its certificates at SIGHUP if a file is unusable, and says why", () =>
+    Effect.gen(function* () {
+      const files = folder()
+      const write = (texts: object) => {
+        for (const [name, text] of Object.entries({ ...serverTls, ...texts })) writeFileSync(join(files, name), text)
+      }
+      write({})
+      const running = yield* serve(["--nodes", "1", "--port", "0", "--cert", "cert", "--key", "key"], { cwd: files })
+      let log = ""
+      running.child.stderr?.on("data", (text) => {
+        log += text
+      })
+      const port = Number(running.nodes[0]?.split(":")[1])
+      const ping = Buffer.from("POST /ping HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+      for (const [texts, reason] of [
+        [{ cert: "" }, "--cert is empty"],
+        [{ key: "" }, "--key is empty"],
+        [{ cert: pem("ended.crt") }, "the certificate of --cert ended on 2020-12-31"]
+      ] as const) {
+        write(texts)
+        log = ""
+        running.child.kill("SIGHUP")
+        yield* until("it has read them", () => log.includes("tokens and certificates"))
+        assert.include(log, `stay as they were: ${reason}`)
+        assert.include(yield* Effect.promise(() => exchange(port, [ping], pem("ca.crt"))), "Pong!")
+      }
+    })
+  )
+
   it.scopedLive("says in one line what it cannot do", () =>
     Effect.gen(function* () {
       const cases = [
         [["--dialect", "raft", "--data", "x"], "a simulation"],
         [["--memory", "10m"], "256m at least"],
         [["--cert", "/none"], "--cert and --key belong together"],
+        [["--store", "rediss://127.0.0.1:1", "--ca", "/dev/null"], "--ca is empty"],
         [["--token", "a b"], "--token is"]
       ] as const
       for (const [args, message] of cases) {

@@ -53,6 +53,14 @@ describe("the options", () => {
   }
 })
 
+it("refuses empty and cut-off certificates, with which other authorities would be trusted", () => {
+  const problemWith = (tls: Redis.RedisOptions["tls"]) => Redis.problemOf({ url: "rediss://127.0.0.1:1", tls })
+  expect(problemWith({ ca: "" })).toMatch(/^tls\.ca is empty/)
+  expect(problemWith({ ca: [pem("ca.crt"), pem("ca.crt").slice(0, 200)] })).toMatch(/^tls\.ca is cut off/)
+  expect(problemWith({ cert: "\n" })).toMatch(/^tls\.cert is empty/)
+  expect(problemWith({ ca: pem("ca.crt") })).toBeUndefined()
+})
+
 describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }

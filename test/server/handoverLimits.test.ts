@@ -57,14 +57,14 @@ describe("what a node does for absent ones takes bounded memory", () => {
     expect(stampedAt("\u0001tag:a", JSON.stringify({ at: 1, more: Array(10_000).fill({}) }))).toBeUndefined()
   })
 
-  it.effect("a handover with too many parts to make objects of counts as a write of everything", () =>
+  it.effect("a handover with too many parts to make objects of is refused as too large", () =>
     Effect.gen(function* () {
       const node = yield* CacheNode.make()
       yield* node.handle("put", put("kept", 1))
       yield* node.handle("handover", JSON.stringify({ Written: Array(100_000).fill("other") }))
       expect(yield* node.size).toBe(1)
-      yield* node.handle("handover", JSON.stringify({ Written: Array(200_000).fill({}) }))
-      expect(yield* node.size).toBe(0)
+      const { status } = yield* node.handle("handover", JSON.stringify({ Written: Array(200_000).fill({}) }))
+      expect([status, yield* node.size]).toEqual([413, 1])
     })
   )
 })

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs"
 
-/** A file of the tests' certificate authority, which signed `server` and `client`. */
-export const pem = (name: "ca.crt" | "server.crt" | "server.key" | "client.crt" | "client.key"): string =>
+/** A file of the tests' authority, which signed `server` and `client`. `ended.crt` has the server's key, and is of 2020. */
+export const pem = (name: "ca.crt" | "ended.crt" | "server.crt" | "server.key" | "client.crt" | "client.key"): string =>
   readFileSync(new URL(`../fixtures/tls/${name}`, import.meta.url), "utf8")
 
 /** What a server needs to identify itself as `localhost` and 127.0.0.1. */

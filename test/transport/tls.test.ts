@@ -77,6 +77,8 @@ describe.concurrent("over TLS", () => {
     ["the path of an authority", { ca: "/etc/ssl/ca.pem" }, /^tls\.ca must be the PEM text .* readFileSync/],
     ["a key as the authority", { ca: pem("client.key") }, /^tls\.ca holds no certificate/],
     ["a damaged authority", { ca: pem("ca.crt").replace(/M/g, "!") }, /^tls\.ca cannot be read as a certificate/],
+    ["a cut-off list of authorities", { ca: pem("ca.crt") + pem("ca.crt").slice(0, 200) }, /^tls\.ca is cut off/],
+    ["a damaged second authority", { ca: pem("ca.crt") + pem("ca.crt").replace(/M/g, "!") }, /^tls\.ca cannot be read/],
     ["an empty certificate", { cert: "" }, /^tls\.cert is empty/],
     ["the path of a key", { key: Redacted.make("hunter2.key") }, /^tls\.key must be the PEM text of a private key/]
   ] satisfies ReadonlyArray<readonly [string, ClientTls, RegExp]>) {

@@ -12,7 +12,7 @@ import { type NodeReply, ok } from "./ServerDialect.js"
 type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
 
 const isReceipt = (u: unknown): u is Receipt =>
-  Array.isArray(u) && typeof u[1] === "number" && typeof u[2] === "number" && typeof u[3] === "string"
+  Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
 /** No request and no count is longer. Parsing a large value would take many times its size in memory. */
 const maxLength = 100_000

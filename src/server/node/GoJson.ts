@@ -32,10 +32,13 @@ const piecesOf = (value: object): Array<Piece> => {
 }
 
 /** A valid JSON text as Go writes what it says. */
-export const goJson = (json: string): string => {
+export const goJson = (json: string): string => goValue(JSON.parse(json))
+
+/** A value as Go writes it, however deeply it is nested. */
+export const goValue = (value: unknown): string => {
   const written: Array<string> = []
   // Recursion would exhaust the stack on values that Go still reads.
-  const pending = [pieceOf(JSON.parse(json))]
+  const pending = [pieceOf(value)]
   for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     if (typeof next === "string") written.push(next)
     else for (const piece of piecesOf(next).reverse()) pending.push(piece)

@@ -6,6 +6,7 @@
  * They speak of durations in milliseconds, so that no two clocks are compared.
  */
 import type { Dialect } from "../../model/Dialect.js"
+import * as Handoff from "../../model/Handoff.js"
 import { isRecord, jsonText, parse, stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
 import { Absences, type Hints, maxAddressLength } from "./Absences.js"
@@ -16,7 +17,8 @@ import type { Keyspace, Write } from "./Keyspace.js"
 import { isStamp, keptForOthers } from "./OwnKeys.js"
 import { Quarantine } from "./Quarantine.js"
 import type { RecentWrites } from "./RecentWrites.js"
-import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
+import { messageOf, replyWith } from "./Requests.js"
+import type { NodeReply } from "./ServerDialect.js"
 import { fitsFilter } from "./WrittenKeys.js"
 
 /** What a node knows when it starts, in milliseconds since the epoch. */
@@ -32,8 +34,6 @@ export interface Past {
   /** The keys on those lists that their owners have not been told yet. */
   readonly hints?: Hints | undefined
 }
-
-const replyWith = (document: object): NodeReply => ok(`${JSON.stringify(document)}\n`)
 
 /** Refuses a request until its client has brought this owner up to date. Without an owner, this node itself is meant. */
 export const returned = (owner = ""): NodeReply => replyWith({ Returned: owner })
@@ -53,16 +53,8 @@ const maxFilters = 32
 /** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
 const maxRescuedBytes = 32 * 1024 * 1024
 
-/** Parsed JSON takes up to fifty times the memory of its text, so longer stamps and larger requests are not parsed. */
+/** Parsed JSON takes up to fifty times the memory of its text, so longer stamps are not parsed. */
 const maxStampLength = 1024
-const maxParts = 120_000
-
-/** The document of a request. One with too many values counts as a write of everything. */
-export const requestOf = (body: JsonText): Readonly<Record<string, unknown>> => {
-  if (problemOf(body) !== undefined) return {}
-  const request: unknown = document.parts > maxParts ? { Written: null } : parse(stringOf(body))
-  return isRecord(request) ? request : {}
-}
 
 /** When a stamp was made; undefined if the entry is none. */
 export const stampedAt = (key: string, json: JsonText | undefined): number | undefined =>
@@ -88,10 +80,11 @@ interface Report {
   readonly unreached: Times
 }
 
-const timesOf = (ages: unknown, now: number): Times =>
-  Object.entries(isRecord(ages) ? ages : {})
+const timesOf = (peers: ReadonlyArray<Handoff.Peer>, isReached: boolean, now: number): Times =>
+  peers
+    .filter((peer) => peer.isReached === isReached)
     .slice(0, maxReported)
-    .flatMap(([node, age]) => (typeof age === "number" ? [[node.slice(0, maxAddressLength), now - age] as const] : []))
+    .map(({ age, node }) => [node.slice(0, maxAddressLength), now - age])
 
 export class Handover {
   absences = this.newAbsences()
@@ -162,27 +155,40 @@ export class Handover {
   }
 
   handle(body: JsonText, now: number): NodeReply {
-    const { Away, Filter, Id, IsBack, Kept, Known, Owner, Told, Unreached, Written } = requestOf(body)
-    const leftAt = typeof Away === "number" ? now - Away : undefined
-    if (typeof Owner === "string") return this.lend(Owner, IsBack === true, now)
-    if (typeof Told === "string") {
-      this.absences.told(Told, Number(Id))
-      this.writes.release()
-    } else if (Written === null) this.forgetMatching(KeyFilter.decode(Filter), now)
-    else if (Array.isArray(Written)) {
-      let dropped = 0
-      for (const key of Written) if (this.forget(String(key), now)) dropped++
-      this.onDrop("written_while_away", dropped)
-    } else if (Kept !== undefined) {
-      const report = { kept: timesOf(Kept, now), unreached: timesOf(Unreached, now) }
-      if (Known === undefined) this.hear(report.kept, report.unreached, now)
-      else this.settle(report, leftAt, now)
-    } else if (typeof Known === "number") {
-      // A client of an earlier release reports one time for all nodes, whether they have answered or not.
-      this.settle({ kept: [["", now - Known]], unreached: [] }, leftAt, now)
+    const message = messageOf(body)
+    if ("status" in message) return message
+    const leftAt = "away" in message && message.away !== undefined ? now - message.away : undefined
+    switch (message._tag) {
+      case "Collect":
+        return replyWith(Handoff.encodeHints(this.lend(message.owner, message.isBack, now)))
+      case "Confirm":
+        this.absences.told(message.owner, message.id)
+        this.writes.release()
+        break
+      case "Invalidate":
+        this.onDrop("written_while_away", message.keys.filter((key) => this.forget(key, now)).length)
+        break
+      case "InvalidateMatching":
+        this.forgetMatching(KeyFilter.decode(message.filter), now)
+        break
+      case "InvalidateAll":
+        this.forgetMatching(undefined, now)
+        break
+      case "Settle":
+        this.settle(
+          { kept: timesOf(message.peers, true, now), unreached: timesOf(message.peers, false, now) },
+          leftAt,
+          now
+        )
+        break
+      case "Report":
+        this.hear(timesOf(message.peers, true, now), timesOf(message.peers, false, now), now)
+        break
+      default:
+        break
     }
     this.fences.log?.behind(this.behindSince)
-    return replyWith({ IsBehind: this.isBehind(leftAt), Awaits: this.awaited })
+    return replyWith(Handoff.encodeStatus({ isBehind: this.isBehind(leftAt), awaits: this.awaited }))
   }
 
   private get awaited(): ReadonlyArray<string> {
@@ -195,20 +201,19 @@ export class Handover {
   }
 
   /** Hands a client the keys that were written for an owner. If the owner is back, this node stops serving for it. */
-  private lend(owner: string, isBack: boolean, now: number): NodeReply {
+  private lend(owner: string, isBack: boolean, now: number): Handoff.Hints | typeof Handoff.busy {
     const takeover = this.absences.lend(owner, now)
-    if (takeover === undefined) return replyWith({ Busy: true })
+    if (takeover === undefined) return Handoff.busy
     if (isBack) this.endedStandingIn()
     const { filter, listed } = takeover.written
-    const keys = listed && [...listed]
-    return replyWith({
-      Term: isBack ? this.absences.returned(owner, now) : undefined,
-      Id: takeover.id,
-      Known: now - this.past.standsInSince,
-      // A client of an earlier release knows of no filter, and must take all keys for written.
-      ...(filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter.encode() }),
-      Awaits: this.awaited
-    })
+    return {
+      term: isBack ? this.absences.returned(owner, now) : undefined,
+      id: takeover.id,
+      age: now - this.past.standsInSince,
+      keys: listed && [...listed],
+      filter: filter?.encode(),
+      awaits: this.awaited
+    }
   }
 
   /** A client has asked all other nodes. The node serves from now on, without what they may have replaced. */

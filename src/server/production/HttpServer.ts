@@ -7,6 +7,7 @@ import * as Fibers from "../../runtime/Fibers.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 import type { StandaloneNode } from "../StandaloneNode.js"
 import * as Access from "./Access.js"
+import * as Certificates from "./Certificates.js"
 import * as Listener from "./Listener.js"
 import { possibleConnections } from "./OpenFiles.js"
 import { health } from "./OperatorPages.js"
@@ -45,6 +46,7 @@ export const serve = ({
   ...options
 }: HttpServerOptions): Effect.Effect<Omit<StandaloneNode, "address">, unknown, Scope.Scope> =>
   Effect.gen(function* () {
+    let certificates = options.tls
     let access = Access.bearer(tokens)
     const listener = yield* Effect.acquireRelease(
       Listener.listen({
@@ -57,10 +59,12 @@ export const serve = ({
       ({ close }) => close
     )
     yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
+    yield* Fibers.forkScoped(Certificates.warnDaily(() => certificates))
     const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
       Effect.try({
         try: () => {
           listener.renew(tls)
+          certificates = tls
           access = Access.bearer(tokens)
         },
         catch: (cause) => cause

@@ -3,7 +3,7 @@
  * of its own, is a `node:http` server, which takes over the connections whose requests are unusual.
  */
 
-import { Buffer } from "node:buffer"
+import type { Buffer } from "node:buffer"
 import * as http from "node:http"
 import * as net from "node:net"
 import * as tls from "node:tls"
@@ -12,7 +12,9 @@ import { stringOf } from "../../model/JsonCodec.js"
 import type { JsonText } from "../../model/Wire.js"
 import { type Answer, jsonType } from "../node/ServerDialect.js"
 import { type Access, open } from "./Access.js"
+import { type Certificates, tlsOptions } from "./Certificates.js"
 import { Unfinished } from "./Gathered.js"
+import * as Guard from "./Guard.js"
 import type { HttpConnection, HttpContext } from "./HttpConnection.js"
 import { Pipeline, type PipelineContext } from "./Pipeline.js"
 import { pageSize } from "./ReplyWriter.js"
@@ -20,13 +22,6 @@ import { RequestHeads } from "./RequestHead.js"
 import { maxBodyBytes, type Pages, type RequestListenerOptions, requestListener } from "./RequestListener.js"
 import { Turns } from "./Turns.js"
 import { Unread } from "./Unread.js"
-
-/** The certificates of a server, each in PEM. */
-export interface Certificates {
-  readonly cert: string | Uint8Array
-  readonly key: string | Uint8Array
-  readonly ca?: string | Uint8Array | undefined
-}
 
 /** What a listener allows its clients. */
 export interface ListenerLimits {
@@ -192,12 +187,6 @@ class Connection {
     this.pausedFor = this.heldBytes > 0 && writtenBytes === this.writtenBytes ? this.pausedFor + 1 : 0
     this.writtenBytes = writtenBytes
   }
-}
-
-/** The certificates as Node.js takes them. With a `ca`, clients need a certificate, too. */
-export const tlsOptions = ({ ca, cert, key }: Certificates): tls.TlsOptions => {
-  const read = (text: string | Uint8Array) => (typeof text === "string" ? text : Buffer.from(text))
-  return { cert: read(cert), key: read(key), ...(ca === undefined ? {} : { ca: read(ca), requestCert: true }) }
 }
 
 /** The port, its connections, and the two servers behind it. */
@@ -417,8 +406,41 @@ const feedSlowly = (socket: net.Socket, isFull: () => boolean): void => {
 
 const addressOf = ({ remoteAddress, remotePort }: net.Socket): string => `${remoteAddress} ${remotePort}`
 
+/** The same options, whose answers and pages neither throw nor reject. */
+const guarded = (options: ListenerOptions, onDefect: Guard.OnDefect): ListenerOptions => {
+  const { answer, pages = [] } = options
+  return {
+    ...options,
+    answer:
+      typeof answer === "function"
+        ? (command, body) => {
+            try {
+              return answer(command, body)
+            } catch (defect) {
+              return onDefect(defect)
+            }
+          }
+        : { later: (command, body) => answer.later(command, body).catch(onDefect) },
+    pages: new Map(
+      Array.from(pages, ([path, page]) => {
+        const reply = () => {
+          try {
+            return page.reply()
+          } catch (defect) {
+            return onDefect(defect)
+          }
+        }
+        return [path, { ...page, reply }]
+      })
+    )
+  }
+}
+
 /** Starts to listen; fails with what the system or a certificate says. */
 export const listen = (options: ListenerOptions): Effect.Effect<Listener, unknown> =>
+  Effect.flatMap(Guard.make, (onDefect) => start(guarded(options, onDefect)))
+
+const start = (options: ListenerOptions): Effect.Effect<Listener, unknown> =>
   Effect.async((resume) => {
     const fail = (cause: unknown) => resume(Effect.fail(cause))
     try {

@@ -3,7 +3,8 @@
 import type { Buffer } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import { type NodeReply, ok } from "../node/ServerDialect.js"
+import { refusal } from "../node/Requests.js"
+import type { NodeReply } from "../node/ServerDialect.js"
 import type { Access } from "./Access.js"
 import { Gathered, Unfinished } from "./Gathered.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
@@ -190,11 +191,6 @@ const readHeaders = (rawHeaders: ReadonlyArray<string>): RequestFields => {
   }
   return { authorization, contentLength, host, origin, fetchSite }
 }
-
-const refusal = (status: number, message: string): NodeReply => ({
-  ...ok(`${JSON.stringify({ Message: message })}\n`),
-  status
-})
 
 const notPost = refusal(405, "GhostDB commands are POST requests")
 

@@ -7,6 +7,7 @@ import * as Redacted from "effect/Redacted"
 import * as Gateway from "../../../Gateway.js"
 import type { GhostDBService } from "../../../model/GhostDBService.js"
 import type { RedisOptions } from "../../../redis/Redis.js"
+import { problemIn } from "../../../server/production/Certificates.js"
 import { UsageError } from "../../exit.js"
 import { credentialsOf, read, type ServeOptions, secretOf } from "./settings.js"
 import { renewing } from "./signals.js"
@@ -27,6 +28,8 @@ const redisOptions = (options: ServeOptions, url: string) =>
       isEncrypted || Option.isNone(options.cert)
         ? yield* Effect.transposeMapOption(options.ca, (file) => read("--ca", file))
         : Option.none()
+    const message = Option.isSome(ca) ? problemIn("--ca", ca.value, "certificate") : undefined
+    if (message !== undefined) return yield* new UsageError({ message })
     return {
       url: urls.map((url) => Redacted.make(url)),
       ...(Option.isSome(options.prefix) ? { prefix: options.prefix.value } : {}),
@@ -78,7 +81,7 @@ export const gateway = (options: ServeOptions, url: string, reload: Effect.Effec
       healthOfStore,
       ...(tokens.length === 0 ? {} : { token: tokens })
     })
-    yield* renewing([node], own, reload)
+    yield* renewing([node], own, { tls, tokens }, reload)
     return [node.address]
   })
 

@@ -16,7 +16,7 @@ import { Standard } from "../../terminal/Standard.js"
 import { gateway } from "./gateway.js"
 import { withLog } from "./log.js"
 import { nodesFile } from "./nodesFile.js"
-import { isProduction, optionsOf, type ServeOptions, settingsOf } from "./settings.js"
+import { credentialsOf, isProduction, optionsOf, type ServeOptions, settingsOf } from "./settings.js"
 import * as Signals from "./signals.js"
 
 /** More nodes than this are for trying out, and share a process. */
@@ -37,7 +37,8 @@ const embedded = ({ dialect, emulateQuirks, host, metricsInterval, port }: Serve
 const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
     const { host } = options
-    const settings = yield* settingsOf(options, nodes, version())
+    const credentials = yield* credentialsOf(options)
+    const settings = yield* settingsOf(options, credentials, nodes, version())
     const [first] = settings
     const started =
       settings.length === 1 && first !== undefined
@@ -45,7 +46,7 @@ const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, re
         : yield* Effect.parallelFinalizers(
             Effect.forEach(settings, (settings) => NodeProcess.make(settings, isLogJson), { concurrency: "unbounded" })
           )
-    yield* Signals.renewing(started, options, reload)
+    yield* Signals.renewing(started, options, credentials, reload)
     const addresses = started.map(({ port }) => format(host, port))
     if (Option.isNone(options.token) && Option.isNone(options.ca)) yield* NodeServer.warnOfExposure(host, addresses)
     return addresses
@@ -89,6 +90,10 @@ export const serve = ({
     // Nodes for development end at once at the second signal.
     const signals = isForProduction ? yield* Signals.make : { end: signal, reload: Effect.never }
     return yield* Effect.gen(function* () {
+      // An empty variable counts as unset, but it is what a missing secret leaves behind.
+      if (Option.isNone(options.token) && process.env.GHOSTDB_TOKEN === "") {
+        yield* Effect.logWarning("GHOSTDB_TOKEN is empty: the nodes ask for no token")
+      }
       const addresses = yield* Option.isSome(options.store)
         ? gateway(options, options.store.value, signals.reload)
         : isEmbedded

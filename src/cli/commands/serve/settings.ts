@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { decodeText } from "../../../discovery/Source.js"
 import type { Dialect } from "../../../model/Dialect.js"
-import type { Certificates } from "../../../server/production/Listener.js"
+import { type Certificates, problemOf } from "../../../server/production/Certificates.js"
 import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
 import { UsageError } from "../../exit.js"
@@ -93,11 +93,13 @@ export const certificatesOf = ({
     if (Option.isNone(cert) || Option.isNone(key)) {
       return yield* new UsageError({ message: "--cert and --key belong together, and --ca needs both" })
     }
-    return {
+    const certificates = {
       cert: yield* read("--cert", cert.value),
       key: yield* read("--key", key.value),
       ca: Option.isNone(ca) ? undefined : yield* read("--ca", ca.value)
     }
+    const message = problemOf(certificates, "--")
+    return message === undefined ? certificates : yield* new UsageError({ message })
   })
 
 /** A text, or `@` and the name of a file that holds it: a secret is not for the process list. */
@@ -143,9 +145,10 @@ export const isProduction = (options: ProductionOptions): boolean =>
 /** The settings of each node. */
 export const settingsOf = (
   options: ServeOptions,
+  credentials: Credentials,
   nodes: number,
   version: string
-): Effect.Effect<ReadonlyArray<NodeSettings>, UsageError, FileSystem.FileSystem> =>
+): Effect.Effect<ReadonlyArray<NodeSettings>> =>
   Effect.gen(function* () {
     const { data, dialect, host, port } = options
     const possible = possibleConnections()
@@ -157,7 +160,7 @@ export const settingsOf = (
       ...memoryOf(options),
       dialect,
       host,
-      ...(yield* credentialsOf(options)),
+      ...credentials,
       metricsInterval: Duration.toMillis(options.metricsInterval),
       snapshotInterval: Option.match(options.snapshotInterval, { onNone: () => 300_000, onSome: Duration.toMillis }),
       connections: Math.min(connections, possible),

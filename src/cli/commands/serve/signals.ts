@@ -1,9 +1,12 @@
 /** What signals ask of nodes for production. */
 import { isatty } from "node:tty"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
-import type { StandaloneNode } from "../../../server/StandaloneNode.js"
+import * as Certificates from "../../../server/production/Certificates.js"
+import type { Credentials, StandaloneNode } from "../../../server/StandaloneNode.js"
+import { UsageError } from "../../exit.js"
 import { credentialsOf, type ServeOptions } from "./settings.js"
 
 const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
@@ -44,16 +47,24 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
   return { end: Queue.take(ends), reload: Queue.take(reloads) }
 })
 
-/** At each `reload`, the nodes get the tokens and certificates that the files hold then. */
+/** At each `reload`, the nodes get the tokens and certificates that the files hold then. They have begun with `first`. */
 export const renewing = (
   nodes: ReadonlyArray<Pick<StandaloneNode, "renew">>,
   options: ServeOptions,
+  first: Credentials,
   reload: Effect.Effect<void>
-) =>
-  Effect.gen(function* () {
+) => {
+  let inUse = first
+  return Effect.gen(function* () {
     yield* reload
     const credentials = yield* credentialsOf(options)
+    const now = yield* Clock.currentTimeMillis
+    const message = Certificates.ended(credentials.tls, now)
+    // If the certificate in use has ended too, nothing is lost, and the operator can still change the tokens.
+    if (message !== undefined && Certificates.ended(inUse.tls, now) === undefined) yield* new UsageError({ message })
     yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
+    inUse = credentials
+    yield* Certificates.warn(credentials.tls)
     yield* Effect.logInfo("read the tokens and certificates again")
   }).pipe(
     Effect.catchAll((error) =>
@@ -64,3 +75,4 @@ export const renewing = (
     Effect.forever,
     Effect.forkScoped
   )
+}

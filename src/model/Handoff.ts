@@ -1,0 +1,215 @@
+/**
+ * The messages of the route `/handover` and their replies, which clients and nodes share. They are alike in all
+ * dialects. Each time is an age in milliseconds, so that no two clocks are compared.
+ */
+import * as Schema from "effect/Schema"
+import { isRecord } from "./JsonCodec.js"
+
+/** What a client has learned from one of the owner's peers, which are all other nodes. */
+export interface Peer {
+  readonly node: string
+  /** Whether the client has passed the peer's hints on. */
+  readonly isReached: boolean
+  /** For how long those hints are complete. If the peer was not reached: for how long it has counted as dead. */
+  readonly age: number
+}
+
+export type Message =
+  /** Asks an owner for its {@link Status}. `away` is for how long the client could not reach it. */
+  | { readonly _tag: "Status"; readonly away: number | undefined }
+  /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
+  | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
+  /** Has an owner drop keys that were written on a fallback node. */
+  | { readonly _tag: "Invalidate"; readonly keys: ReadonlyArray<string> }
+  /** The same for the keys in a Bloom filter. */
+  | { readonly _tag: "InvalidateMatching"; readonly filter: string }
+  | { readonly _tag: "InvalidateAll" }
+  /** Lets a fallback node forget the hints with this id, because the owner has them. */
+  | { readonly _tag: "Confirm"; readonly owner: string; readonly id: number }
+  /** Lets an owner serve again, because the client has tried all its peers. */
+  | { readonly _tag: "Settle"; readonly peers: ReadonlyArray<Peer>; readonly away: number | undefined }
+  /** Tells an owner in quarantine about some of the peers that it awaits. */
+  | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer> }
+  /** Asks a gateway for the fences of keys. It shares the route, but is no part of the handoff. */
+  | { readonly _tag: "TakeFences"; readonly keys: ReadonlyArray<string>; readonly isExact: boolean }
+  /** Gives a gateway back the fences that no `put` has used. */
+  | { readonly _tag: "ReleaseFences"; readonly unused: ReadonlyArray<readonly [key: string, fence: string]> }
+
+/** A document that is no message. The problem names a member, and never quotes it. */
+export interface Malformed {
+  readonly _tag: "Malformed"
+  readonly problem: string
+}
+
+const Texts = Schema.Array(Schema.String)
+const Ages = Schema.Record({ key: Schema.String, value: Schema.Finite })
+
+/** The wire has no tag: the members that are present tell the messages apart. Unknown members are ignored. */
+const members = {
+  Away: Schema.optional(Schema.Finite),
+  Owner: Schema.optional(Schema.String),
+  IsBack: Schema.optional(Schema.Boolean),
+  Written: Schema.optional(Schema.NullOr(Texts)),
+  Filter: Schema.optional(Schema.String),
+  Told: Schema.optional(Schema.String),
+  Id: Schema.optional(Schema.Finite),
+  Known: Schema.optional(Schema.Finite),
+  Kept: Schema.optional(Ages),
+  Unreached: Schema.optional(Ages),
+  Keys: Schema.optional(Texts),
+  IsExact: Schema.optional(Schema.Boolean),
+  Unused: Schema.optional(Schema.Array(Schema.Tuple(Schema.String, Schema.String)))
+}
+
+const Document = Schema.Struct(members)
+type Document = typeof Document.Type
+
+const isDocument = Schema.is(Document)
+
+const agesOf = (peers: ReadonlyArray<Peer>): Document => {
+  const ages = (isReached: boolean) =>
+    Object.fromEntries(peers.flatMap((peer) => (peer.isReached === isReached ? [[peer.node, peer.age]] : [])))
+  return { Kept: ages(true), Unreached: ages(false) }
+}
+
+const peersOf = ({ Kept = {}, Unreached = {} }: Document): ReadonlyArray<Peer> => [
+  ...Object.entries(Kept).map(([node, age]) => ({ node, isReached: true, age })),
+  ...Object.entries(Unreached).map(([node, age]) => ({ node, isReached: false, age }))
+]
+
+export const encode = (message: Message): Document => {
+  switch (message._tag) {
+    case "Status":
+      return { Away: message.away }
+    case "Collect":
+      return { Owner: message.owner, IsBack: message.isBack }
+    case "Invalidate":
+      return { Written: message.keys }
+    case "InvalidateMatching":
+      // A node of 0.1.0 knows of no filter, and drops all keys.
+      return { Written: null, Filter: message.filter }
+    case "InvalidateAll":
+      return { Written: null }
+    case "Confirm":
+      return { Told: message.owner, Id: message.id }
+    case "Settle": {
+      // A node of 0.1.0 reads only `Known`, which is one age for all peers.
+      const Known = Math.min(Number.MAX_SAFE_INTEGER, ...message.peers.map(({ age }) => age))
+      return { Known, Away: message.away, ...agesOf(message.peers) }
+    }
+    case "Report":
+      return agesOf(message.peers)
+    case "TakeFences":
+      return { Keys: message.keys, IsExact: message.isExact }
+    case "ReleaseFences":
+      return { Unused: message.unused }
+  }
+}
+
+const malformed = (problem: string): Malformed => ({ _tag: "Malformed", problem })
+
+const misfitOf = (document: unknown): Malformed => {
+  if (!isRecord(document)) return malformed("the request body is not a JSON object")
+  const name = Object.keys(members).find((name) => !isDocument({ [name]: document[name] }))
+  return malformed(`"${name}" has the wrong type`)
+}
+
+export const decode = (document: unknown): Message | Malformed => {
+  if (!isRecord(document) || !isDocument(document)) return misfitOf(document)
+  const { Away: away, Filter, Id, IsBack, IsExact, Kept, Keys, Known, Owner, Told, Unused, Written } = document
+  if (Owner !== undefined) return { _tag: "Collect", owner: Owner, isBack: IsBack === true }
+  if (Told !== undefined) {
+    return Id === undefined ? malformed('"Told" needs an "Id"') : { _tag: "Confirm", owner: Told, id: Id }
+  }
+  if (Written === null) {
+    return Filter === undefined ? { _tag: "InvalidateAll" } : { _tag: "InvalidateMatching", filter: Filter }
+  }
+  if (Written !== undefined) return { _tag: "Invalidate", keys: Written }
+  if (Known !== undefined) {
+    // A client of 0.1.0 sends one age for all peers, whether they have answered or not.
+    const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
+    return { _tag: "Settle", peers, away }
+  }
+  if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document) }
+  if (Keys !== undefined) return { _tag: "TakeFences", keys: Keys, isExact: IsExact === true }
+  if (Unused !== undefined) return { _tag: "ReleaseFences", unused: Unused }
+  return { _tag: "Status", away }
+}
+
+/** The reply to all messages but `Collect` and `TakeFences`. */
+export interface Status {
+  /** Whether no client has settled the node since it started, or since the asking client lost it. */
+  readonly isBehind: boolean
+  /** The peers whose hints the node awaits. A node of 0.1.0 names none, because it drops its entries instead. */
+  readonly awaits: ReadonlyArray<string> | undefined
+}
+
+const StatusDocument = Schema.Struct({ IsBehind: Schema.Boolean, Awaits: Schema.optional(Texts) })
+const isStatus = Schema.is(StatusDocument)
+
+export const encodeStatus = ({ awaits, isBehind }: Status): typeof StatusDocument.Type => ({
+  IsBehind: isBehind,
+  Awaits: awaits
+})
+
+export const decodeStatus = (document: unknown): Status | undefined =>
+  isStatus(document) ? { isBehind: document.IsBehind, awaits: document.Awaits } : undefined
+
+/** The reply to `Collect`: which keys a fallback node has written for an owner. */
+export interface Hints {
+  /** The owner's next term, if it is back. */
+  readonly term: number | undefined
+  readonly id: number
+  /** For how long the node's hints are complete. */
+  readonly age: number
+  /** `null` stands for all keys. */
+  readonly keys: ReadonlyArray<string> | null
+  /** A Bloom filter of further keys, which were too many to list. Only nodes read it. */
+  readonly filter: string | undefined
+  /** The peers whose hints the fallback node awaits itself. */
+  readonly awaits: ReadonlyArray<string>
+}
+
+/** The other reply to `Collect`: another client is passing the hints on. */
+export const busy = "busy"
+
+const HintsDocument = Schema.Union(
+  Schema.Struct({ Busy: Schema.Literal(true) }),
+  Schema.Struct({
+    Term: Schema.optional(Schema.Finite),
+    Id: Schema.Finite,
+    Known: Schema.Finite,
+    Written: Schema.NullOr(Texts),
+    Listed: Schema.optional(Schema.NullOr(Texts)),
+    Filter: Schema.optional(Schema.String),
+    Awaits: Schema.optional(Texts)
+  })
+)
+const isHints = Schema.is(HintsDocument)
+
+export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {
+  if (hints === busy) return { Busy: true }
+  const { age, awaits, filter, id, keys, term } = hints
+  // A client of 0.1.0 knows of no filter, and must take all keys for written.
+  const written = filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter }
+  return { Term: term, Id: id, Known: age, ...written, Awaits: awaits }
+}
+
+export const decodeHints = (document: unknown): Hints | typeof busy | undefined => {
+  if (!isHints(document)) return undefined
+  if ("Busy" in document) return busy
+  const { Awaits = [], Filter, Id, Known, Listed = null, Term, Written } = document
+  const keys = Filter === undefined ? Written : Listed
+  return { term: Term, id: Id, age: Known, keys, filter: Filter, awaits: Awaits }
+}
+
+/** The reply to `TakeFences`, in the order of the keys. `null` stands for a key that needs no fence. */
+export type Fences = ReadonlyArray<string | null>
+
+const FencesDocument = Schema.Struct({ Fences: Schema.Array(Schema.NullOr(Schema.String)) })
+const isFences = Schema.is(FencesDocument)
+
+export const encodeFences = (Fences: Fences): typeof FencesDocument.Type => ({ Fences })
+
+export const decodeFences = (document: unknown): Fences | undefined =>
+  isFences(document) ? document.Fences : undefined
