@@ -1,20 +1,26 @@
-/** Earlier releases know of no filter of written keys. Beside them, the owner must lose too much rather than too little. */
+/** The filter of written keys between releases. 0.1.0 knows of none: beside it, the owner must lose too much rather than too little. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule, TestClock } from "effect"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { overflow } from "../support/overflow.js"
 import { load, sources } from "./releases.js"
 
-for (const earlier of ["client", "owner"] as const) {
-  it.scoped(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of the last release`, () =>
+for (const [name, earlier] of [
+  ["0.1.0-7e3bb5f", "client"],
+  ["0.1.0-7e3bb5f", "owner"],
+  ["0.2.0-8f2ed6e", "client"],
+  ["0.2.0-8f2ed6e", "owner"],
+  ["0.2.0-8f2ed6e", "stand-in"]
+] as const) {
+  it.scoped(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of ${name}`, () =>
     Effect.gen(function* () {
-      const release = yield* Effect.promise(() => load("0.1.0-7e3bb5f"))
-      const [ofClient, ofOwner] = earlier === "client" ? [release, sources] : [sources, release]
-      const nodes = { a: yield* ofOwner.CacheNode.make(), b: yield* sources.CacheNode.make() }
+      const release = yield* Effect.promise(() => load(name))
+      const of = (part: typeof earlier) => (part === earlier ? release : sources)
+      const nodes = { a: yield* of("owner").CacheNode.make(), b: yield* of("stand-in").CacheNode.make() }
       const ring = sources.Ring.make(["a", "b"])
-      const key = Array.from({ length: 1000 }, (_, i) => `key:${i}`).find(
+      const [key = "", untouched = ""] = Array.from({ length: 1000 }, (_, i) => `key:${i}`).filter(
         (key) => sources.Ring.owner(ring, key) === "a"
-      )!
+      )
       let isDown = false
       const transport = FakeTransport.layer((node, command, body) =>
         node === "a" && isDown
@@ -22,11 +28,12 @@ for (const earlier of ["client", "owner"] as const) {
           : nodes[node === "a" ? "a" : "b"].handle(command, body)
       )
       const connect = Effect.provide(
-        ofClient.Client.make({ nodes: ["a", "b"], retry: Schedule.stop, revive: Schedule.stop }),
+        of("client").Client.make({ nodes: ["a", "b"], retry: Schedule.stop, revive: Schedule.stop }),
         transport
       )
       const db = yield* connect
       yield* db.put(key, "old")
+      yield* db.put(untouched, "kept")
       isDown = true
       yield* nodes.a.stop
       yield* overflow(nodes.b, "a")
@@ -34,8 +41,10 @@ for (const earlier of ["client", "owner"] as const) {
       yield* TestClock.adjust("1 second")
       yield* nodes.a.start({ keep: true })
       isDown = false
-      expect(yield* nodes.a.size).toBe(1)
-      expect(yield* (yield* connect).get(key)).toEqual(Option.none())
+      expect(yield* nodes.a.size).toBe(2)
+      const later = yield* connect
+      expect(yield* later.get(key)).toEqual(Option.none())
+      if (name !== "0.1.0-7e3bb5f") expect(yield* later.get(untouched)).toEqual(Option.some("kept"))
     })
   )
 }

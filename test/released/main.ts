@@ -9,6 +9,7 @@ import { freePort, start } from "../redis/servers.js"
 import * as third from "./0.1.0-7e3bb5f/program.js"
 import * as first from "./0.1.0-61ab8d7/program.js"
 import * as second from "./0.1.0-450521b/program.js"
+import * as fourth from "./0.2.0-8f2ed6e/program.js"
 import { missing, record } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -20,10 +21,11 @@ const withRedis = (part: (url: string) => Effect.Effect<void, unknown>) =>
     ? Effect.scoped(Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) => part(`redis://127.0.0.1:${port}`)))
     : Effect.void
 
-const programs: Partial<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
+const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-61ab8d7": first.program,
   "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
-  "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis))
+  "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis)),
+  "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis))
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

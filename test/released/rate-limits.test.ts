@@ -1,4 +1,4 @@
-/** Rate limits during a deploy: the release counts with `add` and `get`, and the sources have the server count. */
+/** Rate limits during a deploy: 0.1.0 counts with `add` and `get`, and later releases have the server count. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
 import { isInstalled } from "../redis/programs.js"
@@ -6,17 +6,20 @@ import { inProcess } from "../support/clusters.js"
 import { algorithms, built, passed } from "../support/limits.js"
 import { load, nodesOf, type Place, type Release, redis, sources } from "./releases.js"
 
-const before = await load("0.1.0-7e3bb5f")
+const [first, second] = [await load("0.1.0-7e3bb5f"), await load("0.2.0-8f2ed6e")]
 
 const limiterOf = (place: Place, release: Release) =>
   Effect.flatMap(place.join(release), (db) => inProcess(db)(built(release.RateLimiter.layer())))
 
-for (const [at, make] of [
-  ["nodes of the sources", nodesOf(sources)],
-  ["nodes of the release", nodesOf(before)],
-  ["Redis", redis]
+for (const [name, before, make] of [
+  ["0.1.0, on nodes of the sources", first, nodesOf(sources)],
+  ["0.1.0, on its nodes", first, nodesOf(first)],
+  ["0.1.0, on Redis", first, redis],
+  ["0.2.0, on nodes of the sources", second, nodesOf(sources)],
+  ["0.2.0, on its nodes", second, nodesOf(second)],
+  ["0.2.0, on Redis", second, redis]
 ] as const) {
-  describe.skipIf(make === redis && !isInstalled)(`on ${at}`, () => {
+  describe.skipIf(make === redis && !isInstalled)(name, () => {
     it.scoped("a limit holds however the two releases take turns", () =>
       Effect.gen(function* () {
         // Redis has another time than the processes.

@@ -53,6 +53,35 @@ const added = (dialect: OwnDialect): ReadonlyArray<Route> => [
   ["get", entry(dialect, "b"), "CACHE_MISS"]
 ]
 
+const take = { algorithm: "window", tokens: 1, interval: 86_400_000, limit: 5, allowOverflow: false }
+
+const counting = (dialect: OwnDialect, serial: number) => {
+  const request = { sender: "released", serial, retriedFor: 60_000, takes: [take] }
+  const own = { Key: "counted", Value: dialect === "v1" ? JSON.stringify(request) : request, TTL: 0 }
+  return { ...(dialect === "v1" ? own : { Gobj: own }), Fence: "" }
+}
+
+/** A reply tells the count from before the request, and a request that is sent again is not counted again. */
+const counted = (dialect: OwnDialect): ReadonlyArray<Route> => {
+  const quote = dialect === "v1" ? '\\"' : '"'
+  const tokens = (count: number) => `${quote}tokens${quote}:${count},`
+  return [
+    ["count", counting(dialect, 1), `${quote}now${quote}:`],
+    ["count", counting(dialect, 2), tokens(1)],
+    ["count", counting(dialect, 2), tokens(1)],
+    ["count", counting(dialect, 3), tokens(2)]
+  ]
+}
+
+/** What nodes add since 0.2.0. `handover.test.ts` has the filter of written keys. */
+const addedLater = (dialect: OwnDialect): ReadonlyArray<Route> => [
+  ...counted(dialect),
+  ["handover", { Away: 0 }, '"Awaits":[]'],
+  ["handover", { Known: 60_000, Away: 0, Kept: { "other.example:7991": 60_000 }, Unreached: {} }, '"Awaits":[]'],
+  ["handover", { Kept: {}, Unreached: { "other.example:7991": 60_000 } }, '"IsBehind":false'],
+  ["handover", { Owner: "other.example:7991", IsBack: false }, '"Awaits":[]']
+]
+
 /**
  * A node stands in for an owner until that returns. The owner's address is only a name to it. A node for production
  * is not asked, because its first term is the time of its start instead of 0.
@@ -80,9 +109,10 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ["getSnitchMetrics", {}, '"Message":'],
     ["getWatchdogMetrics", {}, '"Message":'],
     ...added("v1"),
-    ...standingIn("v1")
+    ...standingIn("v1"),
+    ...addedLater("v1")
   ],
-  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2")],
+  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2"), ...addedLater("v2")],
   raft: [
     ...gobj("raft", "-1"),
     ["put", { Gobj: { Key: "b", Value: 1, TTL: "-1" } }, '"Message":"STORED"'],
@@ -123,7 +153,9 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ["ping", {}, "server: effect-ghostdb/"],
     ...metrics.map((name): Route => ["metrics", "GET", `\nghostdb_${name} `]),
     ["metrics", "GET", '\nghostdb_build_info{version="'],
-    ...added("v2")
+    ["metrics", "GET", '\nghostdb_dropped_entries_total{reason="written_while_away"} '],
+    ...added("v2"),
+    ...addedLater("v2")
   ]
 }
 
@@ -138,7 +170,9 @@ export const gateway: typeof production = {
     ["get", { Gobj: { Key: "b" }, Fence: "" }, '"Fence":"'],
     ["put", { Gobj: { Key: "b", Value: 1, TTL: -1 }, Fence: "broken" }, "NOT_STORED"],
     // Nodes in memory do not tell the gateway how long they keep an entry, but Redis does in the release's program.
-    ["locate", { Key: "b" }, "\n{}"]
+    ["locate", { Key: "b" }, "\n{}"],
+    ["handover", { Unused: [["b", "broken"]] }, '"IsBehind":false'],
+    ...counted("v2")
   ]
 }
 
@@ -154,14 +188,22 @@ export const outputs: ReadonlyArray<Output> = [
     [
       '"store":"user"',
       ...members("hits", "misses", "loads", "loadMillis", "savedMillis", "reloads", "unchanged"),
-      ...members("processes", "conclusion")
+      ...members("processes", "conclusion", "hitRate")
     ]
   ],
   [
     "stores --prometheus",
-    ["hits", "misses", "loads", "load_time", "time_saved", "reloads", "unchanged"].map(
-      (name) => `\nghostdb_client_store_${name}_total{store="user",process="`
-    )
+    [
+      "hits",
+      "misses",
+      "loads",
+      "load_time",
+      "time_saved",
+      "load_time_seconds",
+      "time_saved_seconds",
+      "reloads",
+      "unchanged"
+    ].map((name) => `\nghostdb_client_store_${name}_total{store="user",process="`)
   ],
   [
     "get user:7 --explain --json",

@@ -110,7 +110,10 @@ const inProcess: Node = {
     Logger.withMinimumLogLevel(standalone({ dialect, port, snapshot: join(data, `${port}.snapshot`) }), LogLevel.Error)
 }
 
-for (const [who, writer, reader] of await bothWays("0.1.0-7e3bb5f", inProcess)) {
+// The two oldest releases keep no record of writes.
+const recording = await Promise.all(releases.slice(2).map((release) => bothWays(release, inProcess)))
+
+for (const [who, writer, reader] of recording.flat()) {
   it.scopedLive(`the record of writes of a node that was killed: ${who}`, () =>
     Effect.gen(function* () {
       yield* Effect.acquireRelease(Effect.sync(Machine.simulate), (machine) => Effect.sync(machine.restore))

@@ -76,7 +76,7 @@ for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
   else if (dirname(path) === "examples") programs.set(name, text)
 }
 const surface = Surface.make(target)
-for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f"]) {
+for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e"]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
   deepStrictEqual(problems, [])
