@@ -10,10 +10,11 @@ import type * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
 import type { Claims } from "./Claims.js"
-import type { OnReply, ServerConnection } from "./Connection.js"
+import type { ServerConnection } from "./Connection.js"
 import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.js"
 import { Open, type OpenCalls } from "./OpenCalls.js"
 import { Retries } from "./Retries.js"
+import type { OnReply } from "./Sender.js"
 
 /** What every command needs. */
 export interface CallEnvironment {
@@ -49,7 +50,7 @@ export const now = ({ clock }: CallEnvironment): number => Fibers.now(clock)
 
 /** No reply came in time. */
 export const late: Fault = { reason: "Deadline", detail: "no reply before the command's deadline" }
-const notJson: Fault = { reason: "BadReply", detail: "the key holds something that is not JSON" }
+const notJson: Fault = { reason: "BadReply", detail: "the reply is not JSON" }
 
 export const retriesOf = (env: CallEnvironment, startedAt: number): Retries =>
   new Retries(env, () => now(env), startedAt)

@@ -8,7 +8,8 @@
  *   of the same value. It stays until then, for all later loads.
  */
 import { createHash } from "node:crypto"
-import type { OnReply, ServerConnection } from "./Connection.js"
+import type { ServerConnection } from "./Connection.js"
+import type { OnReply } from "./Sender.js"
 
 /** What the id of a claim begins with. */
 export const mark = "ghostdb-claim:"

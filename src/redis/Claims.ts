@@ -9,8 +9,9 @@ import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import { logWarnings } from "../model/misuse.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Scripts from "./ClaimScripts.js"
-import type { OnReply, ServerConnection } from "./Connection.js"
+import type { ServerConnection } from "./Connection.js"
 import { isPassing, lacksCommand } from "./Faults.js"
+import type { OnReply } from "./Sender.js"
 
 /** How long a claim lives, in milliseconds. A value that takes longer to load is also stored where there is no entry. */
 const lifetime = 120_000

@@ -7,10 +7,11 @@ import * as Redacted from "effect/Redacted"
 import { type RedisOptions as ClientOptions, Cluster, type ClusterOptions, Redis } from "ioredis"
 import type { Settings } from "../model/GhostDBConfig.js"
 import * as Pem from "../model/Pem.js"
-import { type Connect, isCluster, type Refused } from "./Connection.js"
+import type { Connect, Refused } from "./Connection.js"
 import { isDemoted } from "./Faults.js"
 import * as Login from "./Login.js"
 import { type RedisOptions, type Renewed, type Text, urlsOf } from "./RedisOptions.js"
+import { isCluster } from "./Sender.js"
 import * as Sentinels from "./Sentinels.js"
 import * as ServerUrl from "./ServerUrl.js"
 
@@ -24,9 +25,13 @@ const replies = { protocol: 2, replyMapping: "legacy" } as const
 const common = (refused: Refused) =>
   ({
     ...replies,
-    // `Silence.ts` takes the place of both timeouts.
+    // `Silence.ts` takes the place of these timeouts, which would also run while this process is blocked.
     connectTimeout: 0,
     socketTimeout: undefined,
+    commandTimeout: undefined,
+    // A copied client may be one that reads from replicas, or that watches the server instead of sending commands.
+    role: "master",
+    monitor: false,
     enableOfflineQueue: false,
     lazyConnect: true,
     autoResendUnfulfilledCommands: false,
@@ -34,6 +39,9 @@ const common = (refused: Refused) =>
     enableAutoPipelining: false,
     maxRetriesPerRequest: 0,
     retryStrategy: (times) => Math.min(20 * 2 ** times, 1000),
+    // A copied client may give up, or wait for long.
+    sentinelRetryStrategy: (times) => Math.min(10 * times, 1000),
+    maxLoadingRetryTime: 1000,
     stringNumbers: false,
     reconnectOnError: (error) => {
       refused(error)
@@ -51,6 +59,8 @@ const ofCluster = ({ deadline }: Settings): ClusterOptions => ({
   scaleReads: "master",
   // The cache subscribes to no channel, and these subscribers would be connections without a guard.
   shardedSubscribers: false,
+  // A copied client may give up, and would then stay without a connection.
+  clusterRetryStrategy: (times) => Math.min(100 + 2 * times, 1000),
   retryDelayOnFailover: 0,
   retryDelayOnClusterDown: 0,
   slotsRefreshInterval: 5000,

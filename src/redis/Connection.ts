@@ -8,14 +8,12 @@ import type * as Deadlines from "../runtime/Deadlines.js"
 import { faultOf, isDemoted, isReply } from "./Faults.js"
 import type { IsSpared } from "./LastWrites.js"
 import { afterRunningFor, Outages } from "./Outages.js"
+import { isCluster, type OnReply, sender } from "./Sender.js"
 
 /** Called with the error of a server that refuses a command, before the command goes elsewhere. */
 export type Refused = (error: Error) => void
 
 export type Connect = (refused?: Refused) => Redis | Cluster
-
-/** Called once, later than the command is sent, with the reply or the reason why there is none. */
-export type OnReply = (fault: Fault | undefined, reply: unknown) => void
 
 /** A missing connection. */
 export interface Loss {
@@ -52,11 +50,6 @@ export interface ServerConnection {
   readonly waiting: Set<() => void>
 }
 
-const ended: OnReply = () => {}
-
-/** The most keys of one request: a server serves nobody else meanwhile. */
-const maxGets = 128
-
 /** A server that refuses the database is asked again after this many milliseconds. */
 const selectPause = 1000
 
@@ -66,21 +59,8 @@ const notReady: Fault = {
   detail: "the server is not ready: it may be loading its data, or be a proxy that hangs up at INFO"
 }
 
-/**
- * The target of a moving slot sends a command back unless `ASKING` came first. The detail begins with `ASK`, not with
- * `NOPERM`, because the command itself is allowed, and is served once the slot has moved.
- */
-const sentBack: Fault = {
-  reason: "BadReply",
-  detail: "ASK: the servers redirect the command to each other: while a slot moves, the user needs the right +asking"
-}
-
-const isSentBack = ({ message }: Error): boolean => /^Too many Cluster redirections.* (ASK|MOVED) \d/.test(message)
-
 /** Stands for all servers in the list of outages. */
 const all = ""
-
-export const isCluster = (client: Redis | Cluster): client is Cluster => client.isCluster
 
 /** Under Sentinel, the name of the group. */
 const addressOf = ({ options: { host, name, port } }: Redis): string => `redis://${name ?? `${host}:${port}`}`
@@ -90,104 +70,6 @@ const mapped = (client: Redis | Cluster, address: string): string => {
   const natMap = isCluster(client) ? client.options.natMap : undefined
   const place = typeof natMap === "function" ? natMap(address) : natMap?.[address]
   return place ? `${place.host}:${place.port}` : address
-}
-
-/**
- * Joins the texts for a server, as the stream that `sendCommand` takes. A write of many pieces costs a `putMany` a
- * tenth more CPU time, and a `pipeline()` of `ioredis` costs every `put` over half as much again.
- */
-class Joined {
-  readonly isPipeline = true
-  readonly destination: { readonly redis: Redis }
-  private text = ""
-
-  constructor(redis: Redis) {
-    this.destination = { redis }
-  }
-
-  write(data: string | Buffer): void {
-    if (typeof data === "string") {
-      this.text += data
-      return
-    }
-    this.flush()
-    this.destination.redis.stream.write(data)
-  }
-
-  flush(): void {
-    if (this.text === "") return
-    this.destination.redis.stream.write(this.text)
-    this.text = ""
-  }
-}
-
-/** The connected servers that take writes. */
-const connectedTo = (client: Redis | Cluster): ReadonlyArray<Redis> =>
-  isCluster(client) ? client.nodes("master") : [client]
-
-/** Sends commands. `otherwise` is the reason of failures that have none of their own. */
-const sender = (client: Redis | Cluster, otherwise: () => Fault) => {
-  let isInTurn = false
-  /** The commands of one turn of the event loop go out in one write. */
-  const startTurn = () => {
-    isInTurn = true
-    const streams = connectedTo(client).flatMap(({ stream }) => (stream === undefined ? [] : [stream]))
-    for (const stream of streams) stream.cork()
-    process.nextTick(() => {
-      isInTurn = false
-      postGets()
-      joined?.flush()
-      for (const stream of streams) stream.uncork()
-    })
-  }
-  const joined = isCluster(client) ? undefined : new Joined(client)
-
-  const post = (to: Redis | Cluster, name: string, args: Array<string | Buffer>, onReply: OnReply) => {
-    if (!isInTurn) startTurn()
-    const command = new Command(name, args, { replyEncoding: "utf8" }, (error, reply) => {
-      if (error == null) onReply(undefined, reply)
-      else onReply(isSentBack(error) ? sentBack : faultOf(error, otherwise()), undefined)
-    })
-    try {
-      to.sendCommand(command, joined)
-    } catch (error) {
-      // Gets and retries are sent from callbacks, where a throw would end the process. A client of ioredis 6 throws if
-      // this package imports version 5.
-      const fault: Fault = { reason: "BadReply", detail: `ioredis cannot send the command: ${String(error)}` }
-      setImmediate(onReply, fault, undefined)
-    }
-  }
-
-  /**
-   * The gets of a turn are one request, for a fraction of the work. Those of a Cluster are not: it would need one for
-   * each slot.
-   */
-  let keys: Array<string> = []
-  let getters: Array<OnReply> = []
-  const postGets = () => {
-    if (keys.length === 0) return
-    const all = getters
-    post(client, "mget", keys, (fault, values) => {
-      for (let i = 0; i < all.length; i++) all[i]?.(fault, Array.isArray(values) ? values[i] : undefined)
-      // V8 may have taken the array for long-lived, and then it would keep them all until the next full garbage
-      // collection.
-      all.fill(ended)
-    })
-    keys = []
-    getters = []
-  }
-  const get = (key: string, onReply: OnReply) => {
-    if (isCluster(client)) {
-      // Like below: what is no text is a miss.
-      post(client, "mget", [key], (fault, values) => onReply(fault, Array.isArray(values) ? values[0] : undefined))
-      return
-    }
-    if (!isInTurn) startTurn()
-    keys.push(key)
-    getters.push(onReply)
-    if (keys.length === maxGets) postGets()
-  }
-  return { get, post, flush: () => joined?.flush() }
 }
 
 /** Whether a server belongs to a Cluster. Waits until it answers. */

@@ -9,9 +9,9 @@ import type { Fault } from "../model/GhostDBError.js"
  */
 export const isReply = (error: Error): boolean => error.name === "ReplyError" || error instanceof ReplyError
 
-/** Replies about this moment: the same command may succeed soon. */
+/** These replies are about this moment, so the same command may succeed soon. The last two are Envoy's. */
 const passing =
-  /^(LOADING|READONLY|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|MOVED|ASK|BUSY|NOREPLICAS|MISCONF|ERR max number of clients)\b/
+  /^(LOADING|READONLY|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|MOVED|ASK|BUSY|NOREPLICAS|MISCONF|ERR max number of clients|upstream failure|no upstream host)\b/
 
 /** Whether the same command may succeed soon. */
 export const isPassing = ({ detail, reason }: Fault): boolean =>
@@ -40,6 +40,7 @@ const explained: { readonly [code: string]: string } = {
   OOM: "OOM: the server is full, and its maxmemory-policy evicts nothing",
   READONLY: "READONLY: the server is a replica",
   MOVED: "MOVED: the server belongs to a Cluster, and the options lack cluster: true",
+  CROSSSLOT: "CROSSSLOT: the server belongs to a Cluster, and the options lack cluster: true",
   CLUSTERDOWN: "CLUSTERDOWN: a part of the keys has no server",
   WRONGTYPE: "WRONGTYPE: the key holds something that is not a text"
 }
@@ -55,7 +56,7 @@ const argsOf = (error: Error): ReadonlyArray<unknown> => {
 }
 
 /** What a server refuses, in its first sentence. One that repeats an argument is not shown: keys may be secrets. */
-const refusalOf = (error: Error): string => {
+export const refusalOf = (error: Error, args = argsOf(error)): string => {
   const message = unwrapped(error.message)
   if (message.includes("cluster support disabled")) return noCluster
   if (message.includes("DB index")) return noDatabase
@@ -64,7 +65,7 @@ const refusalOf = (error: Error): string => {
   if (message.includes("script can't run this command")) return `${lacksRight} to a command that a script calls`
   const code = /^[A-Z]+/.exec(message)?.[0] ?? "ERR"
   const [sentence = code] = message.split(/, with args|\.(?:\s|$)|[\r\n]/)
-  const repeats = argsOf(error).some((arg) => typeof arg === "string" && arg.length > 3 && sentence.includes(arg))
+  const repeats = args.some((arg) => typeof arg === "string" && arg.length > 3 && sentence.includes(arg))
   return explained[code] ?? (repeats ? code : sentence)
 }
 

@@ -4,8 +4,8 @@
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
 import type { Settings } from "../model/GhostDBConfig.js"
-import { isCluster } from "./Connection.js"
 import { isForbidden, LoginError } from "./Faults.js"
+import { isCluster } from "./Sender.js"
 import { guard } from "./Uncaught.js"
 
 /** What is not known stays as it is. */

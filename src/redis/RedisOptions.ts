@@ -53,8 +53,8 @@ export interface RedisOptions
   /** The password, if it is not in the URL, or what gives it before each connection. */
   readonly password?: Redacted.Redacted<string> | Renewed | undefined
   /**
-   * In place of a URL, a client of `ioredis` that the program already has. Its settings are used, for connections of
-   * this layer's own: a shared client would send commands later that have ended.
+   * In place of a URL, a client of `ioredis` that the program already has. Its settings, except for timeouts and retries,
+   * are used for connections of this layer's own: a shared client would send commands later that have ended.
    */
   readonly client?: Redis | Cluster | undefined
   /**

@@ -6,7 +6,7 @@ import { noMoreServers } from "../client/Command.js"
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { type CallEnvironment, late, now, retriesOf } from "./Call.js"
-import type { OnReply } from "./Connection.js"
+import type { OnReply } from "./Sender.js"
 
 /** A command and its arguments. */
 type Wire = readonly [name: string, ...args: ReadonlyArray<string>]

@@ -13,14 +13,15 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Redis } from "ioredis"
 import type { Fault } from "../model/GhostDBError.js"
-import type { Invalidation } from "../near/Invalidations.js"
+import type { Invalidation, Timed } from "../near/Channel.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Deadlines from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
-import { type Connect, isCluster } from "./Connection.js"
+import type { Connect } from "./Connection.js"
 import { faultOf, isPassing } from "./Faults.js"
 import { withOptionalInfo } from "./Login.js"
 import { type Reply, ReplyError, reader } from "./Resp3.js"
+import { isCluster } from "./Sender.js"
 
 /**
  * How often a server is asked whether it is there, in milliseconds. If it has not replied by the next time, near caches
@@ -39,6 +40,7 @@ const server = "redis"
 /** What the connections to the servers have in common. */
 interface Listening {
   readonly prefix: string
+  readonly now: () => number
   readonly later: (millis: number, f: () => void) => void
   /** A server begins to tell of writes, or tells no more. */
   readonly changed: () => void
@@ -54,6 +56,8 @@ interface Listener {
   readonly client: Redis
   /** Whether the server tells of writes. */
   isHeard: boolean
+  /** When the last probe that has its reply was sent. The server has reported all writes from before that time. */
+  probedAt: number
 }
 
 /** Sends commands on a connection, and reads what comes. */
@@ -83,8 +87,8 @@ const speak = ({ stream }: Redis, { prefix, told }: Listening) => {
 
 /** Listens on a connection, and on those that are made when it is lost. */
 const listen = (client: Redis, listening: Listening): Listener => {
-  const { changed, later, onProbed, prefix, probe, refused } = listening
-  const listener: Listener = { client, isHeard: false }
+  const { changed, later, now, onProbed, prefix, probe, refused } = listening
+  const listener: Listener = { client, isHeard: false, probedAt: -Infinity }
   const setHeard = (isHeard: boolean) => {
     if (isHeard === listener.isHeard) return
     listener.isHeard = isHeard
@@ -122,7 +126,9 @@ const listen = (client: Redis, listening: Listening): Listener => {
         if (late >= patience) stream.destroy()
       } else {
         isAsked = true
+        const sentAt = now()
         send(probe, (reply) => {
+          listener.probedAt = sentAt
           isAsked = false
           late = 0
           setHeard(isTracking)
@@ -156,15 +162,17 @@ export const make = Effect.fnUntraced(function* (
   const runFork = Runtime.runFork(yield* Effect.runtime())
   const deadlines = yield* Deadlines.make(false)
   const queues = new Set<Queue.Queue<Invalidation>>()
-  const tell = (invalidation: Invalidation) => {
+  const tell = (invalidation: Timed) => {
     for (const queue of queues) Queue.unsafeOffer(queue, invalidation)
   }
 
   /** The listeners of a Cluster's masters, or of the only server. */
   const listeners = new Map<string, Listener>()
   const isHeard = () => listeners.size > 0 && [...listeners.values()].every(({ isHeard }) => isHeard)
-  /** What was written before is not told. */
-  const all = (): Invalidation => ({ _tag: "All", from: server, ...(isHeard() ? {} : { silent: true }) })
+  /** After a pause of this process, a read may come before the timer that would notice the silence. */
+  const until = () => Math.min(...Array.from(listeners.values(), ({ probedAt }) => probedAt)) + 2 * interval
+  /** A near cache drops everything, because the server does not report what was written before it began to track. */
+  const all = (): Timed => ({ _tag: "All", from: server, ...(isHeard() ? { until: until() } : { silent: true }) })
 
   let cause: string | undefined
   const client = AsyncContext.outside(connect)
@@ -174,6 +182,7 @@ export const make = Effect.fnUntraced(function* (
   let layout: string | undefined
   const listening: Listening = {
     prefix,
+    now: () => Fibers.now(clock),
     later: (millis, f) => deadlines.add(Fibers.now(clock) + millis, f),
     changed: () => {
       if (isHeard() && cause !== undefined) {
@@ -191,6 +200,7 @@ export const make = Effect.fnUntraced(function* (
     },
     probe: isCluster(client) ? ["CLUSTER", "INFO"] : ["PING"],
     onProbed: (reply) => {
+      if (isHeard()) tell({ _tag: "Keys", from: server, keys: [], until: until() })
       // These numbers change with the masters. A user without the right to ask hears of new ones within seconds.
       const next = String(reply)
         .match(/^cluster_(known_nodes|size|current_epoch):\d+/gm)

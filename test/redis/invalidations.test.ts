@@ -4,6 +4,7 @@ import { Effect, Layer, Option, Queue, Schedule, Stream, TestClock } from "effec
 import { GhostDB, type Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
+import * as Clocks from "../support/Clocks.js"
 import * as Link from "../support/Link.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
@@ -127,6 +128,32 @@ describe.skipIf(!isInstalled)("a server", () => {
       yield* until(isHeard)
       yield* Effect.repeat(turn, { until: () => lines.length > 1 })
       expect(lines[1]).toMatchObject({ level: "INFO" })
+    })
+  )
+
+  it.scoped("is not relied on after a pause of this process, until it has answered a probe", () =>
+    Effect.gen(function* () {
+      const redis = yield* server
+      const clock = yield* Effect.clock
+      let paused = 0n
+      const pausable = Clocks.make({
+        wall: () => clock.unsafeCurrentTimeMillis(),
+        monotonic: () => clock.unsafeCurrentTimeNanos() + paused,
+        sleep: (duration) => clock.sleep(duration)
+      })
+      const options = { url: urlOf(redis) }
+      const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
+      const near = yield* Effect.withClock(Layer.build(Layer.provide(layer, Redis.layer(options))), pausable)
+      const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
+      const isHeld = Effect.all([GhostDB.get("k"), hits, GhostDB.get("k"), hits]).pipe(
+        Effect.map(([, before, , after]) => after > before),
+        Effect.provide(near)
+      )
+      yield* call(redis, "SET", "ghostdb:k", "1")
+      yield* Effect.repeat(isHeld, { until: (isHeld) => isHeld })
+      paused = 1_000_000_000n
+      expect(yield* isHeld).toBe(false)
+      yield* Effect.repeat(Effect.zipRight(TestClock.adjust("100 millis"), isHeld), { until: (isHeld) => isHeld })
     })
   )
 

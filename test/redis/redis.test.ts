@@ -197,7 +197,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const withOptions = (options: Redis.RedisOptions) =>
         Effect.flatMap(Redis.make({ attemptTimeout: "2 seconds", ...options }), (db) => reasonOf(db.put("a", 1)))
       expect(yield* db.get("list")).toEqual(Option.none())
-      expect(yield* reasonOf(db.get("text"))).toContain("not JSON")
+      expect(yield* db.get("text")).toEqual(Option.none())
       expect(yield* withOptions({ url, username: "app", password: Redacted.make("any") })).toContain("NOPERM")
       expect(yield* withOptions({ url: `${url}/99` })).toContain("no database of that number")
       expect(yield* withOptions({ url, cluster: true })).toContain("belongs to no Cluster")
