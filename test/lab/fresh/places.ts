@@ -56,7 +56,7 @@ interface Nodes {
 
 type Trouble = (nodes: Nodes) => Effect.Effect<unknown>
 
-const inTurn =
+export const inTurn =
   (signal: "SIGTERM" | "SIGKILL"): Trouble =>
   ({ end, ports, random, start }) => {
     let turn = 0
@@ -70,7 +70,7 @@ const inTurn =
     })
   }
 
-const restartOfAll: Trouble = ({ end, ports, random, start }) =>
+export const restartOfAll: Trouble = ({ end, ports, random, start }) =>
   Effect.gen(function* () {
     yield* Effect.forEach(ports, (port) => end(port, "SIGTERM"), { concurrency: "unbounded" })
     const first = random.int(0, ports.length - 1)
@@ -80,7 +80,7 @@ const restartOfAll: Trouble = ({ end, ports, random, start }) =>
     }
   })
 
-const freezing: Trouble = ({ freeze, ports, random }) =>
+export const freezing: Trouble = ({ freeze, ports, random }) =>
   Effect.suspend(() => freeze(random.pick(ports), random.between(2500, 6000)))
 
 const hiccups: Trouble = ({ addresses, random }) => Effect.suspend(() => Neighbours.hiccup(addresses, random))
@@ -97,7 +97,7 @@ const mixed =
   }
 
 /** Three nodes, started as users do. With `keeps`, the trouble must cost no entry that nobody replaced. */
-const nodes =
+export const nodes =
   (options: ReadonlyArray<string> = [], trouble?: Trouble, { hasJobs = false, keeps = false } = {}): Start =>
   (folder, random) =>
     Effect.gen(function* () {
