@@ -1,4 +1,4 @@
-/** The client for Node.js: a nodes file, sockets, and the commands. */
+/** The client for Node.js, Bun and Deno: a nodes file, sockets, and the commands. */
 
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

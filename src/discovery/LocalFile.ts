@@ -1,11 +1,55 @@
-import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import * as NodePath from "@effect/platform-node/NodePath"
+/**
+ * Watches a nodes file of this machine by `node:fs`, which Bun and Deno have too. A package of Effect's for one platform
+ * would have to be installed on all of them.
+ */
+import { watch } from "node:fs"
+import * as fs from "node:fs/promises"
+import * as path from "node:path"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import type { Files } from "./Files.js"
+import * as FileWatch from "./FileWatch.js"
 import type { Watched } from "./Watched.js"
-import { type WatchFileOptions, watchFile } from "./WatchFile.js"
 
-/** Watches a nodes file of this machine, with the files of Node.js. */
-export const watchLocal = (file: string, options?: WatchFileOptions): Effect.Effect<Watched, NodesFileError> =>
-  Effect.provide(watchFile(file, options), Layer.merge(NodeFileSystem.layer, NodePath.layer))
+const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
+
+const attempt = <A>(call: (signal: AbortSignal) => Promise<A>): Effect.Effect<A, Error> =>
+  Effect.tryPromise({ try: call, catch: asError })
+
+const changesIn = Effect.fnUntraced(function* (directory: string) {
+  // One waiting event stands for all, since each causes the same reading.
+  const events = yield* Queue.sliding<Effect.Effect<void, Error>>(1)
+  const start = () =>
+    watch(directory, () => Queue.unsafeOffer(events, Effect.void)).on("error", (error) =>
+      Queue.unsafeOffer(events, Effect.fail(error))
+    )
+  yield* Effect.acquireRelease(Effect.try({ try: start, catch: asError }), (watcher) =>
+    Effect.sync(() => watcher.close())
+  )
+  return Stream.mapEffect(Stream.fromQueue(events), (event) => event)
+})
+
+const files: Files = {
+  readFileString: (file, encoding) =>
+    attempt(async (signal) => new TextDecoder(encoding).decode(await fs.readFile(file, { signal }))),
+  readLink: (file) => attempt(() => fs.readlink(file)),
+  stat: (file) =>
+    Effect.map(
+      attempt(() => fs.stat(file)),
+      (info) => ({ type: info.isFIFO() ? "FIFO" : "Unknown", dev: info.dev, ino: Option.some(info.ino) })
+    ),
+  open: (file, { flag }) =>
+    Effect.acquireRelease(
+      attempt(() => fs.open(file, flag)),
+      (handle) => Effect.ignore(attempt(() => handle.close()))
+    ),
+  watch: (directory) => Stream.unwrapScoped(changesIn(directory))
+}
+
+export const watchLocal = (
+  file: string,
+  options?: FileWatch.WatchFileOptions
+): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, path, file, options)

@@ -11,16 +11,16 @@ import type * as HttpClient from "@effect/platform/HttpClient"
 import type * as Path from "@effect/platform/Path"
 import * as Effect from "effect/Effect"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import type { WatchFileOptions } from "./FileWatch.js"
 import type { Parsed } from "./Parse.js"
 import type { Watched } from "./Watched.js"
-import type { WatchFileOptions } from "./WatchFile.js"
 import type { WatchUrlOptions } from "./WatchUrl.js"
 
 export { type Endpoint, parseAddress } from "../model/NodeAddress.js"
+export type { WatchFileOptions } from "./FileWatch.js"
 export { type Parsed, parse, validate, type Warning } from "./Parse.js"
 export { isUrl, redact } from "./Source.js"
 export type { RemovalOptions, Watched } from "./Watched.js"
-export type { WatchFileOptions } from "./WatchFile.js"
 export type { WatchUrlOptions } from "./WatchUrl.js"
 
 // Files and HTTP are those of @effect/platform, which takes as long to load as all of the client: only who reads nodes

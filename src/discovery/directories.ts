@@ -1,7 +1,6 @@
-import type * as FileSystem from "@effect/platform/FileSystem"
-import type * as Path from "@effect/platform/Path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import type { Files, Paths } from "./Files.js"
 
 /** As many links as Linux follows in a path. */
 const mostLinks = 40
@@ -17,8 +16,8 @@ export interface Directory {
  * link on the way there, of which any part of the path may be one. None of them has a link in its own path.
  */
 export const directoriesOf = Effect.fnUntraced(function* (
-  fs: FileSystem.FileSystem,
-  path: Path.Path,
+  fs: Files,
+  path: Paths,
   file: string
 ): Effect.fn.Return<ReadonlyArray<Directory>> {
   const found = new Set<string>()

@@ -1,0 +1,27 @@
+/** What a nodes file is read and watched with. Effect's `FileSystem` and `Path` fit, and so does `LocalFile.ts`. */
+import type * as Effect from "effect/Effect"
+import type * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
+import type * as Stream from "effect/Stream"
+
+export interface Files {
+  readonly readFileString: (file: string, encoding?: string) => Effect.Effect<string, Error>
+  readonly readLink: (file: string) => Effect.Effect<string, Error>
+  /** `type` is `"FIFO"` for a named pipe. */
+  readonly stat: (
+    file: string
+  ) => Effect.Effect<
+    { readonly type: string; readonly dev: number | bigint; readonly ino: Option.Option<number | bigint> },
+    Error
+  >
+  readonly open: (file: string, options: { readonly flag: "r+" }) => Effect.Effect<unknown, Error, Scope.Scope>
+  /** Emits after changes in a directory. */
+  readonly watch: (directory: string) => Stream.Stream<unknown, Error>
+}
+
+export interface Paths {
+  readonly sep: string
+  readonly join: (...parts: Array<string>) => string
+  readonly resolve: (...parts: Array<string>) => string
+  readonly parse: (path: string) => { readonly root: string }
+}
