@@ -3,7 +3,7 @@
  * expire.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import { Effect, Fiber, Option, Schema, TestClock } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
 
 // The code under test.
@@ -27,6 +27,16 @@ describe("sessions", () => {
       assert.deepStrictEqual(yield* userOf("ann"), Option.some("ann"))
       yield* TestClock.adjust("10 minutes")
       assert.deepStrictEqual(yield* userOf("ann"), Option.none())
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+
+  it.effect("are kept after a slow load", () =>
+    Effect.gen(function* () {
+      const load = Effect.delay(Effect.succeed(new Session({ user: "eve" })), "1 second")
+      const reading = yield* Effect.fork(sessions.getOrElse("eve", load))
+      yield* TestClock.adjust("1 second")
+      yield* Fiber.join(reading)
+      assert.deepStrictEqual(yield* userOf("eve"), Option.some("eve"))
     }).pipe(Effect.provide(GhostDBTest))
   )
 

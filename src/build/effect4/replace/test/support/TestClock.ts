@@ -81,16 +81,18 @@ class Time {
 
 const CurrentTime = Context.Reference<Time>("test/Time", { defaultValue: () => new Time() })
 
-const make = (time: Time): TestClock.TestClock => ({
-  ...Clocks.make({
-    wall: () => time.now,
-    monotonic: () => BigInt(Math.floor(time.now * 1_000_000)),
-    sleep: time.sleep
-  }),
-  adjust: (duration) => time.move((now) => now + Duration.toMillis(Duration.fromInputUnsafe(duration))),
-  setTime: (timestamp) => time.move(() => timestamp),
-  withLive: Effect.provideService(Clock.Clock, Clock.Clock.defaultValue())
-})
+/** The clock is frozen so that `GhostDBTest` leaves it as it is: it waits for fibers already. */
+const make = (time: Time): TestClock.TestClock =>
+  Object.freeze<TestClock.TestClock>({
+    ...Clocks.make({
+      wall: () => time.now,
+      monotonic: () => BigInt(Math.floor(time.now * 1_000_000)),
+      sleep: time.sleep
+    }),
+    adjust: (duration) => time.move((now) => now + Duration.toMillis(Duration.fromInputUnsafe(duration))),
+    setTime: (timestamp) => time.move(() => timestamp),
+    withLive: Effect.provideService(Clock.Clock, Clock.Clock.defaultValue())
+  })
 
 /** The clock, and the scheduler by which it sees the fibers of a test. */
 export const layer = (): Layer.Layer<never> =>

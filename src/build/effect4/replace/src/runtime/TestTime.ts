@@ -1,0 +1,35 @@
+/**
+ * Replaced because the test clock of Effect 4 moves two turns of the event loop after `adjust` is called, and after a
+ * sleep it waits only for fibers that the sleeper resumes directly. A command takes a turn for each fiber that it
+ * forks, so the clock would run past its deadline while the nodes are answering.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { TestClock } from "effect/testing/TestClock"
+
+/** Lets other fibers run. The turns are counted, not timed, so that a test does the same on every machine. */
+const turns = (count: number): Effect.Effect<void> =>
+  count === 0 ? Effect.void : Effect.flatMap(Effect.yieldNow, () => turns(count - 1))
+
+/** A command takes a few turns, and one more for each 2,048 operations of a fiber. */
+const patience = { beforeMoving: 200, afterSleep: 20 }
+
+const waiting = new WeakSet<Clock.Clock>()
+
+const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in clock && "setTime" in clock
+
+/**
+ * Makes a test clock wait for the client's fibers before it moves. The test's own clock is changed, because another
+ * one that the layer provided would not reach a test that hides the layer behind its own, by `Layer.provide`.
+ */
+export const awaitFibers: Effect.Effect<void> = /* @__PURE__ */ Clock.clockWith((clock) =>
+  Effect.sync(() => {
+    if (!isTestClock(clock) || waiting.has(clock) || Object.isFrozen(clock)) return
+    waiting.add(clock)
+    const [adjust, setTime, sleep] = [clock.adjust.bind(clock), clock.setTime.bind(clock), clock.sleep.bind(clock)]
+    clock.adjust = (duration) => Effect.andThen(turns(patience.beforeMoving), adjust(duration))
+    clock.setTime = (time) => Effect.andThen(turns(patience.beforeMoving), setTime(time))
+    // The clock waits for a fiber that a sleeper forks when it wakes.
+    clock.sleep = (duration) => Effect.tap(sleep(duration), Effect.forkDetach(turns(patience.afterSleep)))
+  })
+)
