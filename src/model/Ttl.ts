@@ -2,6 +2,7 @@
 
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
+import { isOtherForm, type OtherForm } from "./DurationForms.js"
 import { illegal, shown } from "./shown.js"
 
 /** The short units, in milliseconds, as on the command line. */
@@ -29,11 +30,11 @@ export type ShortText = `${number}${keyof typeof units}`
  * @category models
  * @since 0.1.0
  */
-export type DurationLike = Duration.Duration | DurationText
+export type DurationLike = Duration.Duration | DurationText | OtherForm
 
 /** Milliseconds, `Infinity` for an infinite duration; none for an invalid {@link DurationLike}. */
 export const parseDuration = (input: DurationLike | ShortText): Option.Option<number> => {
-  if (typeof input !== "string" && !Duration.isDuration(input)) return Option.none()
+  if (typeof input !== "string" && !Duration.isDuration(input) && !isOtherForm(input)) return Option.none()
   if (typeof input === "string" && isShort(input)) {
     const [, amount, unit] = short.exec(input) ?? []
     // The expression matches no other unit.
@@ -107,6 +108,6 @@ export const ttlForServer = (millis: number): number => {
 
 /** The TTL in a form that every service knows, also one that was written by hand. */
 const known = (ttl: Ttl | ShortText | undefined): Ttl | undefined =>
-  typeof ttl === "string" && isShort(ttl) ? Duration.millis(toMillis(ttl)) : ttl
+  (typeof ttl === "string" && isShort(ttl)) || isOtherForm(ttl) ? Duration.millis(toMillis(ttl)) : ttl
 
 export const Ttl = { forever, known, toMillis, toSeconds } as const

@@ -13,6 +13,7 @@ import type { Settings } from "../options/Settings.js"
 import type { Name } from "../stats/StoreStats.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
 import * as TagVersions from "../tags/TagVersions.js"
+import * as AsJson from "./AsJson.js"
 import { expiryOf, type Format, type Found } from "./EntryFormat.js"
 import * as SchemaKey from "./SchemaKey.js"
 import * as ValueCodec from "./ValueCodec.js"
@@ -41,7 +42,7 @@ export const make = <A, I, R>(
   const ownKeys = clearKey === undefined ? [] : [clearKey]
   let shape: string | undefined
   return {
-    ...ValueCodec.make(schema),
+    ...ValueCodec.make(AsJson.ofValue(schema)),
     name,
     format,
     settings,

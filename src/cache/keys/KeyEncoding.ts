@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import { illegal, shown } from "../../model/shown.js"
 import * as Withheld from "../../telemetry/Withheld.js"
+import * as AsJson from "../entry/AsJson.js"
 import * as SafeDecode from "../entry/SafeDecode.js"
 import * as Difference from "./Difference.js"
 import * as KeyContents from "./KeyContents.js"
@@ -31,7 +32,7 @@ const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(
 
 /** The function throws if a key does not fit the schema, or if its encoded form has lost a part of it. */
 export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
-  const schema = OptionalElements.orUndefined(given)
+  const schema = OptionalElements.orUndefined(AsJson.ofKey(given))
 
   // Effect's parsers are asked for with each key, since a suspended schema may not be declared yet when a store is made.
   const encode = (id: K, onExcessProperty: OnExcess) =>

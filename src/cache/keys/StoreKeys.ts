@@ -38,11 +38,14 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
     return is(id)
   }
 
+  /** Whether a part is a string with the text of a number that is a key too. */
+  const isNumberText = (part: unknown): boolean =>
+    typeof part === "string" && String(Number(part)) === part && fits(Number(part))
+
   /** A string may be the text of a number or, in a union, of another kind of key. */
   const textOfPlain = (id: K & (string | number)): string => {
     if (hasKinds && fits(id)) encode(id)
-    const isAmbiguous = typeof id === "string" && String(Number(id)) === id && fits(Number(id)) && fits(id)
-    return isAmbiguous ? KeyText.json(id) : KeyText.of(id)
+    return isNumberText(id) && fits(id) ? KeyText.json(id) : KeyText.of(id)
   }
 
   /** Leaves out the optional elements at the end of a tuple that are `undefined`: `f(7, undefined)` is `f(7)`. */
@@ -59,7 +62,8 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
     const defined = undefinedMembers.length > 0 && given.includes('":null') ? withoutUndefined() : encoded
     const normal = trimmed(id, KeyOrder.sorted(defined, sizes, isDecodedFrom))
-    const text = normal === encoded ? given : KeyText.of(normal)
+    // In a union with numbers, the bigint 5n is encoded as "5", and must not get the entry of 5.
+    const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? given : KeyText.of(normal)
     if (hasSecret) return { key: inCluster(KeyText.digest(start, text)), id: copy }
     return { key: inCluster(text), id: copy, formerKey: text === given ? undefined : inCluster(given) }
   }

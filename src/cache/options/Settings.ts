@@ -1,15 +1,15 @@
 /** Resolves the options of a store, or of one call, into the settings that are in force. */
 
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
 import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type { Json } from "../../model/Json.js"
 import { named } from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
-import { type DurationLike, durationMillis, type ShortText, Ttl } from "../../model/Ttl.js"
+import { type DurationLike, durationMillis, parseDuration, type ShortText, Ttl } from "../../model/Ttl.js"
+import * as AsJson from "../entry/AsJson.js"
 import * as ValueCodec from "../entry/ValueCodec.js"
 import * as Lock from "../flight/Lock.js"
 import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, PutOptions } from "./StoreOptions.js"
@@ -54,7 +54,8 @@ export interface AnyOptions<A, F, R>
 
 /** A TTL, or 0 for "do not store". */
 const lifetime = (ttl: Ttl | ShortText): number => {
-  if (ttl === 0 || (Duration.isDuration(ttl) && Duration.toMillis(ttl) === 0)) return 0
+  if (ttl === 0 || (typeof ttl !== "number" && typeof ttl !== "string" && Option.contains(parseDuration(ttl), 0)))
+    return 0
   if (typeof ttl === "string" && Number.parseFloat(ttl) === 0) return 0
   return Ttl.toMillis(ttl)
 }
@@ -102,8 +103,9 @@ const failuresOf = <F, R>({
     ? undefined
     : {
         lifetime: lifetime(ttl),
-        decode: ValueCodec.make(schema).decode,
-        encode: (error) => (Schema.is(schema)(error) ? Effect.asSome(Schema.encode(schema)(error)) : Effect.succeedNone)
+        decode: ValueCodec.make(AsJson.ofValue(schema)).decode,
+        encode: (error) =>
+          Schema.is(schema)(error) ? Effect.asSome(Schema.encode(AsJson.ofValue(schema))(error)) : Effect.succeedNone
       }
 
 /** Throws on invalid options (a defect inside an Effect), before anything is looked up. */

@@ -2,8 +2,9 @@ import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
-import type { NotJsonReason, ToJson } from "../../model/Json.js"
+import type { NotJsonReason } from "../../model/Json.js"
 import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
+import type { Accepted } from "../entry/AsJson.js"
 import type { LockOptions } from "../flight/Lock.js"
 import type { LoadTimeout } from "../load/LoadTimeout.js"
 
@@ -332,7 +333,7 @@ export type TimeoutError<H extends DurationLike | ShortText | undefined> = [H] e
  * @category types
  * @since 0.1.0
  */
-export type JsonEncoded<I> = [I] extends [ToJson<I>] ? unknown : NotJsonEncoded<NotJsonReason<I, "encoded">>
+export type JsonEncoded<I> = [I] extends [Accepted<I>] ? unknown : NotJsonEncoded<NotJsonReason<I, "encoded">>
 
 /**
  * The type of a schema whose encoded side is not JSON; `Why` names the part.

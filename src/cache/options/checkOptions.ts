@@ -3,6 +3,7 @@
 import * as Duration from "effect/Duration"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
+import { isOtherForm } from "../../model/DurationForms.js"
 import { escaped, illegal, shown } from "../../model/shown.js"
 import type { ExpireOptions, Expiry, PutOptions, StoreOptions } from "./StoreOptions.js"
 
@@ -86,7 +87,7 @@ const ofPut = ["ttl", "tags", "extraTags"]
 /** The options of a write, of which `put` and `add` also take the TTL alone. Throws if they cannot hold. */
 export const ofWrite = <A>({ expiry }: OfStore, given: unknown, command: string): PutOptions<A, "exact", unknown> => {
   const options: { readonly [name: string]: unknown } =
-    Predicate.isRecord(given) && !Duration.isDuration(given) ? given : { ttl: given }
+    Predicate.isRecord(given) && !Duration.isDuration(given) && !isOtherForm(given) ? given : { ttl: given }
   const names = Object.keys(options).filter((name) => options[name] !== undefined)
   const unknown = command.endsWith("Many") ? none : names.filter((name) => !ofPut.includes(name))
   if (unknown.length > 0) throw illegal(`its options are ${ofPut.join(", ")}: not ${unknown.map(escaped).join(", ")}`)

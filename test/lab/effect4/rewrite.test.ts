@@ -17,7 +17,7 @@ const exports: Readonly<Record<string, string>> = {
   "effect/Queue": "Queue clear offerUnsafe",
   "effect/Request": "TaggedClass",
   "effect/Result": "Result Success Failure fail succeed isFailure match",
-  "effect/Schema": "Codec Literals Option Schema SchemaError String Struct Union decodeTo toCodecJson",
+  "effect/Schema": "Codec Literals Option Schema SchemaError String Struct Union decodeTo",
   "effect/Stream": "switchMap flatMap succeed",
   "effect/http/HttpClient": "HttpClient"
 }
@@ -116,7 +116,7 @@ export const Maybe = Schema.Option(Schema.String)
     ).toBe(`import * as Schema from "effect/Schema"
 import * as PlatformError from "effect/PlatformError"
 export const error = PlatformError.systemError({ _tag: "NotFound", module: "FileSystem", method: "watch" })
-export const Maybe = Schema.toCodecJson(Schema.Option(Schema.String))
+export const Maybe = Schema.Option(Schema.String)
 `)
   })
 

@@ -310,10 +310,7 @@ export const calls: Readonly<Record<string, Rule>> = {
       ? inArray("effect/Schema#Literals")(node, cx)
       : call("effect/Schema#Literal")(node, cx),
   // In Effect 4, these encode to JSON only if requested.
-  "effect/Schema#Option": (node, cx) =>
-    `${member("effect/Schema#toCodecJson", cx)}(${call("effect/Schema#Option")(node, cx)})`,
-  "effect/Schema#ReadonlyMap": (node, cx) =>
-    `${member("effect/Schema#toCodecJson", cx)}(${keyed("effect/Schema#ReadonlyMap")(node, cx)})`,
+  "effect/Schema#ReadonlyMap": keyed("effect/Schema#ReadonlyMap"),
   "effect/Schema#Record": keyed("effect/Schema#Record"),
   "effect/Schema#Schema": (node, cx) => {
     const [type, encoded, services] = typesOf(node).map(cx.text)

@@ -229,8 +229,7 @@ export const methods: Names = {
 
 /** Texts that are tags of errors and the like. */
 export const texts: Names = {
-  ParseError: "SchemaError",
-  "let the schema encode it, as Schema.Date does": "let the schema encode it, as Schema.DateFromString does"
+  ParseError: "SchemaError"
 }
 
 /** Tags of an Either, replaced in files that import the module. */

@@ -1,16 +1,16 @@
-/** Schemas that the editions spell differently. All of them encode as JSON. */
+/** Schemas that the editions spell differently. */
 import { Schema } from "effect"
 
 /** Generated schemas have no useful types. */
 export type AnySchema = Schema.Codec<unknown, unknown>
 
-export const setOf = (item: AnySchema): AnySchema => Schema.toCodecJson(Schema.ReadonlySet(item))
+export const setOf = (item: AnySchema): AnySchema => Schema.ReadonlySet(item)
 
-export const mapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.toCodecJson(Schema.ReadonlyMap(key, value))
+export const mapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.ReadonlyMap(key, value)
 
-export const hashSetOf = (item: AnySchema): AnySchema => Schema.toCodecJson(Schema.HashSet(item))
+export const hashSetOf = (item: AnySchema): AnySchema => Schema.HashSet(item)
 
-export const hashMapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.toCodecJson(Schema.HashMap(key, value))
+export const hashMapOf = (key: AnySchema, value: AnySchema): AnySchema => Schema.HashMap(key, value)
 
 export const redacted = (secret: AnySchema): AnySchema => Schema.RedactedFromValue(secret)
 

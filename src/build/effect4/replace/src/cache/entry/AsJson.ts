@@ -1,0 +1,103 @@
+/**
+ * A schema as one that encodes JSON. Replaced because a schema of Effect 4 leaves dates, options, bigints and the like
+ * as they are, and `Schema.toCodecJson` derives their JSON.
+ *
+ * That function is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for an
+ * optional member that is undefined, and a string for `NaN`: other entries and keys than those that earlier releases
+ * and the edition for Effect 3 write and read.
+ */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+
+/** The encoded types that a store accepts. A type does not show whether its schema has a JSON form, so these are all. */
+export type Accepted<I> = I
+
+/** A node with other members. It is the node itself if none differs, so that a schema of JSON stays what it is. */
+const changed = <Node extends object>(node: Node, members: Partial<Node>): Node =>
+  Object.entries(members).every(([name, member]) => member === Reflect.get(node, name))
+    ? node
+    : Object.assign(Object.create(Object.getPrototypeOf(node)), node, members)
+
+/** `Array.map`, which returns the list itself if no item changes. */
+const mapped = <List extends ReadonlyArray<unknown>>(
+  list: List,
+  f: (item: List[number], at: number) => List[number]
+): List => {
+  const items = list.map(f)
+  // The new list has the length and the type of items of the old one.
+  return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
+}
+
+const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema.make<Schema.Top>(ast)).ast
+
+/** `keepsUndefined`: whether `undefined` needs no encoding anywhere, and not only as an optional member. */
+const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
+  // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
+  const known = { required: new WeakMap<object, SchemaAST.AST>(), optional: new WeakMap<object, SchemaAST.AST>() }
+
+  const convert = (ast: SchemaAST.AST, isOptional = false): SchemaAST.AST => {
+    const memo = isOptional ? known.optional : known.required
+    const result = memo.get(ast) ?? step(ast, isOptional)
+    memo.set(ast, result)
+    return result
+  }
+
+  const step = (ast: SchemaAST.AST, isOptional: boolean): SchemaAST.AST => {
+    if (ast.encoding !== undefined) {
+      const last = ast.encoding.length - 1
+      const encoding = mapped(ast.encoding, (link, at) =>
+        at === last ? changed(link, { to: convert(link.to, isOptional) }) : link
+      )
+      return changed<SchemaAST.AST>(ast, { encoding })
+    }
+    switch (ast._tag) {
+      case "Objects":
+        return changed(ast, {
+          propertySignatures: mapped(ast.propertySignatures, (member) =>
+            changed(member, { type: convert(member.type, SchemaAST.isOptional(SchemaAST.toEncoded(member.type))) })
+          ),
+          indexSignatures: mapped(ast.indexSignatures, (members) => changed(members, { type: convert(members.type) }))
+        })
+      case "Arrays":
+        return changed(ast, {
+          elements: mapped(ast.elements, (element) => convert(element)),
+          rest: mapped(ast.rest, (element) => convert(element))
+        })
+      case "Union":
+        return changed(ast, { types: mapped(ast.types, (type) => convert(type, isOptional)) })
+      case "Suspend":
+        return changed(ast, { thunk: () => convert(ast.thunk(), isOptional) })
+      case "Declaration":
+        // A declared type without a JSON form may be JSON itself. If it is not, the check of each value refuses it.
+        return (ast.annotations?.toCodecJson ?? ast.annotations?.toCodec) === undefined ? ast : derived(ast)
+      case "Undefined":
+      case "Void":
+        return keepsUndefined || isOptional ? ast : derived(ast)
+      case "BigInt":
+      case "Literal":
+      case "Symbol":
+      case "UniqueSymbol":
+        return derived(ast)
+      default:
+        return ast
+    }
+  }
+
+  return convert
+}
+
+const by =
+  (convert: (ast: SchemaAST.AST) => SchemaAST.AST) =>
+  <S extends Schema.Top>(
+    schema: S
+  ): Schema.Codec<S["Type"], S["Encoded"], S["DecodingServices"], S["EncodingServices"]> => {
+    const ast = convert(schema.ast)
+    // Callers take the encoded side for unknown, and check it.
+    return ast === schema.ast ? schema : Schema.make<S>(ast)
+  }
+
+/** The schema by which values are stored. */
+export const ofValue = /* @__PURE__ */ by(/* @__PURE__ */ converter(false))
+
+/** The schema by which keys become text. A key's text tells `undefined` from `null`. */
+export const ofKey = /* @__PURE__ */ by(/* @__PURE__ */ converter(true))

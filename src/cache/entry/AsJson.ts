@@ -1,0 +1,15 @@
+/**
+ * A schema as one that encodes JSON. A schema of Effect 3 says itself how it is encoded, so it stays as it is, and the
+ * compiler refuses one that does not encode JSON. The edition for Effect 4 derives the encoding.
+ */
+import type * as Schema from "effect/Schema"
+import type { ToJson } from "../../model/Json.js"
+
+/** The encoded types that a store accepts. */
+export type Accepted<I> = ToJson<I>
+
+/** The schema by which values are stored. */
+export const ofValue = <A, I, R>(schema: Schema.Schema<A, I, R>): Schema.Schema<A, I, R> => schema
+
+/** The schema by which keys become text. */
+export const ofKey = <K, I>(schema: Schema.Schema<K, I>): Schema.Schema<K, I> => schema

@@ -1,0 +1,6 @@
+/** The forms of a duration besides a `Duration` and its text. Only the edition for Effect 4 has any. */
+
+export type OtherForm = never
+
+/** Whether a value is one of these forms. */
+export const isOtherForm = (_: unknown): _ is OtherForm => false
