@@ -11,7 +11,7 @@ const { exports }: { readonly exports: Readonly<Record<string, { readonly types?
 
 /** The package's published entry points, each mapped to its source. */
 const entryPoints = Object.entries(exports).flatMap(([name, { types }]) =>
-  types === undefined
+  types === undefined || name.startsWith("./v4")
     ? []
     : [
         {

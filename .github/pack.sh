@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs both editions into build/packages, with links to their repository.
+# Packs a release into build/packages, with links to its repository.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,7 +17,5 @@ npm pkg set repository.type=git "repository.url=git+$repository.git" \
   "homepage=$repository#readme" "bugs.url=$repository/issues"
 
 rm -rf build/packages
-mkdir -p build/packages/effect3 build/packages/effect4
-npm pack --pack-destination build/packages/effect3
-npm run build:effect4
-npm pack ./dist-effect4 --pack-destination build/packages/effect4
+mkdir -p build/packages
+npm pack --pack-destination build/packages

@@ -1,6 +1,6 @@
 name: Publish
 
-# The tag v0.x.y publishes 0.x.y for Effect 3, and 1.x.y for Effect 4. CONTRIBUTING.md says how to set this up.
+# The tag vX.Y.Z adds the release to the branch `built`, and publishes it on npm. CONTRIBUTING.md says how to set this up.
 on:
   push:
     tags: ["v*"]
@@ -30,6 +30,23 @@ jobs:
           name: packages
           path: build/packages
 
+  # Only this job has the right to push, and it runs no code of any dependency.
+  built:
+    needs: [check, pack]
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with:
+          name: packages
+      - run: gh auth setup-git
+      - run: bash .github/push-built.sh ./*.tgz "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+
   # Only this job has the right to publish, and it runs no code of any dependency.
   publish:
     needs: [check, pack]
@@ -45,18 +62,12 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: packages
-      # The registry refuses two writes to a package at once, so the editions go one after the other.
-      # One that is already there is skipped, so that the job can be run again after a failure.
+      # A version that is already there, such as the first one, is skipped.
       - name: Publish
         run: |
-          publish() {
-            local version
-            version=$(tar -xzOf "$1" package/package.json | jq --raw-output .version)
-            if [ "$(npm view "effect-ghostdb@$version" version 2>/dev/null)" = "$version" ]; then
-              echo "$version is already published"
-            else
-              npm publish "$1" --tag "$2" --provenance
-            fi
-          }
-          publish ./effect3/*.tgz effect3
-          publish ./effect4/*.tgz latest
+          version=${GITHUB_REF_NAME#v}
+          if [ "$(npm view "effect-ghostdb@$version" version 2>/dev/null)" = "$version" ]; then
+            echo "$version is already published"
+          else
+            npm publish ./*.tgz --provenance
+          fi

@@ -22,8 +22,10 @@ const { exports }: { readonly exports: Readonly<Record<string, string | { readon
   readFileSync(join(root, "package.json"), "utf8")
 )
 
-const entries = Object.values(exports).flatMap((target) =>
-  typeof target === "string" ? [] : [target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts")]
+const entries = Object.entries(exports).flatMap(([name, target]) =>
+  typeof target === "string" || name.startsWith("./v4")
+    ? []
+    : [target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts")]
 )
 
 const sources = new Map<string, ts.SourceFile>()

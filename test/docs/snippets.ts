@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { lineOf, programsOf } from "../../src/build/programs.js"
+import { importingRoot, lineOf, programsOf } from "../../src/build/programs.js"
 
 /** The project's folder. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))
@@ -26,7 +26,7 @@ const readme = (): ReadonlyArray<Snippet> =>
   published().flatMap((document) =>
     programsOf(readFileSync(join(root, document), "utf8")).map(({ blocks, line }) => ({
       source: `${document}:${line}`,
-      code: blocks.join("\n")
+      code: importingRoot(blocks.join("\n"))
     }))
   )
 

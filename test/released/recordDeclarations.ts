@@ -29,7 +29,7 @@ const manifest: {
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 
 const entries = Object.entries(manifest.exports).flatMap(([name, target]) =>
-  typeof target === "string" ? [] : [{ name: name.slice(2), file: join(root, target.types) }]
+  typeof target === "string" || name.startsWith("./v4") ? [] : [{ name: name.slice(2), file: join(root, target.types) }]
 )
 const program = ts.createProgram(
   entries.map(({ file }) => file),

@@ -5,9 +5,11 @@ const { exports }: { readonly exports: Readonly<Record<string, string | { readon
   readFileSync(new URL("../../package.json", import.meta.url), "utf8")
 )
 
-/** The published entry points, each with the path of its source in the project. */
+/** The published entry points of this edition, each with the path of its source in the project. */
 export const entries = Object.entries(exports).flatMap(([name, target]) =>
-  typeof target === "string" ? [] : [{ name, source: target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts") }]
+  typeof target === "string" || name.startsWith("./v4")
+    ? []
+    : [{ name, source: target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts") }]
 )
 
 /** The source of an entry point, by its name without the package's name. */

@@ -4,6 +4,9 @@
 export const files: Readonly<Record<string, string>> = {
   "src/cli/": "the command is bundled with an Effect of its own: both packages have the same bundle",
   "src/build/effect4/": "this program",
+  "src/build/main.ts": "builds the main line's package",
+  "src/build/run.ts": "builds the main line's package",
+  "src/entry/": "the second package is never installed from a git URL",
   "src/cache/entry/Parsers.ts": "the fast parser reads the schemas of Effect 3; Effect 4 has one of its own",
   "src/cache/entry/UnionTags.ts": "part of the fast parser",
   "test/cache/fast-parser.test.ts": "tests the fast parser",
@@ -18,6 +21,7 @@ export const files: Readonly<Record<string, string>> = {
     "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
   "test/docs/deploy.test.ts": "the files name the main line's version",
   "test/docs/check.ts": "type-checks the main line's documents",
+  "test/docs/effect4.test.ts": "the main line's documents",
   "test/docs/links.test.ts": "the main line's documents",
   "test/docs/public.ts": "the main line's reference",
   "test/docs/reference.test.ts": "the main line's reference",

@@ -1,11 +1,13 @@
 /**
- * Writes the package for Effect 4 into `dist-effect4`, and builds it, unless `--sources` is given; `npm run build:effect4`. Exits
- * with 1 if the sources use something that has no rule, or do not compile.
+ * Translates the whole project into `dist-effect4`, where the suite runs on Effect 4; `npm run build:effect4`. Unless
+ * `--sources` is given, it checks the types there, and builds a package of this edition alone. Exits with 1 if the
+ * sources use something that has no rule, or do not compile.
  */
 import { spawnSync } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
+import { compile, node } from "../run.js"
 import { document, type Problem, rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
@@ -61,12 +63,12 @@ const translate = (file: string, surface: Surface.Surface): ReadonlyArray<Proble
 /** Escapes a text for a regular expression. */
 const escaped = (text: string) => text.replace(/[/\\^$.*+?()[\]{}|]/g, "\\$&")
 
-const build = () => {
+const build = async () => {
   // The native compiler also checks the examples, in a quarter of the time.
   run(join(root, "node_modules", ".bin", "tsgo"), "--project", "tsconfig.json")
-  run(join(root, "node_modules", ".bin", "tsc"), "--project", "tsconfig.build.json", "--noCheck")
-  run(process.execPath, join(root, "src/build/entries.mjs"), target, "effect/Result")
-  run(process.execPath, join(root, "src/build/command.mjs"), join(target, "dist/cli"))
+  await compile(join(target, "tsconfig.build.json"))
+  await node("src/build/entries.mjs", "alone")
+  await node("src/build/command.mjs", join(target, "dist/cli"))
 }
 
 for (const folder of ["src", "test", "examples", "dist"]) rmSync(join(target, folder), { recursive: true, force: true })
@@ -100,4 +102,4 @@ write(
 )
 for (const { file, line, message } of problems) console.error(`${file}:${line}: ${message}`)
 if (problems.length > 0) process.exitCode = 1
-else if (!process.argv.includes("--sources")) build()
+else if (!process.argv.includes("--sources")) await build()

@@ -10,7 +10,7 @@ const installed = (name: string): string =>
   JSON.parse(readFileSync(join(root, "node_modules", name, "package.json"), "utf8")).version
 
 /** The version of Effect that the sources are compiled against and tested with. */
-const effect = "4.1.0"
+const effect: string = main.devDependencies.effect4.replace("npm:effect@", "")
 
 /** The packages for the build and the tests. Those that do not depend on Effect have the main line's versions. */
 const dependencies: Readonly<Record<string, string>> = {
@@ -33,19 +33,31 @@ export const mainVersion: string = main.version
 /** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
 const [major = 0, ...rest] = mainVersion.split(".")
 
+/** The edition has the main line's subpaths, and the files that `entries.mjs` writes for it. */
+const exports = Object.entries<string | { readonly types: string }>(main.exports)
+  .filter(([name]) => !name.startsWith("./v4"))
+  .map(([name, target]) => {
+    if (typeof target === "string") return [name, target]
+    const file = `install-effect@4${name.slice(1) || "/index"}.js`
+    return [
+      name,
+      { types: target.types, module: `./dist/${file}`, node: `./dist/node/${file}`, default: `./dist/${file}` }
+    ]
+  })
+
 /** The main line's package.json with the peers of Effect 4. */
 export const manifest = {
   ...main,
   version: [Number(major) + 1, ...rest].join("."),
-  exports: JSON.parse(JSON.stringify(main.exports).replaceAll("install-effect@3", "install-effect@4")),
+  bin: { ghostdb: "./dist/cli/main.js" },
+  exports: Object.fromEntries(exports),
   typedocOptions: undefined,
   scripts: { test: "vitest run" },
   peerDependencies: {
     effect: `^${effect}`,
-    "@effect/platform-node": `^${effect}`,
     ioredis: main.peerDependencies.ioredis
   },
-  peerDependenciesMeta: { "@effect/platform-node": { optional: true }, ioredis: { optional: true } },
+  peerDependenciesMeta: { ioredis: { optional: true } },
   devDependencies: dependencies,
   // The undici of @effect/platform-node 4 needs Node.js 22. This affects only the tests, not those who install the package.
   overrides: { undici: installed("undici") }

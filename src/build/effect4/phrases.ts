@@ -4,49 +4,55 @@ import { mainVersion, manifest } from "./manifest.js"
 /** The page that compares the editions, and is the same in both. */
 export const onBothEditions = "examples/guide/effect4.md"
 
+/** The line under a page's title that says what to write with Effect 4. A translated page needs none. */
+const note = /^> \*\*Effect 4:\*\* .*\n\n/m
+
 /** By file. Each text must be there. */
 const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | RegExp, replacement: string]>>> = {
   "README.md": [
     [
-      /^The package is not on npm yet\..*/m,
-      "Version 1 is the edition for Effect 4. Until it is on npm, [build it in a clone](examples/guide/effect4.md#move-to-effect-4)."
+      /^It works with Effect 4 and with Effect 3.*/m,
+      "This package has only the edition for Effect 4. [Build and pack it in a clone](examples/guide/effect4.md#the-package-for-effect-4-alone), and install that file:"
     ],
-    [/^npm install --allow-git=all .*/m, "npm install effect-ghostdb@1 effect@4 @effect/platform-node@4"],
+    [/^npm install --allow-git=all .*/m, `npm install effect-ghostdb-${manifest.version}.tgz`],
+    [/^Only npm builds a git URL.*\n\n/m, ""],
+    [/\/v4" \/\/.*/, '"'],
+    [/v4\/Redis"` \(.*\)/, 'Redis"`'],
     [
       "## Speed\n\n",
       "## Speed\n\nThese figures are of the edition for Effect 3; `src/build/effect4/README.md` in the repository compares the two.\n\n"
     ],
-    ["Effect 3.17.1 or a later 3.x; [another is for Effect 4]", "Effect 4.1 or a later 4.x; [another is for Effect 3]"]
+    [/, or 3\.17\.1 or a later 3\.x: .*?\)/, ""]
   ],
   "CHANGELOG.md": [[`## ${mainVersion}`, `## ${manifest.version}`]],
-  "examples/guide/testing.md": [["@effect/vitest@0 vitest", "@effect/vitest@4 vitest@5"]],
   "examples/guide/errors.md": [
-    ["install-effect@3", "install-effect@4"],
-    [/^### `Cannot find package '@effect\/cluster'`.*?(?=^## )/ms, ""]
+    [
+      /^### `with-effect-4-import`.*?(?=^## )/ms,
+      "### `ERESOLVE`, or `install-effect@4` in an error\n\nThis package needs Effect 4.1 or a later 4.x.\n\n"
+    ]
   ],
   "src/README.md": [
     ["# The map\n\n", "# The map\n\nThese sources are translated from those for Effect 3: make changes there.\n\n"],
-    ["install-effect@3", "install-effect@4"],
-    ["if Effect 3 is", "if Effect 4 is"]
+    [/They point to files .*?(?=The platform-neutral)/s, ""]
   ],
   "examples/guide/rate-limits.md": [
     [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."]
   ],
   "examples/guide/adapters.md": [["`layerResult`", "`layerGhostDB`"]],
-  "examples/guide/running-nodes.md": [["effect-ghostdb@0", "effect-ghostdb@1"]],
   "examples/guide/runtimes.md": [
-    [" This needs Effect 3.20.", ""],
-    [
-      /(?<=^## Tested\n\n).*/ms,
-      "This edition is tested on Node.js with npm and TypeScript 5. Bun, Deno and Cloudflare Workers are tested only with Effect 3.\n"
-    ]
+    [" With Effect 3, this needs 3.20.", ""],
+    [/^- Effect 3\..*/m, "- Effect 4.1 and the newest 4.x;"],
+    [/ With Effect 3, a bundler.*/, ""]
   ]
 }
 
 /** A document with its own words for Effect 4. Reports texts that are not there. */
 export const rephrase = (file: string, text: string, report: (message: string) => void): string =>
-  (phrases[file] ?? []).reduce((text, [phrase, replacement]) => {
-    const changed = text.replace(phrase, () => replacement)
-    if (changed === text) report(`lacks the text ${JSON.stringify(String(phrase))}: see src/build/effect4/phrases.ts`)
-    return changed
-  }, text)
+  (phrases[file] ?? []).reduce(
+    (text, [phrase, replacement]) => {
+      const changed = text.replace(phrase, () => replacement)
+      if (changed === text) report(`lacks the text ${JSON.stringify(String(phrase))}: see src/build/effect4/phrases.ts`)
+      return changed
+    },
+    text.replace(note, "")
+  )

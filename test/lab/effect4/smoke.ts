@@ -1,11 +1,10 @@
 /**
- * Tests the second package as users get it: packed, and installed in an empty folder beside Effect 4. Runs README's first program
- * in TypeScript, the programs of its documents, its examples, the programs written for releases, the contract of test/lab/package,
- * and the command. Given versions of Node.js as arguments, it also runs the programs on those:
- * `npx tsx test/lab/effect4/smoke.ts 20.15 22 24`.
+ * Tests `effect-ghostdb/v4` as users get it: packed, and installed beside the newest Effect 4. It runs the programs of
+ * the documents, the examples and the programs written for releases, and tests with the real `@effect/vitest`. It also
+ * tries the package of this edition alone. It needs `npm run build` and `npm run build:effect4`.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { build } from "esbuild"
@@ -13,20 +12,25 @@ import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { root, target } from "../../../src/build/effect4/paths.js"
 import { onBothEditions } from "../../../src/build/effect4/phrases.js"
-import { programsOf } from "../../../src/build/programs.js"
+import { importingV4, programsOf } from "../../../src/build/programs.js"
 import * as support from "../package/support.js"
+import * as tools from "../package/tools.js"
 
-const folder = support.temporary("effect4")
+const [folder, alone] = [support.temporary("effect4"), support.temporary("effect4-alone")]
+process.on("exit", () => [folder, alone].forEach((path) => rmSync(path, { recursive: true })))
 const succeed = (command: string, args: ReadonlyArray<string>) => support.succeed(command, args, folder)
-const bin = (name: string) => join(folder, "node_modules", ".bin", name)
 
-const readme = readFileSync(join(target, "README.md"), "utf8")
-const peers = /^npm install effect-ghostdb@1 (.*)$/m.exec(readme)?.[1]?.split(" ") ?? []
-const program = /^```ts\n(.*?)^```$/ms.exec(readme)?.[1] ?? ""
-deepStrictEqual(peers, ["effect@4", "@effect/platform-node@4"])
-ok(program.includes("GhostDBLive("))
+/** The newest packages of Effect 4 ask for a newer Node.js than this package, and npm would choose older ones. */
+const node = await tools.node("24")
+const env = { PATH: `${dirname(node)}:${process.env.PATH}` }
 
-const packed = await support.succeed("npm", ["pack", "--json", "--pack-destination", folder], target)
+const install = (cwd: string, ...packages: ReadonlyArray<string>) => {
+  writeFileSync(join(cwd, "package.json"), JSON.stringify({ private: true, type: "module" }))
+  // Without `--prefer-offline`, npm asks the registry which versions are the newest.
+  return support.succeed("npm", ["install", "--no-audit", "--no-fund", "effect@4", ...packages], cwd, env)
+}
+
+const packed = await support.succeed("npm", ["pack", "--json", "--pack-destination", alone], target)
 const [{ filename, files }] = JSON.parse(packed.slice(packed.search(/^\[/m)))
 const others = files.filter(
   ({ path }: { readonly path: string }) =>
@@ -42,18 +46,41 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
   }
 }
 
-writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
-await succeed("npm", ["install", ...support.quiet, join(folder, filename), ...peers])
-/** The compiler, and what the guide's programs import besides the peers. */
-const tools = ["typescript@5", "@types/node@20", "ioredis@5", "@effect/sql-pg@4", "kysely@0.27"]
-await succeed("npm", ["install", ...support.quiet, "--save-dev", ...tools])
-writeFileSync(join(folder, "quote.ts"), program)
-const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "--types", "node"]
-await succeed(bin("tsc"), [...options, "quote.ts"])
+await install(alone, `./${filename}`)
+const [first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
+writeFileSync(join(alone, "quote.ts"), first?.blocks[0] ?? "")
+await support.compile(alone, ["quote.ts"])
+await support.serving(alone, ["--port", "0"], async () =>
+  match(await support.succeed(process.execPath, ["quote.js"], alone), support.firstOutput)
+)
+console.log(`${filename}: README's first program runs`)
+
+/** What the guide's programs import besides Effect. */
+const imported = [
+  "@effect/platform-node@4",
+  "@effect/sql-pg@4",
+  "ioredis@5",
+  "kysely@0.27",
+  "@effect/vitest@4",
+  "vitest@5"
+]
+await install(folder, (await support.pack(folder, { build: false })).tarball, ...imported)
+await support.checkWrongImports(folder, 4, [process.execPath])
+
+const { metafile } = await build({
+  stdin: { contents: `export * from "effect-ghostdb/v4"`, resolveDir: folder },
+  bundle: true,
+  format: "esm",
+  platform: "node",
+  metafile: true,
+  write: false
+})
+const bundled = Object.keys(metafile.inputs).filter((path) => path.includes("node_modules/effect-ghostdb/"))
+ok(bundled.length > 100 && bundled.every((path) => path.includes("/dist/v4/")), "a bundle has both editions")
 
 /** Words of Effect 3 that someone who knows only Effect 4 would look for in vain. */
 const foreign =
-  /@effect\/(platform(?!-node)|experimental|schema)|install-effect@3|Effect 3\.\d|Effect\.(fork|async|catchAll|zipRight)\b/
+  /@effect\/(platform(?!-node)|experimental|schema)|ghostdb\/v4|Effect 3\.\d|Effect\.(fork|async|catchAll|zipRight)\b/
 
 /** The programs in the package, by the name under which they are written into the folder. */
 const programs = new Map<string, string>()
@@ -83,52 +110,33 @@ for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0
   programs.set(`released-${release.replace(/\W/g, "-")}`, `${text}\nEffect.runPromise(program)\n`)
 }
 ok(programs.size > 20 && compiled.size > 10)
-for (const [name, code] of [...programs, ...compiled]) writeFileSync(join(folder, `${name}.ts`), code)
-await succeed(bin("tsc"), [...options, ...[...programs.keys(), ...compiled.keys()].map((name) => `${name}.ts`)])
+const suites = ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts", "test/json-codecs.test.ts"]
+for (const path of suites) compiled.set(path.replace(/^.*\/|\.ts$/g, ""), readFileSync(join(target, path), "utf8"))
+for (const [name, code] of [...programs, ...compiled]) writeFileSync(join(folder, `${name}.ts`), importingV4(code))
+// The guide has one program that is written for this edition alone.
+const [, row = ""] = /^```typescript\n(.*?)^```$/ms.exec(readFileSync(join(root, onBothEditions), "utf8")) ?? []
+ok(row.includes("forSchema("))
+writeFileSync(join(folder, "row.ts"), row)
+programs.set("row", row)
+const written = [...programs.keys(), ...compiled.keys()].map((name) => `${name}.ts`)
+await support.compile(folder, ["--exactOptionalPropertyTypes", "false", ...written])
 
-for (const file of ["runtime.contract.ts", "entries/live.ts"]) {
-  const { problems, text } = rewrite(file, readFileSync(join(root, "test/lab/package", file), "utf8"), surface)
-  deepStrictEqual(problems, [])
-  mkdirSync(dirname(join(folder, file)), { recursive: true })
-  writeFileSync(join(folder, file), text)
-}
-await build({
-  absWorkingDir: folder,
-  entryPoints: ["entries/live.ts"],
-  outfile: "live.mjs",
-  bundle: true,
-  packages: "external",
-  format: "esm",
-  target: "es2022"
+const effect = `Effect ${support.versionOf(folder, "effect")}`
+const tested = await support.succeed(node, ["node_modules/vitest/vitest.mjs", "run", ".test.ts"], folder, {
+  NO_COLOR: "1"
 })
-// Nothing listens there.
-writeFileSync(join(folder, "dead.conf"), "127.0.0.1:1")
-
-/** The binary from the npm packages that contain Node.js. */
-const nodeBinary = async (version: string): Promise<string> => {
-  const name = `node-${process.platform}-${process.arch}`
-  const path = support.temporary("node")
-  await support.succeed("npm", ["install", ...support.quiet, "--ignore-scripts", `${name}@${version}`], path)
-  return join(path, "node_modules", name, "bin", "node")
-}
+match(tested, new RegExp(`Test Files +${suites.length} passed`))
+console.log(`${effect}: ${/(?<=Tests +)\d+/.exec(tested)} tests pass with @effect/vitest`)
 
 await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () => {
-  for (const node of [process.execPath, ...(await Promise.all(process.argv.slice(2).map(nodeBinary)))]) {
-    // Log lines come first.
-    const lines = (await succeed(node, ["live.mjs", "gdb.conf", "dead.conf"])).trim().split("\n")
-    const { checks, failed } = JSON.parse(lines.at(-1) ?? "")
-    deepStrictEqual(failed, [])
-    match(await succeed(node, ["quote.js"]), support.firstOutput)
-    console.log(`Node.js ${(await succeed(node, ["--version"])).trim()}: README's first program and ${checks} checks`)
-  }
   // For the programs that read no nodes file.
   const listed = readFileSync(join(folder, "gdb.conf"), "utf8").match(/^[^#\s]+/gm) ?? []
-  const env = { GHOSTDB_NODES: listed.join(",") }
-  for (const name of programs.keys()) await support.succeed(process.execPath, [`${name}.js`], folder, env)
+  for (const name of programs.keys()) {
+    await support.succeed(process.execPath, [`${name}.js`], folder, { GHOSTDB_NODES: listed.join(",") })
+  }
   console.log(
-    `${programs.size} programs run, of its documents, its examples and releases, and ${compiled.size} more compile`
+    `${effect}: ${programs.size} programs run, of the documents, the examples and releases, and ${compiled.size} more compile`
   )
   match(await succeed("npx", ["ghostdb", "get", "quote:AMZN"]), /"price":3107\.3/)
   match(await succeed("npx", ["ghostdb", "delete", "quote:AMZN"]), /^REMOVED$/m)
 })
-console.log(`${filename}: README's first program and the command run beside ${peers.join(" and ")}`)

@@ -1,9 +1,9 @@
 /**
- * Tries the packed editions at the ends of their ranges of versions, where the suite does not run: `npm run test:ends`,
+ * Tries the packed package at the ends of its ranges of versions, where the suite does not run: `npm run test:ends`,
  * after `npm run build` and `npm run build:effect4`. The programs in `test/lab/ends` check what the package assumes of
  * Effect's behaviour, which types do not show. The suite has the other ends: Effect 3.22 and 4.1.0.
  */
-import { readFileSync, rmSync, writeFileSync } from "node:fs"
+import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { build } from "esbuild"
@@ -13,24 +13,25 @@ import * as support from "./support.js"
 const ends = [
   // These are the first versions that have a rate limiter.
   {
-    edition: root,
+    sources: root,
+    name: "effect-ghostdb",
     packages: ["effect@3.19.5", "@effect/platform@0.93.3", "@effect/experimental@0.57.4", "@effect/sql@0.48.0"]
   },
-  { edition: target, packages: ["effect@4", "fast-check@3"] }
+  { sources: target, name: "effect-ghostdb/v4", packages: ["effect@4", "fast-check@3"] }
 ]
 
 const programs = ["limiter", "transaction"]
 
-const tryEnd = async ({ edition, packages }: (typeof ends)[number], folder: string) => {
-  const packed = await support.succeed("npm", ["pack", "--json", "--ignore-scripts", edition], folder)
-  const [{ filename }] = JSON.parse(packed.slice(packed.search(/^\[/m)))
+const tryEnd = async ({ name, packages, sources }: (typeof ends)[number], folder: string) => {
+  const { tarball } = await support.pack(folder, { build: false })
   writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
   // Without `--prefer-offline`, npm asks the registry which versions are the newest.
   const options = ["--no-audit", "--no-fund", "--ignore-scripts"]
-  await support.succeed("npm", ["install", ...options, `./${filename}`, ...packages], folder)
+  await support.succeed("npm", ["install", ...options, tarball, ...packages], folder)
   await build({
-    absWorkingDir: edition,
-    entryPoints: programs.map((name) => `test/lab/ends/${name}.ts`),
+    absWorkingDir: sources,
+    alias: { "effect-ghostdb": name },
+    entryPoints: programs.map((program) => `test/lab/ends/${program}.ts`),
     outdir: folder,
     bundle: true,
     packages: "external",
@@ -39,10 +40,10 @@ const tryEnd = async ({ edition, packages }: (typeof ends)[number], folder: stri
     format: "esm",
     platform: "node"
   })
-  const { version } = JSON.parse(readFileSync(join(folder, "node_modules/effect/package.json"), "utf8"))
-  for (const name of programs) {
+  const version = support.versionOf(folder, "effect")
+  for (const program of programs) {
     // Log lines come first.
-    const lines = (await support.succeed(process.execPath, [`${name}.js`], folder)).trim().split("\n")
+    const lines = (await support.succeed(process.execPath, [`${program}.js`], folder)).trim().split("\n")
     console.log(`Effect ${version}: ${lines.at(-1)}`)
   }
 }

@@ -1,10 +1,11 @@
 /**
- * Tests the package as users get it: packed and installed in an empty folder with README's command. Runs README's first
- * program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect;
- * `npm run smoke`. Before that, it follows README's first steps word for word, also from a git URL.
+ * Tests the package as users get it; `npm run smoke`. It follows README's first steps word for word, with each package
+ * manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program in
+ * JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
+ * `test/lab/effect4/smoke.ts` goes on beside Effect 4.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { gzipSync } from "node:zlib"
@@ -29,7 +30,7 @@ const prints = async (args: ReadonlyArray<string>, code: number, stdout: RegExp)
 
 const pack = async () => {
   const { paths, tarball } = await support.pack(folder)
-  ok(paths.includes("dist/install-effect@3/index.js") && paths.includes("README.md") && paths.includes("LICENSE"))
+  ok(paths.includes("dist/v4/lib/index.js") && paths.includes("README.md") && paths.includes("LICENSE"))
   deepStrictEqual(
     paths.filter((path) => !/^(dist|src|examples)\/|^(package\.json|README\.md|CHANGELOG\.md|LICENSE)$/.test(path)),
     []
@@ -43,8 +44,7 @@ const pack = async () => {
 
 const install = async (tarball: string) => {
   writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
-  await succeed("npm", ["install", ...support.quiet, tarball, ...support.peersOfReadme()])
-  await succeed("npm", ["install", ...support.quiet, "--save-dev", "typescript@5", "@types/node@20"])
+  await succeed("npm", ["install", ...support.quiet, tarball, "effect@3", "@effect/platform@0"])
 }
 
 /** Bundles a program that uses `get` and `put` over a layer. */
@@ -64,6 +64,11 @@ Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effec
   })
   const rooms = new Map<string, number>()
   const inputs = Object.entries(Object.values(metafile.outputs)[0]?.inputs ?? {})
+  deepStrictEqual(
+    Object.keys(metafile.inputs).filter((path) => path.includes("/dist/v4/")),
+    [],
+    "a bundle for Effect 3 has read the other edition"
+  )
   for (const [path, { bytesInOutput }] of inputs) {
     const room = /\/dist\/([^/.]+)/.exec(path)?.[1] ?? "the program"
     rooms.set(room, (rooms.get(room) ?? 0) + bytesInOutput)
@@ -130,29 +135,7 @@ const startUp = async () => {
     }
   }
   deepStrictEqual([...packages], ["effect"])
-  ok(loaded.size <= 4, [...loaded].join("\n"))
-}
-
-/** Checks the error of each entry point when `effect` is missing, or has none of Effect 3's modules. */
-const withoutEffect3 = async () => {
-  const effect = join(folder, "node_modules", "effect")
-  const prints = async (what: RegExp) => {
-    for (const name of entryPoints) {
-      const program = `import ${JSON.stringify(name)}`
-      const { stderr } = await support.run(process.execPath, ["--input-type=module", "--eval", program], folder)
-      match(stderr, what, name)
-    }
-  }
-  const entryPoints = support.entryPoints(folder)
-  const importer = "imported from .*effect-ghostdb[/\\\\]dist[/\\\\]install-effect@3[/\\\\]"
-  renameSync(effect, `${effect}.3`)
-  await prints(new RegExp(`Cannot find package 'effect' ${importer}`))
-  mkdirSync(effect)
-  const manifest = { name: "effect", version: "4.0.0", type: "module", exports: { "./*": "./dist/*.js" } }
-  writeFileSync(join(effect, "package.json"), JSON.stringify(manifest))
-  await prints(new RegExp(`Cannot find module .* ${importer}`))
-  rmSync(effect, { recursive: true })
-  renameSync(`${effect}.3`, effect)
+  ok(loaded.size <= 6, [...loaded].join("\n"))
 }
 
 /**
@@ -167,19 +150,9 @@ const withoutRedis = async () => {
 }
 
 const programs = async () => {
-  writeFileSync(join(folder, "first.js"), support.firstProgramInJavaScript())
-  writeFileSync(join(folder, "typed.ts"), support.firstProgram())
-  // Effect's own declarations need types that it does not install.
-  const strict = [
-    "--strict",
-    "--skipLibCheck",
-    "--exactOptionalPropertyTypes",
-    "--module",
-    "nodenext",
-    "--target",
-    "es2022"
-  ]
-  await succeed(join(folder, "node_modules", ".bin", "tsc"), [...strict, "--types", "node", "typed.ts"])
+  writeFileSync(join(folder, "first.js"), support.firstProgramInJavaScript(3))
+  writeFileSync(join(folder, "typed.ts"), support.firstProgram(3))
+  await support.compile(folder, ["typed.ts"])
   for (const file of ["first.js", "typed.js"]) {
     match(await succeed(process.execPath, [file]), support.firstOutput)
     await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
@@ -208,17 +181,12 @@ const commands = async (dialect: string) => {
 
 try {
   const tarball = await pack()
-  await newcomer.fromPackage(tarball)
-  console.log("README's first steps, from the packed package: ok")
-  await newcomer.fromGit()
-  console.log("README's first steps, from a git URL: ok")
-  await newcomer.fromGitWithNpm12()
-  console.log("README's first steps, from a git URL with npm 12: ok")
+  await newcomer.followAll(tarball)
   await install(tarball)
   console.log("packed and installed")
   await bundles()
   await startUp()
-  await withoutEffect3()
+  await support.checkWrongImports(folder, 3, [process.execPath])
   await withoutRedis()
   await prints(["--help"], 0, /serve/)
   await prints(["get", "key"], 2, /^$/)

@@ -1,10 +1,9 @@
 /**
- * Tests the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers;
+ * Tests both editions of the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers;
  * `npm run matrix`.
  *
- * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes two minutes, all
- * groups at the same time. `--no-build` packs the existing build. Each tool is installed from the npm registry into its
- * own folder, which is removed at the end. Prints tables in Markdown.
+ * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes three minutes, all
+ * groups at the same time. `--no-build` packs the existing build. Prints tables in Markdown.
  */
 import { ok } from "node:assert/strict"
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -14,7 +13,9 @@ import process from "node:process"
 import { parseArgs } from "node:util"
 import { build } from "esbuild"
 import { root } from "../../docs/snippets.js"
+import { type Edition, editions, translated, translating } from "./editions.js"
 import * as support from "./support.js"
+import * as tools from "./tools.js"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -53,51 +54,30 @@ const makeFolder = (name: string, manifest: object): string => {
   return path
 }
 
-const tools = new Map<string, Promise<string>>()
+/** What a project with an edition's newest Effect has installed. A bundler needs the platform package of Effect 3. */
+const newest = { 3: ["effect@3", "@effect/platform@0"], 4: ["effect@4"] }
 
-const installTool = async (name: string, packages: ReadonlyArray<string>): Promise<string> => {
-  const path = makeFolder(`tool-${name}`, {})
-  await support.succeed("npm", ["install", ...support.quiet, "--ignore-scripts", ...packages], path)
-  return path
+const peerSets: ReadonlyArray<readonly [name: string, edition: Edition, peers: ReadonlyArray<string>]> = [
+  ["lowest", 3, ["effect@3.17.1", "@effect/platform@0.90.0", "@effect/experimental@0.54.0"]],
+  ["middle", 3, ["effect@3.19.19", "@effect/platform@0.94.5", "@effect/experimental@0.58.0"]],
+  ["newest", 3, [...newest[3], "@effect/experimental@0"]],
+  ["lowest 4", 4, ["effect@4.1.0"]]
+]
+
+const install = (path: string, ...packages: ReadonlyArray<string>) =>
+  support.succeed("npm", ["install", ...support.quiet, ...packages], path)
+
+/** A folder in which the package is installed beside an edition's newest Effect, and whose nodes are running. */
+interface Project {
+  readonly edition: Edition
+  readonly served: string
 }
 
-/** Installs a tool in its own folder, and returns the path. */
-const tool = (name: string, ...packages: ReadonlyArray<string>): Promise<string> => {
-  const path = tools.get(name) ?? installTool(name, packages)
-  tools.set(name, path)
-  return path
-}
-
-const versionOf = (path: string, name: string): string =>
-  JSON.parse(readFileSync(join(path, "node_modules", name, "package.json"), "utf8")).version
-
-/** Effect, @effect/platform, @effect/platform-node, @effect/experimental. */
-const peerNames = ["effect", "@effect/platform", "@effect/platform-node", "@effect/experimental"]
-const newest = ["3", "0", "0", "0"]
-const peerSets: { readonly [name: string]: ReadonlyArray<string> } = {
-  lowest: ["3.17.1", "0.90.0", "0.94.0", "0.54.0"],
-  middle: ["3.19.19", "0.94.5", "0.104.1", "0.58.0"],
-  newest
-}
-
-const installPeers = (path: string, tarball: string, versions: ReadonlyArray<string>, ...more: ReadonlyArray<string>) =>
-  support.succeed(
-    "npm",
-    // The platform packages have other peers, but this package does not load them.
-    [
-      "install",
-      ...support.quiet,
-      "--legacy-peer-deps",
-      tarball,
-      ...peerNames.map((name, i) => `${name}@${versions[i]}`),
-      "@effect/platform-node-shared@0",
-      ...more
-    ],
-    path
-  )
+const copyProgram = (edition: Edition, file: string, to: string) =>
+  writeFileSync(to, translated(edition, to, readFileSync(join(root, file), "utf8")))
 
 /** Bundles the contract into one JavaScript file for each way to run it, in a folder where the package is installed. */
-const writeContract = async (path: string) => {
+const writeContract = async (path: string, edition: Edition) => {
   await build({
     absWorkingDir: root,
     entryPoints: ["live", "fetch", "worker", "shared"].map((name) => `test/lab/package/entries/${name}.ts`),
@@ -107,6 +87,7 @@ const writeContract = async (path: string) => {
     packages: "external",
     // The paths in the project's tsconfig.json would lead to the sources instead of the installed package.
     tsconfigRaw: {},
+    plugins: [translating(edition)],
     external: ["cloudflare:*"],
     format: "esm",
     target: "es2022",
@@ -154,36 +135,22 @@ const runContract = async (
   return contractResult(await support.succeed(command, [...before, `${entry}.mjs`, ...args], path))
 }
 
-const bunBinary = async (): Promise<string> => {
-  const path = await tool("bun", "bun@1")
-  // Installs the binary for this platform.
-  await support.succeed(process.execPath, ["install.js"], join(path, "node_modules", "bun"))
-  return join(path, "node_modules", ".bin", "bun")
-}
-
-const denoCommand = async () => [join(await tool("deno", "deno@2"), "node_modules/.bin/deno"), "run", "-A"]
+const denoCommand = async () => [await tools.deno(), "run", "-A"]
 
 // Package managers
 
-const managers = async (tarball: string, served: string) => {
-  const dependencies = {
-    "effect-ghostdb": `file:${tarball}`,
-    ...Object.fromEntries(
-      support
-        .peersOfReadme()
-        .map((peer) => [peer.slice(0, peer.lastIndexOf("@")), peer.slice(peer.lastIndexOf("@") + 1)])
-    )
-  }
+const managers = async (tarball: string, { edition, served }: Project) => {
+  const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: String(edition) }
   const program = async (
     name: string,
     install: (path: string) => Promise<unknown>,
     command: ReadonlyArray<string> = [process.execPath]
   ) =>
-    cell("package managers", name, async () => {
-      const path = makeFolder(`manager-${name.replaceAll(/\W/g, "-")}`, { dependencies })
+    cell(`package managers, Effect ${edition}`, name, async () => {
+      const path = makeFolder(`manager-${edition}-${name.replaceAll(/\W/g, "-")}`, { dependencies })
       await install(path)
       copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
-      writeFileSync(join(path, "first.js"), support.firstProgramInJavaScript())
+      writeFileSync(join(path, "first.js"), support.firstProgramInJavaScript(edition))
       const [runner = "", ...args] = command
       const printed = await support.succeed(runner, [...args, "first.js"], path, env)
       ok(support.firstOutput.test(printed), printed)
@@ -196,32 +163,23 @@ const managers = async (tarball: string, served: string) => {
     await support.succeed(process.execPath, [await yarnBinary(), "install"], path, env)
   }
   const yarnBinary = async () =>
-    join(await tool("yarn4", "@yarnpkg/cli-dist@4"), "node_modules/@yarnpkg/cli-dist/bin/yarn.js")
-  await program("npm", (path) => support.succeed("npm", ["install", ...support.quiet], path))
+    join(await tools.tool("yarn4", ["@yarnpkg/cli-dist@4"]), "node_modules/@yarnpkg/cli-dist/bin/yarn.js")
   await program("Yarn 4, PnP", yarn4("pnp"), [process.execPath, await yarnBinary(), "node"])
   if (isQuick) return
+  await program("npm", (path) => install(path))
   await program("Yarn 4, node_modules", yarn4("node-modules"))
   await program("Yarn 1", async (path) => {
-    const yarn = join(await tool("yarn1", "yarn@1"), "node_modules/yarn/bin/yarn.js")
+    const yarn = join(await tools.tool("yarn1", ["yarn@1"]), "node_modules/yarn/bin/yarn.js")
     await support.succeed(process.execPath, [yarn, "install", "--no-lockfile", "--non-interactive"], path, env)
   })
-  await program("pnpm", async (path) => {
-    const pnpm = join(await tool("pnpm", "pnpm@10"), "node_modules/pnpm/bin/pnpm.cjs")
-    await support.succeed(process.execPath, [pnpm, "install", "--no-frozen-lockfile"], path, env)
-  })
-  const bun = await bunBinary()
+  await program("pnpm", async (path) =>
+    support.succeed(await tools.pnpm(), ["install", "--no-frozen-lockfile"], path, env)
+  )
+  const bun = await tools.bun()
   await program("Bun", (path) => support.succeed(bun, ["install"], path, env), [bun])
 }
 
 // Runtimes
-
-const platform = `${process.platform}-${process.arch}`
-
-const nodeBinary = async (version: string) => {
-  const name = `node-${platform}`
-  const path = await tool(`node-${version}`, `${name}@${version}`)
-  return join(path, "node_modules", name, "bin", "node")
-}
 
 /** Runs a Worker module in workerd. Returns the answers to requests made at the same time. */
 const worker = async (
@@ -241,7 +199,7 @@ const worker = async (
     write: false,
     logLevel: "error"
   })
-  const path = await tool("workerd", "miniflare@4")
+  const path = await tools.tool("workerd", ["miniflare@4"])
   writeFileSync(join(path, "worker.mjs"), outputFiles[0]?.text ?? "")
   writeFileSync(
     join(path, "run.mjs"),
@@ -259,8 +217,8 @@ console.log(JSON.stringify(answers))
   return JSON.parse((await support.succeed(process.execPath, args, path)).trim().split("\n").at(-1) ?? "")
 }
 
-const workers = async (served: string) => {
-  await cell("runtimes", "workerd, FetchTransport", async () => {
+const workers = async ({ edition, served }: Project) => {
+  await cell(`runtimes, Effect ${edition}`, "workerd, FetchTransport", async () => {
     const bindings = { LIVE: nodesIn(served), DEAD: `127.0.0.1:${await deadPort()}` }
     const [answer = ""] = await worker(served, "worker.mjs", bindings, ["http://worker/"])
     return contractResult(answer)
@@ -270,64 +228,75 @@ const workers = async (served: string) => {
     ["live", nodesIn(served)],
     ["dead", `127.0.0.1:${await deadPort()},127.0.0.1:${await deadPort()}`]
   ] as const) {
-    await cell("runtimes", `workerd, ten requests at once to examples/edge-worker.ts, nodes ${name}`, async () => {
-      copyFileSync(join(root, "examples/edge-worker.ts"), join(served, "edge-worker.ts"))
-      const answers = await worker(served, "edge-worker.ts", { GHOSTDB_NODES: nodes }, ten)
-      ok(
-        answers.every((answer, i) => answer === `{"symbol":"QUOTE${i}","price":3107.3}`),
-        answers.join("\n")
-      )
-      return "answers"
-    })
-    await cell("runtimes", `workerd, ten requests at once that share a client, nodes ${name}`, async () => {
-      const failures = name === "live" ? [] : ["Refused", "Refused"]
-      const answers = await worker(served, "shared.mjs", { NODES: nodes }, ten)
-      ok(
-        answers.every((answer) => answer === JSON.stringify({ value: 7, failures })),
-        answers.join("\n")
-      )
-      return name === "live" ? "answers" : "each says that the nodes refuse"
-    })
+    await cell(
+      `runtimes, Effect ${edition}`,
+      `workerd, ten requests at once to examples/edge-worker.ts, nodes ${name}`,
+      async () => {
+        copyProgram(edition, "examples/edge-worker.ts", join(served, "edge-worker.ts"))
+        const answers = await worker(served, "edge-worker.ts", { GHOSTDB_NODES: nodes }, ten)
+        ok(
+          answers.every((answer, i) => answer === `{"symbol":"QUOTE${i}","price":3107.3}`),
+          answers.join("\n")
+        )
+        return "answers"
+      }
+    )
+    await cell(
+      `runtimes, Effect ${edition}`,
+      `workerd, ten requests at once that share a client, nodes ${name}`,
+      async () => {
+        const failures = name === "live" ? [] : ["Refused", "Refused"]
+        const answers = await worker(served, "shared.mjs", { NODES: nodes }, ten)
+        ok(
+          answers.every((answer) => answer === JSON.stringify({ value: 7, failures })),
+          answers.join("\n")
+        )
+        return name === "live" ? "answers" : "each says that the nodes refuse"
+      }
+    )
   }
 }
 
-const runtimes = async (served: string) => {
+const runtimes = async (project: Project) => {
+  const { edition, served } = project
   const contract = (name: string, entry: "live" | "fetch", command: () => Promise<ReadonlyArray<string>>) =>
-    cell("runtimes", `${name}, ${entry === "live" ? "GhostDBLive" : "FetchTransport"}`, async () => {
+    cell(`runtimes, Effect ${edition}`, `${name}, ${entry === "live" ? "GhostDBLive" : "FetchTransport"}`, async () => {
       const [binary = "", ...args] = await command()
       const version = (await support.succeed(binary, ["--version"], served)).split("\n")[0]?.replace(/^deno /, "")
       return `${await runContract(entry, served, binary, ...args)} (${version})`
     })
-  const bun = async () => [await bunBinary()]
+  const bun = async () => [await tools.bun()]
   const nodes = isQuick ? ["latest"] : ["20.15", "20", "22", "24", "latest"]
-  for (const version of nodes) await contract(`Node ${version}`, "live", async () => [await nodeBinary(version)])
+  for (const version of nodes) await contract(`Node ${version}`, "live", async () => [await tools.node(version)])
   await contract("Bun", "live", bun)
   await contract("Deno", "live", denoCommand)
+  await workers(project)
   if (isQuick) return
   await contract("Node 20", "fetch", () => Promise.resolve([process.execPath]))
   await contract("Bun", "fetch", bun)
   await contract("Deno", "fetch", denoCommand)
-  await workers(served)
 }
 
 // TypeScript
 
-const typescript = async (tarball: string) => {
-  const path = makeFolder("typescript", {})
-  await installPeers(path, tarball, newest, "@types/node@20")
-  copyFileSync(join(root, "test/lab/package/runtime.contract.ts"), join(path, "contract.ts"))
-  writeFileSync(join(path, "first.ts"), support.firstProgram())
+const typescript = async (tarball: string, edition: Edition) => {
+  const path = makeFolder(`typescript-${edition}`, {})
+  await install(path, tarball, ...newest[edition], "@types/node@20")
+  copyProgram(edition, "test/lab/package/runtime.contract.ts", join(path, "contract.ts"))
+  writeFileSync(join(path, "first.ts"), support.firstProgram(edition))
   const resolutions = [
     ["nodenext", "nodenext"],
     ["node16", "node16"],
     ["esnext", "bundler"]
   ] as const
-  for (const version of isQuick ? ["5.4"] : ["5.4", "5.5", "5.6", "5.7", "5.8", "5.9", "latest"]) {
-    const compiler = await tool(`typescript-${version}`, `typescript@${version}`)
+  // Effect 4 needs TypeScript 5.9.
+  const versions = [...(edition === 3 ? ["5.4", "5.5", "5.6", "5.7", "5.8"] : []), "5.9", "latest"]
+  for (const version of isQuick ? versions.slice(0, 1) : versions) {
+    const compiler = await tools.tool(`typescript-${version}`, [`typescript@${version}`])
     for (const [module, moduleResolution] of resolutions) {
       for (const skipLibCheck of [true, false]) {
-        const name = `TypeScript ${version} (${versionOf(compiler, "typescript")}), ${moduleResolution}, skipLibCheck ${skipLibCheck}`
-        await cell("TypeScript", name, async () => {
+        const name = `TypeScript ${version} (${support.versionOf(compiler, "typescript")}), ${moduleResolution}, skipLibCheck ${skipLibCheck}`
+        await cell(`TypeScript, Effect ${edition}`, name, async () => {
           const options = { module, moduleResolution, skipLibCheck, target: "es2022", lib: ["es2023"], types: ["node"] }
           const strict = { strict: true, exactOptionalPropertyTypes: true, noEmit: true }
           writeFileSync(
@@ -350,65 +319,61 @@ const typescript = async (tarball: string) => {
 
 // Peers
 
-/** Checks on each runtime that, with Effect 4 installed, each entry point says what to install. */
-const effect4 = async (tarball: string) => {
-  const path = makeFolder("effect4", {})
-  await installPeers(path, tarball, ["4", ...newest.slice(1)])
+/** Checks on each runtime that the entry points of the other edition name the right ones. */
+const wrongImports = async ({ edition, served }: Project) => {
   const runtimes: { readonly [name: string]: () => Promise<ReadonlyArray<string>> } = {
     Node: () => Promise.resolve([process.execPath]),
-    Bun: async () => [await bunBinary()],
+    Bun: async () => [await tools.bun()],
     Deno: denoCommand
   }
   for (const [name, command] of Object.entries(runtimes)) {
-    await cell("peers", `effect ${versionOf(path, "effect")} by mistake, ${name}`, async () => {
-      const [binary = "", ...args] = await command()
-      const names = support.entryPoints(path)
-      for (const entry of names) {
-        writeFileSync(join(path, "import.mjs"), `import ${JSON.stringify(entry)}\n`)
-        const { stderr } = await support.run(binary, [...args, "import.mjs"], path)
-        ok(/Cannot find module .*effect-ghostdb[/\\]dist[/\\]install-effect@3[/\\]/.test(stderr), `${entry}: ${stderr}`)
-      }
-      return `${names.length} entry points say what to install`
+    await cell(`peers, Effect ${edition}`, `the other edition by mistake, ${name}`, async () => {
+      await support.checkWrongImports(served, edition, await command())
+      return `${support.subpaths.length} entry points name the right one`
     })
   }
 }
 
-const peers = async (tarball: string) => {
-  if (!isQuick) await effect4(tarball)
-  for (const [name, versions] of Object.entries(peerSets)) {
-    if (isQuick && name !== "lowest") continue
-    await cell("peers", name, async () => {
+const peers = async (tarball: string, project: Project) => {
+  if (!isQuick) await wrongImports(project)
+  for (const [name, edition, packages] of peerSets) {
+    if (edition !== project.edition || (isQuick && name !== "lowest")) continue
+    await cell(`peers, Effect ${edition}`, name, async () => {
       const path = makeFolder(`peers-${name}`, {})
-      await installPeers(path, tarball, versions, "typescript@5.9", "@types/node@20")
-      await writeContract(path)
+      await install(path, tarball, ...packages)
+      await writeContract(path, edition)
       // Uses its own nodes, because the contract flushes them, and other contracts may be running.
       const result = await serving(path, () => runContract("live", path, process.execPath))
       const adapters = ["KeyValueStore", "Persistence", "Resolver", "NearCache", "GhostDBTest", "HttpClientTransport"]
-      const imports = adapters.map((name) => `await import("effect-ghostdb/${name}")`).join(";")
+      const imports = adapters.map((name) => `await import("${support.nameOf(edition)}/${name}")`).join(";")
       await support.succeed(process.execPath, ["--input-type=module", "--eval", imports], path)
-      const installed = peerNames.map((name) => `${name} ${versionOf(path, name)}`)
-      return `${result}: ${installed.join(", ")}`
+      const names = packages.map((name) => name.slice(0, name.lastIndexOf("@")))
+      return `${result}: ${names.map((name) => `${name} ${support.versionOf(path, name)}`).join(", ")}`
     })
   }
 }
 
-try {
-  mkdirSync(home)
-  const { tarball } = await support.pack(folder, { build: values["no-build"] !== true })
-  const served = makeFolder("served", {})
-  await installPeers(served, tarball, newest)
-  await writeContract(served)
-  await serving(served, async () => {
+const tryEdition = async (tarball: string, edition: Edition) => {
+  const project = { edition, served: makeFolder(`served-${edition}`, {}) }
+  await install(project.served, tarball, ...newest[edition])
+  await writeContract(project.served, edition)
+  await serving(project.served, async () => {
     const groups = {
-      runtimes: () => runtimes(served),
-      peers: () => peers(tarball),
-      managers: () => managers(tarball, served),
-      typescript: () => typescript(tarball)
+      runtimes: () => runtimes(project),
+      peers: () => peers(tarball, project),
+      managers: () => managers(tarball, project),
+      typescript: () => typescript(tarball, edition)
     }
     const wanted = Object.entries(groups).flatMap(([name, run]) => (isWanted(name) ? [run] : []))
     if (isQuick) await Promise.all(wanted.map((run) => run()))
     else for (const run of wanted) await run()
   })
+}
+
+try {
+  mkdirSync(home)
+  const { tarball } = await support.pack(folder, { build: values["no-build"] !== true })
+  for (const edition of editions) await tryEdition(tarball, edition)
 } finally {
   rmSync(folder, { recursive: true, force: true })
 }

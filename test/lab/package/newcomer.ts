@@ -1,11 +1,13 @@
 /** Follows README's first steps in an empty folder. The commands, the program and their output are README's own text. */
-import { deepStrictEqual, ok } from "node:assert/strict"
+import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { delimiter, join } from "node:path"
+import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
+import { type Edition, editions } from "./editions.js"
 import * as support from "./support.js"
+import * as tools from "./tools.js"
 
 const readme = readFileSync(join(support.root, "README.md"), "utf8")
 
@@ -18,9 +20,6 @@ const fromReadme = (pattern: RegExp): string => {
 
 /** The commands of README's first session, each with what it prints. */
 const session = [...fromReadme(/^```console\n(.*?)^```$/ms).matchAll(/^\$ (.*)\n((?:[^$].*\n)+)/gm)]
-
-/** README's command that installs the package, with a real source in place of its placeholder. */
-const installFrom = (source: string) => fromReadme(/^(npm install .*git\+URL.*)$/m).replace("git+URL", `'${source}'`)
 
 /** npm puts the project's own tools on the `PATH` of its scripts, and a newcomer has none of them. */
 const systemPath = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"))
@@ -61,41 +60,66 @@ const serving = async (cwd: string, env: Readonly<Record<string, string>>, use: 
   ok(!existsSync(join(cwd, "gdb.conf")), "ghostdb serve has left its nodes file")
 }
 
-/** Installs the package by a command, and goes on as README says. Programs in the folders `tools` are found first. */
-const follow = (install: string, tools: ReadonlyArray<string> = []) =>
+/** Installs the package by a command into a project with one edition's Effect, and goes on as README says. */
+const follow = (edition: Edition, install: string, programs: ReadonlyArray<string> = []) =>
   inEmptyFolder(async (folder) => {
+    const started = performance.now()
     // If the package lacked its command, npx would otherwise fetch a stranger's package of that name.
-    const env = { PATH: [...tools, ...systemPath].join(delimiter), npm_config_yes: "false" }
+    const env = { PATH: [...programs.map(dirname), ...systemPath].join(delimiter), npm_config_yes: "false" }
     const shell = (command: string) => support.succeed("sh", ["-c", command], folder, env)
     deepStrictEqual(await shell("npm prefix"), `${folder}\n`, "npm would install into a project above the empty folder")
+    const [manager, add] = install.split(" ")
+    await shell(`${manager} ${add} effect@${edition}`)
+    const effect = support.versionOf(folder, "effect")
     await shell(install)
-    ok(existsSync(join(folder, "node_modules", "effect-ghostdb", "dist", "index.d.ts")))
+    deepStrictEqual(support.versionOf(folder, "effect"), effect, "the command has changed the project's Effect")
     // A newcomer gets tsx by agreeing to a question of npx.
-    await shell("npm install tsx")
-    writeFileSync(join(folder, fromReadme(/write `(\S+)` beside that file/)), support.firstProgram())
+    symlinkSync(join(support.root, "node_modules", ".bin", "tsx"), join(folder, "node_modules", ".bin", "tsx"))
+    const file = fromReadme(/write `(\S+)` beside that file/)
+    writeFileSync(join(folder, file), support.firstProgram(edition))
+    await support.compile(folder, ["--noEmit", file])
     ok(session.some(([, , output = ""]) => support.firstOutput.test(output)))
     await serving(folder, env, async () => {
       for (const [, command = "", output = ""] of session) {
         deepStrictEqual(await shell(command), output, command)
       }
     })
+    const seconds = ((performance.now() - started) / 1000).toFixed(0)
+    console.log(`README's first steps beside Effect ${effect}, by ${install}: ok (${seconds} s)`)
   })
 
-/** The packed package stands in for the published one. */
-export const fromPackage = (tarball: string): Promise<void> => follow(installFrom(tarball))
+/** Bun installs the sources without building them, and ends with 0. Both editions and the command name the remedy. */
+const unbuilt = (url: string) =>
+  inEmptyFolder(async (folder) => {
+    const bun = await tools.bun()
+    await support.succeed(bun, ["add", "effect@4", url], folder)
+    for (const runtime of [bun, process.execPath]) {
+      for (const edition of editions) {
+        writeFileSync(join(folder, "first.mjs"), support.firstProgramInJavaScript(edition))
+        const { stderr } = await support.run(runtime, ["first.mjs"], folder)
+        match(stderr, /package-is-not-built\/install-its-git-branch-named-built/)
+      }
+    }
+    const { stderr } = await support.run(join(folder, "node_modules", ".bin", "ghostdb"), ["serve"], folder)
+    match(stderr, /is not built.*#built/)
+    console.log("the package says that it is not built: ok")
+  })
 
-/** Installs the last commit from its git URL, so that npm has to build it. */
-export const fromGit = (tools: ReadonlyArray<string> = []): Promise<void> =>
+/** Follows README with a repository that has the last commit, and the packed package in its branch `built`. */
+export const followAll = (tarball: string): Promise<void> =>
   inEmptyFolder(async (clone) => {
     await support.succeed("git", ["clone", "--quiet", support.root, "."], clone)
-    await follow(installFrom(`git+file://${clone}`), tools)
-  })
-
-/** npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package. */
-export const fromGitWithNpm12 = (): Promise<void> =>
-  inEmptyFolder(async (folder) => {
-    const node = `node-${process.platform}-${process.arch}`
-    const options = [...support.quiet, "--ignore-scripts", "--prefix", folder]
-    await support.succeed("npm", ["install", ...options, "npm@12", `${node}@24`], folder)
-    await fromGit([join(folder, "node_modules", node, "bin"), join(folder, "node_modules", ".bin")])
+    await support.succeed("bash", [join(support.root, ".github", "push-built.sh"), tarball, clone], clone)
+    const url = `git+file://${clone}`
+    const command = (pattern: RegExp) => fromReadme(pattern).replace("git+URL", url)
+    const npm = command(/^(npm install .*git\+URL)$/m)
+    for (const edition of editions) {
+      await follow(edition, `${npm}#built`)
+      await follow(edition, command(/`(pnpm add git\+URL\S*)`/), [await tools.pnpm()])
+      await follow(edition, command(/`(bun add git\+URL\S*)`/), [await tools.bun()])
+    }
+    await unbuilt(url)
+    await follow(3, npm)
+    // npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package.
+    await follow(4, npm, [await tools.node("24"), await tools.npm12()])
   })

@@ -2,12 +2,15 @@
 import { deepStrictEqual, ok } from "node:assert/strict"
 import { type ChildProcess, execFile, spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, mkdtempSync, readFileSync, realpathSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, realpathSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import process from "node:process"
 import { setTimeout as delay } from "node:timers/promises"
-import { root, snippets } from "../../docs/snippets.js"
+import { importingRoot, programsOf } from "../../../src/build/programs.js"
+import { root } from "../../docs/snippets.js"
+import { entries } from "../../support/entries.js"
+import type { Edition } from "./editions.js"
 
 export { root }
 
@@ -72,31 +75,45 @@ export const pack = async (
 /** npm options for temporary folders. */
 export const quiet = ["--no-audit", "--no-fund", "--prefer-offline"]
 
-/** The other packages that README's command installs. */
-export const peersOfReadme = (): ReadonlyArray<string> => {
-  const command = /^npm install .*git\+URL (.*)$/m.exec(readFileSync(join(root, "README.md"), "utf8"))?.[1]
-  const peers = command?.split(" ") ?? []
-  ok(peers.length === 3)
-  return peers
+/** The version of a package that is installed in a folder. */
+export const versionOf = (folder: string, name: string): string =>
+  JSON.parse(readFileSync(join(folder, "node_modules", name, "package.json"), "utf8")).version
+
+/** Runs this project's TypeScript in a folder, with strict options and the types of Node.js. */
+export const compile = (folder: string, args: ReadonlyArray<string>): Promise<string> => {
+  // Effect's own declarations need types that it does not install.
+  const options = "--strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --target es2022 --types node"
+  const types = ["--typeRoots", join(root, "node_modules", "@types")]
+  return succeed(join(root, "node_modules", ".bin", "tsc"), [...options.split(" "), ...types, ...args], folder)
 }
 
-/** The importable entry points of the package installed in a folder. */
-export const entryPoints = (folder: string): ReadonlyArray<string> => {
-  const manifest = JSON.parse(readFileSync(join(folder, "node_modules", "effect-ghostdb", "package.json"), "utf8"))
-  const names = Object.keys(manifest.exports).filter((name) => !name.endsWith(".json"))
-  ok(names.length > 20)
-  return names.map((name) => name.replace(".", "effect-ghostdb"))
-}
+/** The subpaths that each edition has, such as `/Redis`. That of the main entry point is empty. */
+export const subpaths: ReadonlyArray<string> = entries.map(({ name }) => name.slice(1))
 
-/** README's first program, unchanged. */
-export const firstProgram = (): string => {
-  const code = snippets.readme()[0]?.code ?? ""
-  ok(code.includes("GhostDBLive("))
-  return code
+/** The name by which a program imports an edition. */
+export const nameOf = (edition: Edition): string => (edition === 3 ? "effect-ghostdb" : "effect-ghostdb/v4")
+
+/** README's first program: unchanged for Effect 4, and with the import that its comment names for Effect 3. */
+export const firstProgram = (edition: Edition): string => {
+  const code = programsOf(readFileSync(join(root, "README.md"), "utf8"))[0]?.blocks[0] ?? ""
+  ok(code.includes(`from "${nameOf(4)}" // Effect 3: "${nameOf(3)}"`))
+  return edition === 3 ? importingRoot(code) : code
 }
 
 /** {@link firstProgram} in JavaScript: the same without types. */
-export const firstProgramInJavaScript = (): string => firstProgram().replaceAll("(symbol: string)", "(symbol)")
+export const firstProgramInJavaScript = (edition: Edition): string =>
+  firstProgram(edition).replaceAll("(symbol: string)", "(symbol)")
+
+/** Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one. */
+export const checkWrongImports = async (folder: string, edition: Edition, command: ReadonlyArray<string>) => {
+  const [runtime = "", ...args] = command
+  for (const subpath of subpaths) {
+    const wrong = `${nameOf(edition === 3 ? 4 : 3)}${subpath}`
+    writeFileSync(join(folder, "wrong.mjs"), `import "${wrong}"\n`)
+    const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
+    ok(stderr.includes(`with-effect-${edition}-import/${nameOf(edition)}${subpath}.js`), `${wrong}: ${stderr}`)
+  }
+}
 
 /**
  * The options of `ghostdb serve` in the compose file, changed to loopback, a free port and a nodes file in this folder.

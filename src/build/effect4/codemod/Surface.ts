@@ -5,7 +5,7 @@ import ts from "typescript"
 
 export interface Surface {
   /** The names that a module exports; undefined if there is no such module. */
-  readonly exportsOf: (module: string) => ReadonlySet<string> | undefined
+  readonly exportsOf: (module: string) => Pick<ReadonlySet<string>, "has"> | undefined
 }
 
 const namesIn = (declarations: string): ReadonlySet<string> => {
@@ -30,13 +30,13 @@ const namesIn = (declarations: string): ReadonlySet<string> => {
   return names
 }
 
-/** Reads the modules of the packages in a folder's `node_modules`. */
-export const make = (folder: string): Surface => {
+/** Reads the modules of packages. `folderOf` says where a package is. */
+const reading = (folderOf: (name: string) => string): Surface => {
   const known = new Map<string, ReadonlySet<string> | undefined>()
   const read = (module: string) => {
     const [, name = "", rest = "index"] = /^((?:@[^/]+\/)?[^/]+)(?:\/(.*))?$/.exec(module) ?? []
     const file = ["", "/index"]
-      .map((end) => join(folder, "node_modules", name, "dist", `${rest}${end}.d.ts`))
+      .map((end) => join(folderOf(name), "dist", `${rest}${end}.d.ts`))
       .find((file) => existsSync(file))
     return file === undefined ? undefined : namesIn(readFileSync(file, "utf8"))
   }
@@ -44,6 +44,23 @@ export const make = (folder: string): Surface => {
     exportsOf: (module) => {
       if (!known.has(module)) known.set(module, read(module))
       return known.get(module)
+    }
+  }
+}
+
+/** Reads the modules of the packages in a folder's `node_modules`. */
+export const make = (folder: string): Surface => reading((name) => join(folder, "node_modules", name))
+
+/**
+ * Reads the modules of `effect` in its folder. Only examples import the package for Node.js, and it is taken to have
+ * whatever they name: `npm run build:effect4` checks that.
+ */
+export const ofEffect = (folder: string): Surface => {
+  const { exportsOf } = reading(() => folder)
+  return {
+    exportsOf: (module) => {
+      if (module.startsWith("@effect/platform-node")) return { has: () => true }
+      return /^effect(\/|$)/.test(module) ? exportsOf(module) : undefined
     }
   }
 }
