@@ -28,7 +28,7 @@ const dependencies: Readonly<Record<string, string>> = {
 }
 
 /** The main line's version. */
-export const mainVersion: string = main.version
+const mainVersion: string = main.version
 
 /** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
 const [major = 0, ...rest] = mainVersion.split(".")

@@ -1,5 +1,5 @@
 /** What the documents say in other words for Effect 4. */
-import { mainVersion, manifest } from "./manifest.js"
+import { manifest } from "./manifest.js"
 
 /** The page that compares the editions, and is the same in both. */
 export const onBothEditions = "examples/guide/effect4.md"
@@ -24,7 +24,7 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     ],
     [/, or 3\.17\.1 or a later 3\.x: .*?\)/, ""]
   ],
-  "CHANGELOG.md": [[`## ${mainVersion}`, `## ${manifest.version}`]],
+  "CHANGELOG.md": [[/(?<=^## )0(?=\.)/m, "1"]],
   "examples/guide/errors.md": [
     [
       /^### `with-effect-4-import`.*?(?=^## )/ms,
