@@ -36,17 +36,18 @@ const partsOf = ({ text }: Fence) => {
 export class Claims {
   private readonly client = randomUUID()
   /**
-   * Fences are good for the servers that gave them: one that takes over may have a claim that was removed elsewhere.
+   * This number changes at each failover, which voids earlier fences: the new master may still have a claim that a
+   * write removed from the old one.
    */
   private run = 0
   private count = 0
   private hasClaimed = false
   /** Since when the server has refused scripts, and when it is asked again; undefined while it runs them. */
   private refusal: { readonly since: number; readonly retryAt: number } | undefined
-  /** Whether each warning that has come up is logged yet. */
+  /** This map has each warning that applies, and whether it has been logged. */
   private readonly warnings = new Map<string, boolean>()
 
-  /** Another server has taken over. */
+  /** Voids all fences, because another server has taken over. */
   doubt(): void {
     this.run++
   }
@@ -123,7 +124,7 @@ export class Claims {
   /** Stores an entry where there is nothing but a claim. The reply is null if there is more. */
   add(connection: ServerConnection, key: string, text: string | Buffer, seconds: number, onReply: OnReply): void {
     Scripts.fillOrAdd.run(connection, key, ["", ...entryArgs(text, seconds)], (fault, reply) => {
-      // Without scripts, what lies there counts as an entry.
+      // Only a script can tell a claim from an entry, so without scripts the key counts as taken.
       if (fault !== undefined && this.refusesScripts(fault)) onReply(undefined, null)
       else likeSet(onReply)(fault, reply)
     })
@@ -135,7 +136,7 @@ export class Claims {
    */
   afterFailure({ failures }: NoMoreServers, time: number): Fence | undefined {
     if (!failures.some((fault) => this.refusesScripts(fault))) return broken
-    // The pause grows with the age of the refusal, so claims are back at once after a mistake of a moment.
+    // The back-off grows with the age of the refusal, so a brief refusal pauses claims briefly.
     const since = this.refusal?.since ?? time
     this.refusal = { since, retryAt: time + Math.min((time - since) / 10, maxPause) }
     this.warn(noScripts)

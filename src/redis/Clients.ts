@@ -15,12 +15,12 @@ import { isCluster } from "./Sender.js"
 import * as Sentinels from "./Sentinels.js"
 import * as ServerUrl from "./ServerUrl.js"
 
-/** By default, `ioredis` 6 speaks a protocol whose replies are others. These options are unknown to version 5. */
+/** `ioredis` 6 speaks RESP3 by default, whose replies have other types. Version 5 ignores these options. */
 const replies = { protocol: 2, replyMapping: "legacy" } as const
 
 /**
- * What all connections have in common: nothing is sent later than its command. A command that finds no connection fails
- * at once, and so do those on a connection that breaks; whether they go again is decided by their own deadlines.
+ * These options keep `ioredis` from queueing or resending a command, which could then arrive after its deadline.
+ * Without a connection a command fails at once, and `Retries.ts` decides whether it is sent again.
  */
 const common = (refused: Refused) =>
   ({
@@ -49,11 +49,11 @@ const common = (refused: Refused) =>
     }
   }) satisfies ClientOptions
 
-/** Likewise for a Cluster, which would send commands again by itself. */
+/** These options do the same for a Cluster, which has its own queue and retries. */
 const ofCluster = ({ deadline }: Settings): ClusterOptions => ({
   lazyConnect: true,
   enableOfflineQueue: false,
-  // It needs that queue.
+  // The ready check needs the offline queue.
   enableReadyCheck: false,
   // A replica may lack what was written a moment ago.
   scaleReads: "master",
@@ -64,7 +64,7 @@ const ofCluster = ({ deadline }: Settings): ClusterOptions => ({
   retryDelayOnFailover: 0,
   retryDelayOnClusterDown: 0,
   slotsRefreshInterval: 5000,
-  // When no server says in time which keys it has, all connections are closed.
+  // `ioredis` closes all connections when this timeout passes, so it must not be short.
   slotsRefreshTimeout: deadline
 })
 
@@ -98,7 +98,7 @@ const isRenewed = (given: Text | Renewed | undefined): given is Renewed =>
 
 const textOf = (text: Text | undefined) => (Redacted.isRedacted(text) ? Redacted.value(text) : text)
 
-/** A user or a password at this moment. */
+/** Gives the current user name or password. */
 const current = (given: Text | Renewed | undefined, run: Run): Promise<string | undefined> =>
   run(
     isRenewed(given)
@@ -109,7 +109,7 @@ const current = (given: Text | Renewed | undefined, run: Run): Promise<string | 
       : Effect.succeed(textOf(given))
   )
 
-/** A client like the program's own, which logs in as that one does at the moment. */
+/** Copies the program's client. The copy reads that client's current credentials before each connection. */
 const like = (client: Redis | Cluster, settings: Settings, refused: Refused): Redis | Cluster => {
   const own = common(refused)
   const copy = isCluster(client)
@@ -148,12 +148,12 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
     if (problem !== undefined) return Either.left(problem)
     const { password = first.password, username = first.username } = options
     const addresses = urls.map(({ host, port }) => ({ host, port }))
-    // A certificate is for the name, not for the address that it stands for.
+    // A certificate names the host, so the Cluster must connect by name and not by the resolved address.
     const named: ClusterOptions = isEncrypted ? { dnsLookup: (name, found) => found(null, name) } : {}
     return Either.right((run) => (refused = () => {}) => {
       const all = {
         ...common(refused),
-        // Otherwise a server that has no room for another connection does not get to say so.
+        // `CLIENT SETINFO` would swallow the error of a server that has too many clients.
         disableClientInfo: true,
         ...(isEncrypted ? { tls: tlsOf(settings) } : {})
       }

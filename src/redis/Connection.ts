@@ -15,7 +15,7 @@ export type Refused = (error: Error) => void
 
 export type Connect = (refused?: Refused) => Redis | Cluster
 
-/** A missing connection. */
+/** The client has no connection, for this reason. */
 export interface Loss {
   readonly fault: Fault
   /** Whether it has lasted for `attemptTimeout`, so that commands fail at once. */
@@ -32,21 +32,19 @@ export interface ServerConnection {
   readonly nodeOf: (key: string) => string
   /** The servers that take writes, connected or not: those that have keys of a Cluster. */
   readonly masters: () => ReadonlyArray<string>
-  /** Asks a Cluster which server has which slots, and tells it; undefined if none knows. */
+  /** Asks a Cluster which server has which slots. The answer is undefined if no server knows. */
   readonly askLayout: (onReply: (layout: string | undefined) => void) => void
-  /** Another one for each connection to a server. */
+  /** Gives a value that identifies the current connection to a server, and changes with it. */
   readonly sessionOf: (node: string) => unknown
   /** Gets the text of a key. */
   readonly get: (key: string, onReply: OnReply) => void
   /** Sends a command to the server of its key, or to the one given. */
   readonly send: (name: string, args: Array<string | Buffer>, onReply: OnReply, to?: string) => void
-  /**
-   * Why a server does not answer; undefined if it does, or if its connection has only ended and another one is made.
-   */
+  /** Says why a server does not answer. A connection that has only just ended is no outage yet, and gives undefined. */
   readonly faultOf: (node: string) => Fault | undefined
-  /** Why there is no connection at all. */
+  /** Says why there is no connection at all; undefined if there is one. */
   readonly lost: () => Loss | undefined
-  /** Those who wait for a connection: called when there is one, and when the loss times out. */
+  /** These callbacks wait for a connection. They are called when there is one, and when the loss times out. */
   readonly waiting: Set<() => void>
 }
 
@@ -59,13 +57,13 @@ const notReady: Fault = {
   detail: "the server is not ready: it may be loading its data, or be a proxy that hangs up at INFO"
 }
 
-/** Stands for all servers in the list of outages. */
+/** This name stands for all servers in the list of outages. */
 const all = ""
 
-/** Under Sentinel, the name of the group. */
+/** Under Sentinel, the address is the name of the group, since the master changes. */
 const addressOf = ({ options: { host, name, port } }: Redis): string => `redis://${name ?? `${host}:${port}`}`
 
-/** Where a server of a Cluster is for this client. */
+/** Translates the address that a Cluster announces by the client's `natMap`. */
 const mapped = (client: Redis | Cluster, address: string): string => {
   const natMap = isCluster(client) ? client.options.natMap : undefined
   const place = typeof natMap === "function" ? natMap(address) : natMap?.[address]
@@ -85,7 +83,7 @@ export const belongsToCluster = (connect: Connect): Effect.Effect<boolean> =>
       client.cluster("INFO").then(
         () => end(true),
         (error: Error) => {
-          // Otherwise the connection has ended, and there will be another one.
+          // Any other error has ended the connection, and the next connection asks again.
           if (isReply(error)) end(false)
         }
       )
@@ -95,7 +93,7 @@ export const belongsToCluster = (connect: Connect): Effect.Effect<boolean> =>
 
 const slotOf = (key: string): number => new Command("get", [key]).getSlot()
 
-/** Who has the slots of a Cluster, connected or not, and all ranges of slots as a text. */
+/** Lists the masters of a Cluster, connected or not, and describes their slots in a text that changes with them. */
 const ownersOf = ({ slots }: Cluster) => {
   const owners = new Set<string>()
   let layout = ""
@@ -115,8 +113,8 @@ export interface ConnectionOptions {
   readonly connect: Connect
   readonly now: () => number
   readonly deadlines: Deadlines.Deadlines
-  /** For how long a connection may be away before that is an outage, in milliseconds. */
-  readonly patience: number
+  /** A connection that is missing for this many milliseconds is an outage. */
+  readonly attemptTimeout: number
   /** Called when a server is away, or answers again. */
   readonly changed: () => void
   /**
@@ -131,14 +129,17 @@ export const make = Effect.fnUntraced(function* ({
   connect,
   deadlines,
   now,
-  patience,
+  attemptTimeout,
   tookOver
 }: ConnectionOptions): Effect.fn.Return<ServerConnection, never, Scope.Scope> {
-  /** Which run of a server is at an address: "" if the user may not ask. */
+  /** The `run_id` of the server at each address shows a restart. It is "" if the user may not ask for it. */
   const runs = new Map<string, string>()
-  /** How many commands were sent on to a server that is getting their slot. */
+  /** This counts the `ASK` redirections, by which a command reaches a server that is importing its slot. */
   let detours = 0
-  /** Spares the keys of a Cluster that stay with a master which has not `restarted`. */
+  /**
+   * Reports that writes may be lost. In a Cluster, that excludes the keys whose master has neither changed nor
+   * `restarted`.
+   */
   const doubt = (restarted?: string) => {
     const [{ bySlot }, detoursBefore] = [owners, detours]
     tookOver((key) => {
@@ -148,10 +149,10 @@ export const make = Effect.fnUntraced(function* ({
       return owner !== undefined && owner === client.slots[slot]?.[0] && `redis://${owner}` !== restarted
     })
   }
-  /** Finds out whether a server has started anew. It is asked before it gets commands, and so answers before them. */
+  /** Finds out whether a server has restarted. `INFO` goes before any command, so its reply comes before theirs. */
   const identify = (node: Redis, then = () => {}) =>
     node.call("info", "server", (error, info) => {
-      // A lost connection tells nothing.
+      // A lost connection does not show whether the server has restarted.
       if (error != null && !isReply(error)) return
       const [, id = ""] = /^run_id:(\w+)/m.exec(String(info)) ?? []
       const address = addressOf(node)
@@ -160,9 +161,9 @@ export const make = Effect.fnUntraced(function* ({
       runs.set(address, id)
       then()
     })
-  /** The masters of a Cluster. */
+  /** These are the masters of a Cluster that the client has seen last. */
   let known: ReadonlySet<string> = new Set()
-  /** One that was no master takes over, or all do who are not known yet. */
+  /** A new master may have been a replica that lacks the last writes. */
   const follow = (current: ReadonlySet<string>) => {
     if (known.size > 0 && ![...current].every((node) => known.has(node))) doubt()
     known = current
@@ -177,7 +178,7 @@ export const make = Effect.fnUntraced(function* ({
       lose(error)
     })
   )
-  const whenTooLong = (onTimeout: () => void) => afterRunningFor(deadlines, now, patience, onTimeout)
+  const whenTooLong = (onTimeout: () => void) => afterRunningFor(deadlines, now, attemptTimeout, onTimeout)
   const outages = new Outages(whenTooLong, changed)
   const waiting = new Set<() => void>()
   const wake = () => {
@@ -206,17 +207,17 @@ export const make = Effect.fnUntraced(function* ({
     outages.begin(all, fault)
   }
   /**
-   * When the server last refused a write because it is a replica. It is connected to again at once, and may still be
-   * one.
+   * The server last refused a write as a replica at this time. The client reconnects at once and may reach the same
+   * replica, so a new connection alone does not end the outage.
    */
   let demotedAt = -Infinity
   const endOutage = () => {
     const time = now()
     if (lost !== undefined) return
-    if (time >= demotedAt + patience) {
+    if (time >= demotedAt + attemptTimeout) {
       outages.end(all)
       changed()
-    } else deadlines.add(demotedAt + patience, endOutage)
+    } else deadlines.add(demotedAt + attemptTimeout, endOutage)
   }
   const found = () => {
     lost = undefined
@@ -237,12 +238,13 @@ export const make = Effect.fnUntraced(function* ({
       // A redirection that arrives after the end adds a node too, whose connection nobody would close.
       if (isClosed) return
       first ??= addressOf(node)
-      // Otherwise its first command waits until there is a connection, even if nobody waits for the command any more.
+      // `INFO` opens the connection. Otherwise the first command would wait for it, and be sent even after its
+      // deadline.
       if (!node.options.readOnly) identify(node)
       node.once("ready", () => {
         outages.end(addressOf(node))
         if (lost === undefined) found()
-        // Only who looks for the servers connects to them again.
+        // `ioredis` reconnects to a node of a Cluster only when it refreshes the slots.
         node.once("end", () => isClosed || client.refreshSlotsCache())
       })
     })
@@ -256,7 +258,7 @@ export const make = Effect.fnUntraced(function* ({
     })
   } else {
     client.on("connect", () => {
-      // What a server has said is the reason until it serves commands.
+      // A refusal says more than "not ready", so it stays the reason until the server serves commands.
       if (lost?.fault.reason !== "BadReply") setLost(notReady)
     })
     client.on("ready", () => {
@@ -288,11 +290,11 @@ export const make = Effect.fnUntraced(function* ({
     })
   )
 
-  /** Whether there is no connection; `onReply` is then told. */
+  /** Fails the command if there is no connection, and returns whether it did. */
   const refuses = (onReply: OnReply): boolean => {
     if (lost === undefined) return false
     const { fault } = lost
-    // A caller that tries again at once leaves time to connect.
+    // The failure comes in a later turn, so that a caller who retries at once cannot starve the reconnection.
     setImmediate(onReply, fault, undefined)
     return true
   }

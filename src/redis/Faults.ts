@@ -21,7 +21,7 @@ export const isPassing = ({ detail, reason }: Fault): boolean =>
 const unwrapped = (message: string): string =>
   message.replace(/^ERR Error running script .*user_script: ?\d+: (-?)/, (_, hasCode) => (hasCode ? "" : "ERR "))
 
-/** Whether the server has become a replica: the connection to it is closed, so that its successor can be found. */
+/** Whether the server has become a replica. The client then reconnects, to find the new master. */
 export const isDemoted = ({ message }: Error): boolean => unwrapped(message).startsWith("READONLY")
 
 /** Whether the server has no such command, or none for this user. Proxies have their own words for it. */
@@ -55,7 +55,7 @@ const argsOf = (error: Error): ReadonlyArray<unknown> => {
   return Array.isArray(args) ? args : []
 }
 
-/** What a server refuses, in its first sentence. One that repeats an argument is not shown: keys may be secrets. */
+/** Gives the first sentence of a refusal, or only its code if it quotes an argument, since keys may be secrets. */
 export const refusalOf = (error: Error, args = argsOf(error)): string => {
   const message = unwrapped(error.message)
   if (message.includes("cluster support disabled")) return noCluster
@@ -72,7 +72,7 @@ export const refusalOf = (error: Error, args = argsOf(error)): string => {
 /** Whether no Sentinel has named a server. */
 export const isWithoutSentinel = ({ message }: Error): boolean => message.startsWith("All sentinels are unreachable")
 
-/** What the last Sentinel said, if it was a refusal. */
+/** Explains why no Sentinel has named a server, with the last one's refusal if there was one. */
 const noSentinel = ({ message }: Error): Fault => {
   const [, code = ""] = /Last error: ([A-Z]+) /.exec(message) ?? []
   const refusal = explained[code]
@@ -89,7 +89,7 @@ const silent: Fault = { reason: "AttemptTimeout", detail: "the server does not r
 /** The reason with which a silent connection is closed. */
 export class SilenceError extends Error {}
 
-/** What gives the user or the password has failed. */
+/** The function or Effect that provides the user name or the password has failed. */
 export class LoginError extends Error {}
 
 /** Why a command or a connection failed; `otherwise` if the error does not say. */

@@ -81,14 +81,14 @@ const removeEntries = Effect.fnUntraced(function* (env: CallEnvironment, scans: 
   }
 })
 
-/** What is left to do after the first scan. */
+/** This is the work that remains after the first scan. */
 interface SecondHalf {
   readonly versions: Array<string>
-  /** They belong to these versions, since a scan counts only if it began after the versions were listed. */
+  /** The scans belong to these versions, since a scan counts only if it began after the versions were listed. */
   readonly scans: EntryScans
 }
 
-/** Whether it has come to the end. The list of versions shrinks as they are removed. */
+/** Runs the second half, and returns whether it is complete. The list of versions shrinks as they are removed. */
 const finish = Effect.fnUntraced(
   function* (env: CallEnvironment, { scans, versions }: SecondHalf, deadline: number) {
     if (versions.length > 0 && (yield* removeEntries(env, scans, deadline)) === undefined) return false
@@ -102,7 +102,7 @@ const finish = Effect.fnUntraced(
   Effect.orElseSucceed(() => false)
 )
 
-/** A function that flushes until a deadline. What one call leaves undone, the next one goes on with. */
+/** Makes a function that flushes until a deadline. The next call resumes an unfinished flush. */
 export const make = (env: CallEnvironment): ((deadline: number) => Effect.Effect<FlushResult, NoMoreServers>) => {
   const first = entryScans(env)
   let unfinished: (SecondHalf & Moment) | undefined

@@ -17,7 +17,7 @@ import type { Connect } from "./Connection.js"
 import { defaultPrefix, type RedisOptions, urlsOf } from "./RedisOptions.js"
 import * as Tracking from "./Tracking.js"
 
-/** Where a client keeps its entries. */
+/** A client keeps its entries under this prefix, on these servers. */
 interface Place {
   readonly prefix: string
   /** This is empty if the options name no URL. */

@@ -1,6 +1,4 @@
-/**
- * Users and passwords that change while a program runs, as the tokens of clouds do: asked for before each connection.
- */
+/** Asks for the user name and the password before each connection, because the tokens of cloud services expire. */
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
 import type { Settings } from "../model/GhostDBConfig.js"
@@ -8,7 +6,7 @@ import { isForbidden, LoginError } from "./Faults.js"
 import { isCluster } from "./Sender.js"
 import { guard } from "./Uncaught.js"
 
-/** What is not known stays as it is. */
+/** A member that is null or undefined leaves the connection's own option unchanged. */
 export interface Credentials {
   readonly username: string | null | undefined
   readonly password: string | null | undefined
@@ -22,8 +20,8 @@ const logIn = ({ options }: Redis, { password, username }: Credentials) => {
 export type Login = () => Promise<Credentials>
 
 /**
- * `ioredis` asks for `INFO` to know whether a server is ready. If that is forbidden, it writes to the console at each
- * connection, or never connects. So it is told nothing in place of the refusal.
+ * `ioredis` checks by `INFO` that a server is ready. If `INFO` is forbidden, it writes to the console at each
+ * connection, or never connects. So this replaces the refusal by an empty reply.
  */
 export const withOptionalInfo = (node: Redis): Redis =>
   Object.assign(node, {
@@ -33,7 +31,7 @@ export const withOptionalInfo = (node: Redis): Redis =>
       )
   })
 
-/** Connects a client that has not connected yet. It asks who logs in now, and again before it connects anew. */
+/** Connects a new client. `login` is called before this connection and before each later one. */
 export const connect = (client: Redis | Cluster, settings: Settings, login: Login): void => {
   let isEnded = false
   let credentials: Credentials = { username: undefined, password: undefined }
@@ -60,8 +58,8 @@ export const connect = (client: Redis | Cluster, settings: Settings, login: Logi
     await connect.call(client)
   }
   if (isCluster(client)) {
-    // A command connects a node at once. So the nodes have what was asked for last: with each look at the slots, every
-    // few seconds.
+    // A node of a Cluster connects at its first command, and cannot wait for `login`. So the credentials are renewed
+    // with each refresh of the slots, every few seconds.
     let isRenewing = false
     const renew = async () => {
       if (isRenewing) return

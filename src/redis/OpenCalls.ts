@@ -2,7 +2,8 @@
 import type * as Deadlines from "../runtime/Deadlines.js"
 
 /**
- * A command that has not ended. They form a ring: a set whose members come and go would keep them from being collected.
+ * A command that has not ended is a link of a circular list, because a `Set` with such turnover delays garbage
+ * collection.
  */
 export abstract class Open {
   previous: Open = this
@@ -40,12 +41,12 @@ export class OpenCalls {
   delete(call: Open): void {
     call.previous.next = call.next
     call.next.previous = call.previous
-    // A call that lives longer must not keep those after it.
+    // A removed call may still be referenced, and must not keep its neighbours in memory.
     call.previous = call
     call.next = call
   }
 
-  /** The timer goes on when there are no commands: it costs more to start than to let it run once. */
+  /** The timer is not cancelled when the last command ends, because a restart costs more than an idle run. */
   private wake(deadline: number): void {
     if (deadline >= this.wakesAt) return
     this.cancel()
@@ -62,7 +63,7 @@ export class OpenCalls {
       if (call.deadline <= now) late.push(call)
       else earliest = Math.min(earliest, call.deadline)
     }
-    // What waits for a command may end others, or start some.
+    // The callback of a command may end or start others, so the list is not changed while it is walked.
     for (const call of late) call.expire()
     this.wake(earliest)
   }

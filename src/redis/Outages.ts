@@ -1,4 +1,7 @@
-/** Which servers are away, for people: a server ends connections that nobody uses, and the next one is made at once. */
+/**
+ * Decides which servers the log and the topology show as dead. Servers close idle connections, so a closed connection
+ * is an outage only if no other one follows in time.
+ */
 import type { Fault } from "../model/GhostDBError.js"
 import type * as Deadlines from "../runtime/Deadlines.js"
 
@@ -37,7 +40,7 @@ export const afterRunningFor = (
 
 export class Outages {
   private readonly faults = new Map<string, Fault>()
-  /** Connections that have ended: each server has what calls its outage off. */
+  /** For each server whose connection has just ended, this cancels the timer that would declare an outage. */
   private readonly ended = new Map<string, () => void>()
 
   constructor(
@@ -50,7 +53,7 @@ export class Outages {
     return this.faults.get(server)
   }
 
-  /** The connection to a server has ended, which is an outage if it lasts, or another one cannot be made. */
+  /** Reports a failed connection. A reset is an outage only if it lasts; any other failure is one at once. */
   begin(server: string, fault: Fault): void {
     const start = () => {
       this.settle(server)

@@ -104,7 +104,7 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
       connect,
       now: time,
       deadlines,
-      patience: settings.attemptTimeout,
+      attemptTimeout: settings.attemptTimeout,
       changed: () => topology.changed(connection),
       tookOver: (isSpared) => {
         lastWrites.doubt(isSpared)
@@ -151,9 +151,9 @@ export const belongsToCluster = (options: RedisOptions): Effect.Effect<boolean> 
   Effect.flatMap(resolveOrDie({ ...options, cluster: false }), ({ connect }) => Connection.belongsToCluster(connect))
 
 /**
- * What the servers say about keys under the prefix that anybody has written, other programs included: a near cache
- * drops them at once. It has its own connection to each server. Without a `prefix`, it takes that of the layer
- * beneath the near cache; options that do not fit the layer's are logged.
+ * A channel that reports every write under the prefix, other programs' included, so that a near cache drops the key at
+ * once. It has its own connection to each server. Without a `prefix`, it takes that of the layer beneath the near
+ * cache; options that do not fit the layer's are logged.
  *
  * @example
  * import { Effect, Layer } from "effect"

@@ -44,8 +44,8 @@ export interface RedisOptions
   /** The password of the Sentinels. Default: if they ask for one, that of the URL or of the servers. */
   readonly sentinelPassword?: Redacted.Redacted<string> | undefined
   /**
-   * Whether the Sentinels speak TLS. Default: behind a `rediss://` URL, if they want it, or a password; behind others
-   * not.
+   * Whether the Sentinels speak TLS. By default, that is found out by trial behind a `rediss://` URL, and assumed if
+   * they have a password. Behind other URLs they do not.
    */
   readonly sentinelTls?: boolean | undefined
   /** The user, if it is not in the URL, or what gives it. */
@@ -53,8 +53,8 @@ export interface RedisOptions
   /** The password, if it is not in the URL, or what gives it before each connection. */
   readonly password?: Redacted.Redacted<string> | Renewed | undefined
   /**
-   * In place of a URL, a client of `ioredis` that the program already has. Its settings, except for timeouts and retries,
-   * are used for connections of this layer's own: a shared client would send commands later that have ended.
+   * A client of `ioredis` that the program already has, in place of a URL. The layer copies its settings, except for
+   * timeouts and retries, and makes its own connections: a shared client would send commands after their deadline.
    */
   readonly client?: Redis | Cluster | undefined
   /**

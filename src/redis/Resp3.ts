@@ -1,18 +1,18 @@
-/** Reads replies in version 3 of Redis' protocol, in which a server also tells what nobody has asked for. */
+/** Parses RESP3, the version of Redis's protocol in which a server can push messages between its replies. */
 
 /** A refusal, with the name that `ioredis` gives it. */
 export class ReplyError extends Error {
   override readonly name = "ReplyError"
 }
 
-/** A value of any type. Numbers and the like are texts, maps lists of names and values. */
+/** Numbers and other scalars are kept as text, and a map is a flat list of names and values. */
 export type Reply = string | null | ReplyError | ReadonlyArray<Reply>
 
 const lineEnd = "\r\n"
 
 /**
- * Calls `onReply` with each reply, and with what is pushed. Returns what takes the next bytes; it throws on bytes of
- * another protocol.
+ * Calls `onReply` with each reply and each pushed message. The returned function takes the next bytes, and throws if
+ * they are not RESP3.
  */
 export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((bytes: Buffer) => void) => {
   let bytes: Buffer = Buffer.alloc(0)
@@ -29,7 +29,7 @@ export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((by
     for (let from = at; ; ) {
       const end = bytes.indexOf(lineEnd, from)
       if (end >= 0) return yield* text(end - at)
-      // The bytes move to the start of what comes next.
+      // The next chunk is appended to the unread bytes, so the search goes on from an offset into those.
       from = Math.max(bytes.length - at - 1, 0)
       yield
     }
@@ -53,7 +53,7 @@ export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((by
       case "%":
         return yield* list(2 * length)
       case "|":
-        // Says something about the value that follows.
+        // An attribute describes the value that follows, and is skipped.
         yield* list(2 * length)
         return yield* value(yield* line())
       case "!":

@@ -23,7 +23,7 @@ export class Retries {
   constructor(
     private readonly env: Surroundings,
     private readonly now: () => number,
-    /** When the command began, and from its first failure on, when it last failed. */
+    /** The time spent is counted up to this moment: the start of the command, and later its last failure. */
     private countedUntil: number
   ) {}
 

@@ -4,10 +4,10 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { ask } from "./ServerCall.js"
 
-/** The keys of one step, more or less: a server serves other clients between two steps. */
+/** One `SCAN` visits about this many keys, so that the server can serve other clients in between. */
 const step = "5000"
 
-/** When a command has ended without finishing its work. */
+/** This records when a command ended without finishing its work. */
 export interface Moment {
   readonly endedAt: number
   /** The number of writes of this client until then. */
@@ -23,22 +23,19 @@ export const isRecent = (env: CallEnvironment, { endedAt, writes }: Moment): boo
 interface Scan<A> {
   cursor: string
   found: A
-  /** Whether it has seen all keys when it comes to the end. */
+  /** Whether the scan will have seen every key when its cursor returns to 0. */
   isWhole: boolean
-  /** The connection: a server that has started again has its keys in another order. */
+  /** A cursor is valid on this connection only, because a restarted server has its keys in another order. */
   session: unknown
 }
 
-/**
- * What a command does not finish before its deadline, the next one goes on with: so a scan ends, however many keys
- * others have in the database.
- */
+/** The next command resumes a scan that missed its deadline, so a scan ends however large the database is. */
 export class Scans<A> {
   private readonly unfinished = new Map<string, Scan<A> & Moment>()
 
   constructor(
     private readonly env: CallEnvironment,
-    /** What is known before the first key. */
+    /** Makes the empty result of a new scan. */
     private readonly begin: () => A,
     /** Called with the keys, some at a time. */
     private readonly onKeys: (
@@ -46,7 +43,7 @@ export class Scans<A> {
       keys: ReadonlyArray<string>,
       deadline: number
     ) => Effect.Effect<unknown, NoMoreServers>,
-    /** More arguments of the command. */
+    /** These arguments are added to each `SCAN`. */
     private readonly filter: ReadonlyArray<string> = []
   ) {}
 
@@ -75,7 +72,7 @@ export class Scans<A> {
     const scan = unfinished.get(node)
     if (scan === undefined) return this.start(node)
     unfinished.delete(node)
-    // Otherwise entries may have been written where it has been: after the rest, it begins anew.
+    // Entries may have been written behind the cursor meanwhile. The scan then finishes, and starts over.
     scan.isWhole &&= isRecent(env, scan)
     return scan
   }

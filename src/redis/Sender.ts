@@ -10,7 +10,7 @@ export const isCluster = (client: Redis | Cluster): client is Cluster => client.
 
 const ended: OnReply = () => {}
 
-/** The most keys of one request: a server serves nobody else meanwhile. */
+/** An `MGET` has at most this many keys, because the server serves nobody else meanwhile. */
 const maxGets = 128
 
 /**
@@ -74,7 +74,7 @@ const mayConcernSome = (fault: Fault): boolean =>
 /** Sends commands. `otherwise` is the reason of failures that have none of their own. */
 export const sender = (client: Redis | Cluster, otherwise: () => Fault) => {
   let isInTurn = false
-  /** The commands of one turn of the event loop go out in one write. */
+  /** The commands of one turn of the event loop go out in one write, which saves system calls. */
   const startTurn = () => {
     isInTurn = true
     const streams = connectedTo(client).flatMap(({ stream }) => (stream === undefined ? [] : [stream]))

@@ -1,4 +1,4 @@
-/** How Sentinels are asked for the servers: whether they want a password, and speak TLS, is found out by asking. */
+/** Finds out by trial whether the Sentinels need a password and TLS, where the options do not say. */
 import type { ConnectionOptions } from "node:tls"
 import * as Redacted from "effect/Redacted"
 import type { Redis } from "ioredis"
@@ -6,14 +6,14 @@ import { isWithoutSentinel } from "./Faults.js"
 import type { RedisOptions } from "./RedisOptions.js"
 import type { ServerUrl } from "./ServerUrl.js"
 
-/** Sets how a client that has not connected yet asks the Sentinels of a URL. */
+/** Configures the connections to the Sentinels of a client that has not connected yet. */
 export const follow = (
   client: Redis,
   { isEncrypted, password, username }: ServerUrl,
   { sentinelPassword, sentinelTls, sentinelUsername }: RedisOptions,
   tls: ConnectionOptions
 ): void => {
-  // The client reads them again for each Sentinel.
+  // `ioredis` reads these options again for each Sentinel, so a change applies to the next attempt.
   const { options } = client
   const logIn = (username: string | undefined, password: string | undefined) =>
     Object.assign(options, { sentinelUsername: username, sentinelPassword: password })
@@ -27,7 +27,7 @@ export const follow = (
     else logIn(sentinelUsername ?? username, password)
   })
   if (!isEncrypted || sentinelTls !== undefined || sentinelPassword !== undefined) return
-  // Maybe only the servers speak TLS. Without it no password is sent.
+  // The Sentinels may differ from the servers in TLS, so attempts alternate. No password is sent without TLS.
   client.on("error", (error) => {
     if (!isWithoutSentinel(error) || error.message.includes("NOAUTH")) return
     logIn(undefined, undefined)

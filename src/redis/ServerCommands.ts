@@ -39,7 +39,7 @@ const nodeSize = (env: CallEnvironment): GhostDBService["nodeSize"] => {
     () => new Set(),
     // A scan may list a key twice.
     (found, keys) => Effect.sync(() => keys.forEach((key) => found.add(key))),
-    // No claims of loads.
+    // Claims are lists, and do not count as entries.
     ["TYPE", "string"]
   )
   return (node) =>
@@ -83,7 +83,7 @@ export const serverCommands = (
     const answers = (master: string) =>
       Effect.match(ask(env, master, deadline, [["ping"]]), {
         onSuccess: () => true,
-        // A user may have the rights for all that a cache needs, and none for this.
+        // A user may lack the right to `PING`, and the refusal shows that the server answers.
         onFailure: ({ failures }) => failures.some(({ detail }) => isForbidden(detail))
       })
     return Effect.flatMap(mastersOf(env), Effect.filter(answers, { concurrency: "unbounded" }))

@@ -17,7 +17,7 @@ export const expected = 'url must name a server, as "redis://localhost:6379" or 
 const unescaped =
   "the user or the password in url has a character that must be escaped, as %25 for %: or use the option password"
 
-/** Undefined if a `%` does not begin an escape. */
+/** Decodes the escapes of a URL. The result is undefined if a `%` begins none. */
 const decode = (text: string): string | undefined => {
   try {
     return decodeURIComponent(text)
@@ -31,7 +31,7 @@ export const parse = (url: unknown): Either.Either<ServerUrl, string> => {
   const text = Redacted.isRedacted(url) ? Redacted.value(url) : url
   if (typeof text !== "string" || !URL.canParse(text)) return Either.left(expected)
   const { hash, hostname, password, pathname, port, protocol, search, searchParams, username } = new URL(text)
-  // What follows an unescaped "?" or "#" in a password is no longer taken for a part of it.
+  // An unescaped "?" or "#" in a password would begin the query or the fragment, and cut the password short.
   if (`${search}${hash}`.includes("@")) return Either.left(unescaped)
   const [, path] = /^\/?(\d*)$/.exec(pathname) ?? []
   const db = path === "" ? (searchParams.get("db") ?? "") : path

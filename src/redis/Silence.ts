@@ -1,6 +1,6 @@
 /**
- * Gives up a connection whose server is silent. `ioredis` has timeouts for this, but they also run while this process
- * computes, and then close a healthy connection before the reply that has arrived is read.
+ * Closes a connection whose server is silent. The timeouts of `ioredis` also run while this process is blocked, and
+ * then close a healthy connection before its replies are read.
  */
 import type { Redis } from "ioredis"
 import type { Settings } from "../model/GhostDBConfig.js"
@@ -41,7 +41,7 @@ const countdown = (millis: number, progress: () => unknown, onTimeout: () => voi
 
 /** Closes the connection if it is not made within `attemptTimeout`, or owes a reply and is silent for `deadline`. */
 export const watch = (node: Redis, { attemptTimeout, deadline }: Settings): void => {
-  /** The client has no socket yet while it asks Sentinels, whose connections are watched by themselves. */
+  /** The client has no socket while it asks Sentinels, whose connections have their own timeouts. */
   const isOpen = () => node.stream?.destroyed === false
   const connecting = countdown(
     attemptTimeout,

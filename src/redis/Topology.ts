@@ -20,7 +20,7 @@ const none: Topology = { live: [], dead: [], placement: "ring", leader: Option.n
 
 const names = (nodes: ReadonlyArray<{ readonly node: string }>) => nodes.map(({ node }) => node).join()
 
-/** What has become of the servers since the state before. */
+/** Gives the topology from the state of the connections. It is the same object if no server has changed. */
 const next = (before: Topology, connection: ServerConnection, now: DateTime.Utc): Topology => {
   const masters = connection.masters()
   const live: Array<LiveNode> = []

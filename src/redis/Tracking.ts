@@ -1,10 +1,8 @@
 /**
- * What a server says about the keys that anybody writes under a prefix: its "client-side caching", in broadcasting
- * mode.
+ * Turns Redis's client-side tracking, in broadcasting mode, into invalidations of the keys under a prefix.
  *
- * `ioredis` connects; then the connection speaks version 3 of the protocol, which all servers with this service know,
- * and which needs no rights to channels. Version 5 of `ioredis` cannot read it, and version 6 does not pass on what the
- * server tells.
+ * `ioredis` only makes the connection, which then speaks RESP3: all servers with tracking know it, and it needs no
+ * rights to channels. `ioredis` 5 cannot read RESP3, and version 6 drops these pushed messages.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
@@ -24,51 +22,54 @@ import { type Reply, ReplyError, reader } from "./Resp3.js"
 import { isCluster } from "./Sender.js"
 
 /**
- * How often a server is asked whether it is there, in milliseconds. If it has not replied by the next time, near caches
- * hold nothing until it does: they are late by twice that at most.
+ * A server is probed at this interval, in milliseconds. If a probe has no reply by the next one, near caches hold
+ * nothing until it has, so they are late by two intervals at most.
  */
 const interval = 500
 
-/** A connection without replies for that long is given up. A busy server is not asked for others. */
-const patience = 5000
+/**
+ * A connection is replaced after this many milliseconds without a reply. A shorter time would burden a busy server with
+ * new connections.
+ */
+const maxSilence = 5000
 
 /** A server that refuses for a lasting reason is asked again after this time. */
 const refusalPause = 30_000
 
 const server = "redis"
 
-/** What the connections to the servers have in common. */
+/** The connections to all servers share these settings and callbacks. */
 interface Listening {
   readonly prefix: string
   readonly now: () => number
   readonly later: (millis: number, f: () => void) => void
-  /** A server begins to tell of writes, or tells no more. */
+  /** Called when a server begins or ceases to report writes. */
   readonly changed: () => void
   /** Called with the keys that were written; undefined if all were. */
-  readonly told: (keys: ReadonlyArray<string> | undefined) => void
+  readonly onKeys: (keys: ReadonlyArray<string> | undefined) => void
   readonly refused: (error: Error) => void
-  /** Asks whether the server is there. */
+  /** This command checks that the server answers. */
   readonly probe: ReadonlyArray<string>
   readonly onProbed: (reply: Reply) => void
 }
 
 interface Listener {
   readonly client: Redis
-  /** Whether the server tells of writes. */
-  isHeard: boolean
+  /** Whether the server reports writes and answers its probes. */
+  isLive: boolean
   /** When the last probe that has its reply was sent. The server has reported all writes from before that time. */
   probedAt: number
 }
 
-/** Sends commands on a connection, and reads what comes. */
-const speak = ({ stream }: Redis, { prefix, told }: Listening) => {
+/** Takes the socket over from `ioredis`, and returns a function that sends commands on it in RESP3. */
+const takeOver = ({ stream }: Redis, { prefix, onKeys }: Listening) => {
   /** Called with the replies, in the order of the commands. */
   const waiting: Array<(reply: Reply) => void> = []
   const read = reader((reply, isPushed) => {
     const [kind, keys] = isPushed && Array.isArray(reply) ? reply : []
     if (kind !== "invalidate") waiting.shift()?.(reply)
-    // Without keys after a FLUSHALL.
-    else told(Array.isArray(keys) ? keys.map((key) => String(key).slice(prefix.length)) : undefined)
+    // After a `FLUSHALL`, the message has no list of keys.
+    else onKeys(Array.isArray(keys) ? keys.map((key) => String(key).slice(prefix.length)) : undefined)
   })
   stream.removeAllListeners("data")
   stream.on("data", (bytes: Buffer) => {
@@ -88,15 +89,15 @@ const speak = ({ stream }: Redis, { prefix, told }: Listening) => {
 /** Listens on a connection, and on those that are made when it is lost. */
 const listen = (client: Redis, listening: Listening): Listener => {
   const { changed, later, now, onProbed, prefix, probe, refused } = listening
-  const listener: Listener = { client, isHeard: false, probedAt: -Infinity }
-  const setHeard = (isHeard: boolean) => {
-    if (isHeard === listener.isHeard) return
-    listener.isHeard = isHeard
+  const listener: Listener = { client, isLive: false, probedAt: -Infinity }
+  const setLive = (isLive: boolean) => {
+    if (isLive === listener.isLive) return
+    listener.isLive = isLive
     changed()
   }
   client.on("ready", () => {
     const { stream } = client
-    const send = speak(client, listening)
+    const send = takeOver(client, listening)
     let isTracking = false
     let isAsked = false
     /** For how long the server has owed a reply. */
@@ -111,8 +112,9 @@ const listen = (client: Redis, listening: Listening): Listener => {
       }
       const tracked = unlessRefused(() => {
         isTracking = true
-        setHeard(late === 0)
-        // For a subscriber who does not read, a server keeps no more than its limit. It may refuse, and then keeps all.
+        setLive(late === 0)
+        // The server limits the output buffer of subscribers only, so this protects it from a process that stops
+        // reading. A refusal is harmless otherwise.
         send(["SUBSCRIBE", "__redis__:invalidate"], () => {})
       })
       const hello = unlessRefused(() => send(["CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", prefix], tracked))
@@ -122,8 +124,8 @@ const listen = (client: Redis, listening: Listening): Listener => {
       if (stream.destroyed) return
       if (isAsked) {
         late += interval
-        setHeard(false)
-        if (late >= patience) stream.destroy()
+        setLive(false)
+        if (late >= maxSilence) stream.destroy()
       } else {
         isAsked = true
         const sentAt = now()
@@ -131,19 +133,19 @@ const listen = (client: Redis, listening: Listening): Listener => {
           listener.probedAt = sentAt
           isAsked = false
           late = 0
-          setHeard(isTracking)
+          setLive(isTracking)
           onProbed(reply)
         })
       }
-      // What arrived while the process was busy is read first.
+      // Replies that arrived while the process was busy are read before the check.
       later(interval, () => setImmediate(check))
     }
     track()
     check()
   })
-  client.on("close", () => setHeard(false))
+  client.on("close", () => setLive(false))
   client.on("error", (error) => {
-    // The client of the commands tells of an outage.
+    // The connection for commands logs outages, so this one logs only refusals.
     if (faultOf(error, silent).reason === "BadReply") refused(error)
   })
   return listener
@@ -151,9 +153,9 @@ const listen = (client: Redis, listening: Listening): Listener => {
 
 const silent: Fault = { reason: "Reset", detail: "" }
 
-const deaf = "GhostDB: near caches hold nothing, since Redis does not tell them of writes (CLIENT TRACKING)"
+const noTracking = "GhostDB: near caches hold nothing, since Redis does not tell them of writes (CLIENT TRACKING)"
 
-/** Follows the servers until the scope closes. Each run of the stream gets what they tell from then on. */
+/** Listens to the servers until the scope closes. Each run of the stream gets the invalidations from then on. */
 export const make = Effect.fnUntraced(function* (
   connect: Connect,
   prefix: string
@@ -168,11 +170,11 @@ export const make = Effect.fnUntraced(function* (
 
   /** The listeners of a Cluster's masters, or of the only server. */
   const listeners = new Map<string, Listener>()
-  const isHeard = () => listeners.size > 0 && [...listeners.values()].every(({ isHeard }) => isHeard)
+  const isLive = () => listeners.size > 0 && [...listeners.values()].every(({ isLive }) => isLive)
   /** After a pause of this process, a read may come before the timer that would notice the silence. */
   const until = () => Math.min(...Array.from(listeners.values(), ({ probedAt }) => probedAt)) + 2 * interval
   /** A near cache drops everything, because the server does not report what was written before it began to track. */
-  const all = (): Timed => ({ _tag: "All", from: server, ...(isHeard() ? { until: until() } : { silent: true }) })
+  const all = (): Timed => ({ _tag: "All", from: server, ...(isLive() ? { until: until() } : { silent: true }) })
 
   let cause: string | undefined
   const client = AsyncContext.outside(connect)
@@ -185,23 +187,24 @@ export const make = Effect.fnUntraced(function* (
     now: () => Fibers.now(clock),
     later: (millis, f) => deadlines.add(Fibers.now(clock) + millis, f),
     changed: () => {
-      if (isHeard() && cause !== undefined) {
+      if (isLive() && cause !== undefined) {
         cause = undefined
         runFork(Effect.logInfo("GhostDB: Redis tells near caches of writes again"))
       }
       tell(all())
     },
-    told: (keys) => tell(keys === undefined ? all() : { _tag: "Keys", from: server, keys }),
+    onKeys: (keys) => tell(keys === undefined ? all() : { _tag: "Keys", from: server, keys }),
     refused: (error) => {
       const { detail } = faultOf(error, silent)
       if (detail === cause) return
       cause = detail
-      runFork(Effect.annotateLogs(Effect.logWarning(deaf), { detail }))
+      runFork(Effect.annotateLogs(Effect.logWarning(noTracking), { detail }))
     },
     probe: isCluster(client) ? ["CLUSTER", "INFO"] : ["PING"],
     onProbed: (reply) => {
-      if (isHeard()) tell({ _tag: "Keys", from: server, keys: [], until: until() })
-      // These numbers change with the masters. A user without the right to ask hears of new ones within seconds.
+      if (isLive()) tell({ _tag: "Keys", from: server, keys: [], until: until() })
+      // These numbers change with the masters. Without the right to `CLUSTER INFO`, the periodic refresh finds new
+      // masters within seconds.
       const next = String(reply)
         .match(/^cluster_(known_nodes|size|current_epoch):\d+/gm)
         ?.join()

@@ -15,5 +15,5 @@ export const parts: Readonly<Record<string, Bug>> = {
     '"NOT_STORED" : "REFUSED"',
     '"NOT_STORED" : "STORED"'
   ),
-  tracking: switchedOff("near caches are not told of writes", "src/redis/Tracking.ts", "else told(", "else void (")
+  tracking: switchedOff("near caches are not told of writes", "src/redis/Tracking.ts", "else onKeys(", "else void (")
 }
