@@ -2,13 +2,17 @@
  * Keeps stores right when they are used in transactions of your database. There is one rule: in a transaction a store
  * is empty, and each write to it becomes a removal after the outermost transaction has ended.
  */
+import type * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as Callback from "./cache/transactions/Callback.js"
 import * as Transaction from "./cache/transactions/Transaction.js"
 import * as misuse from "./model/misuse.js"
-import { illegal } from "./model/shown.js"
+import { illegal, shown } from "./model/shown.js"
+import * as Fibers from "./runtime/Fibers.js"
 
 /**
  * The part of an `SqlClient` that {@link track} needs.
@@ -20,8 +24,15 @@ export interface Transactional {
   readonly withTransaction: <R, E, A>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, unknown, R>
 }
 
+const tracking = /* @__PURE__ */ new WeakSet<object>()
+
+/** This reads no getter, since that of a service may throw. */
+const methodOf = (service: unknown): unknown =>
+  Predicate.isObject(service) ? Object.getOwnPropertyDescriptor(service, "withTransaction")?.value : undefined
+
 /**
- * Applies the rule to each `withTransaction` of the SQL client that a layer provides.
+ * Applies the rule to each `withTransaction` of the SQL client that a layer provides. That includes the copies of
+ * the method in the layer's other services, such as a client of `@effect/sql-kysely`.
  *
  * @example
  * import { SqlClient } from "@effect/sql"
@@ -42,24 +53,94 @@ export const track =
         if (typeof client?.withTransaction !== "function") {
           throw illegal(`Transactions.track: the layer provides no ${tag.key} that has a withTransaction`)
         }
-        const untracked = client.withTransaction.bind(client)
+        const original = client.withTransaction
+        if (tracking.has(Object(methodOf(client)))) return
+        const untracked = original.bind(client)
         const withTransaction: typeof untracked = (body, ...rest) =>
-          Transaction.run(untracked(Transaction.register(body), ...rest), client)
+          Transaction.ofClient(client, (body) => untracked(body, ...rest), body)
+        tracking.add(withTransaction)
+        const copies = [...Fibers.servicesOf(context)].filter((service) => methodOf(service) === original)
         // The client is changed in place, because its layer also provides it under the driver's own tag.
-        Object.assign(client, { withTransaction })
+        for (const service of [client, ...copies]) Object.assign(Object(service), { withTransaction })
       })
     )
 
 /**
- * Applies the rule to a transaction of another library, such as Kysely, Drizzle or Prisma. The effect must last from
- * before the transaction begins until it has committed or rolled back. So if it waits for a promise, make it
- * uninterruptible: the promise would go on, and commit after the removals.
+ * Applies the rule to an effect that runs a transaction by itself. It must last from before the transaction begins until
+ * it has committed or rolled back. For a library that runs transactions in callbacks, see {@link fromCallback}.
  *
  * @category caching
  * @since 0.2.0
  */
 export const around = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(() => Transaction.run(misuse.effect("Transactions.around takes an effect", self), undefined))
+
+/**
+ * Runs an effect in a transaction under the rule, and gives it the library's object for the transaction. It commits if
+ * the effect succeeds. Otherwise it rolls back, and fails as the effect did. An error of the library itself, as of the
+ * commit, is the `cause` of an `UnknownException`.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export type WithTransaction<Tx> = <A, E, R>(
+  body: (tx: Tx) => Effect.Effect<A, E, R>
+) => Effect.Effect<A, E | Cause.UnknownException, R>
+
+/**
+ * Transactions of any library that runs them in a callback. `begin` calls the callback in a new transaction, commits
+ * when its promise is fulfilled, and rolls back when that is rejected.
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const fromCallback = <Tx>(
+  begin: <A>(callback: (tx: Tx) => Promise<A>) => PromiseLike<A>
+): WithTransaction<Tx> => {
+  if (typeof begin !== "function") throw illegal(`Transactions.fromCallback takes a function, not ${shown(begin)}`)
+  return (body) => Callback.run(begin, body)
+}
+
+/**
+ * What `db.transaction()` of Kysely returns.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface KyselyBuilder<Tx> {
+  execute<A>(callback: (tx: Tx) => Promise<A>): Promise<A>
+}
+
+/**
+ * Transactions of Kysely. For options, pass `db.transaction().setIsolationLevel(…)` in place of `db`.
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const kysely = <Tx>(db: { transaction(): KyselyBuilder<Tx> } | KyselyBuilder<Tx>): WithTransaction<Tx> =>
+  fromCallback((callback) => ("transaction" in db ? db.transaction() : db).execute(callback))
+
+/**
+ * Transactions of Drizzle, with an asynchronous driver. `config` is the second argument of `db.transaction`.
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const drizzle = <Tx, Config>(
+  db: { transaction<A>(callback: (tx: Tx) => Promise<A>, config?: Config): PromiseLike<A> },
+  config?: NoInfer<Config>
+): WithTransaction<Tx> => fromCallback((callback) => db.transaction(callback, config))
+
+/**
+ * Interactive transactions of Prisma. `options` is the second argument of `db.$transaction`.
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const prisma = <Tx, Options>(
+  db: { $transaction<A>(callback: (tx: Tx) => Promise<A>, options?: Options): PromiseLike<A> },
+  options?: NoInfer<Options>
+): WithTransaction<Tx> => fromCallback((callback) => db.$transaction(callback, options))
 
 /**
  * Lets an effect use the cache as if there were no transaction. It is for commands that have nothing to do with the

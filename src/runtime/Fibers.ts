@@ -35,6 +35,9 @@ export const contextOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Context.
 export const optional = <Self, S>(context: Context.Context<never>, tag: Context.Tag<Self, S>): S | undefined =>
   context.unsafeMap.get(tag.key)
 
+/** All services of a context. */
+export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.unsafeMap.values()
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Clock =>
   Context.get(fiber.currentDefaultServices, Clock.Clock)

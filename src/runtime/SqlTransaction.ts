@@ -1,8 +1,15 @@
 /** Finds a transaction of `@effect/sql` by the key of its service, so that this package need not depend on it. */
 import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as Fibers from "./Fibers.js"
 
 const connection = /* @__PURE__ */ Context.GenericTag<object>("@effect/sql/SqlClient/TransactionConnection")
 
 /** An object that stands for the innermost transaction, or undefined if the context has none. */
 export const of = (context: Context.Context<never>): object | undefined => Fibers.optional(context, connection)
+
+/** Has an effect run after the commit of the client's transaction. The clients of Effect 3 have no such callbacks. */
+export const afterCommit = (_client: object, _effect: Effect.Effect<void>): Effect.Effect<void> => Effect.void
+
+/** Whether the client has taken its transaction out of a context, as it does for those callbacks. */
+export const hasLeft = (_context: Context.Context<never>, _client: object): boolean => false

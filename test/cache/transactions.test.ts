@@ -17,6 +17,7 @@ import {
 } from "effect"
 import { identity } from "effect/Function"
 import { ClientMetrics, GhostDB, NearCache, Resolver, TestCluster, Transactions } from "effect-ghostdb"
+import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.js"
 import { all, counter, settle } from "../support/cache.js"
 import { defectOf } from "../support/exits.js"
 import { recorder } from "../support/recorder.js"
@@ -280,10 +281,124 @@ describe("Transactions.track", () => {
       expect(deleted.sort()).toEqual(["n:savepoint", "n:second", "n:second"])
     }))
 
+  test("reaches a service of the layer that has copied the method, and tracks once", () =>
+    Effect.gen(function* () {
+      const client: Transactions.Transactional = { withTransaction: identity }
+      const layer = Layer.merge(Layer.succeed(First!, client), Layer.succeed(Second!, { ...client }))
+      const copy = yield* Effect.provide(Second!, layer.pipe(Transactions.track(First!), Transactions.track(First!)))
+      let steps = 0
+      yield* BeforeCommit.add(
+        client,
+        Effect.sync(() => void steps++)
+      )
+      yield* numbers.put("a", 1)
+      expect(yield* copy.withTransaction(Effect.zipRight(numbers.delete("a"), seen("a")))).toBe(1)
+      expect([steps, yield* seen("a")]).toEqual([1, undefined])
+    }))
+
+  test("runs a step before the outermost commit, and what that returns after the removals", () =>
+    Effect.gen(function* () {
+      const { deleted: events, provide } = yield* counting
+      const note = (event: string) => Effect.sync(() => void events.push(event))
+      let commit: Effect.Effect<void, string> = note("commit")
+      const client: Transactions.Transactional = { withTransaction: (body) => Effect.tap(body, () => commit) }
+      const sql = yield* Effect.provide(First!, Layer.succeed(First!, client).pipe(Transactions.track(First!)))
+      const eventsOf = (body: Effect.Effect<unknown, unknown, GhostDB>) =>
+        Effect.map(Effect.exit(provide(sql.withTransaction(body))), () => events.splice(0))
+      yield* Effect.gen(function* () {
+        const afterEnd = (isCommitted: boolean) => note(`${isCommitted}`)
+        yield* BeforeCommit.add(sql, Effect.as(note("step"), afterEnd))
+        expect(yield* eventsOf(sql.withTransaction(numbers.delete("a")))).toEqual([
+          "commit",
+          "step",
+          "commit",
+          "n:a",
+          "true"
+        ])
+        expect(yield* eventsOf(Effect.fail("undo"))).toEqual([])
+        commit = Effect.fail("conflict")
+        expect(yield* eventsOf(Effect.void)).toEqual(["step", "false"])
+      }).pipe(Effect.scoped)
+      expect(yield* eventsOf(Effect.void)).toEqual([])
+    }))
+
   test("refuses a layer without such a client", () =>
     Effect.gen(function* () {
       const layer = Layer.succeed(First!, {} as never).pipe(Transactions.track(First!))
       expect(defectOf(yield* Effect.exit(Layer.build(layer)))).toContain("provides no First")
+    }))
+})
+
+describe("a transaction in a callback", () => {
+  /** A client with the overloads of Prisma's. `giveUp` is its timeout, and `commit` ends when the test says so. */
+  class Prisma {
+    readonly events: Array<string> = []
+    giveUp = (_: Error) => {}
+    commit = async () => {}
+    $transaction<A>(queries: ReadonlyArray<Promise<A>>): Promise<Array<A>>
+    $transaction<A>(callback: (tx: { id: number }) => Promise<A>, options?: { timeout?: number }): Promise<A>
+    async $transaction(callback: unknown, options?: { timeout?: number }) {
+      const timeout = new Promise((_, reject) => (this.giveUp = reject))
+      try {
+        const value = await Promise.race([(callback as (tx: object) => unknown)({ id: options?.timeout }), timeout])
+        await this.commit()
+        this.events.push("commit")
+        return value
+      } catch (error) {
+        this.events.push("rollback")
+        throw error
+      }
+    }
+  }
+
+  test("ends as its body does, and removes afterwards", () =>
+    Effect.gen(function* () {
+      const db = new Prisma()
+      const transaction = Transactions.prisma(db, { timeout: 7 })
+      yield* numbers.put("a", 1)
+      const during = yield* transaction(({ id }) => Effect.all([Effect.succeed(id), numbers.delete("a"), seen("a")]))
+      expect([during, yield* seen("a")]).toEqual([[7, "NOT_FOUND", 1], undefined])
+      expect(yield* Effect.flip(transaction(() => Effect.fail("undo")))).toBe("undo")
+      expect(defectOf(yield* Effect.exit(transaction<never, never, never>((async () => 1) as never)))).toContain(
+        "returns an effect"
+      )
+      expect(db.events).toEqual(["commit", "rollback", "rollback"])
+    }))
+
+  test("interrupts its body if the library gives up, and fails with the library's error", () =>
+    Effect.gen(function* () {
+      const [db, load, cause] = [new Prisma(), yield* counter, new Error("timeout")]
+      yield* load.close
+      const fiber = yield* Effect.fork(Effect.flip(Transactions.prisma(db)(() => load.effect)))
+      yield* settle
+      db.giveUp(cause)
+      expect((yield* Fiber.join(fiber)).cause).toBe(cause)
+      expect(load.state).toEqual({ runs: 1, interrupted: 1 })
+    }))
+
+  test("that is interrupted during its commit removes after the commit", () =>
+    Effect.gen(function* () {
+      const db = new Prisma()
+      let commit = () => {}
+      db.commit = () => new Promise((resolve) => (commit = resolve))
+      yield* numbers.put("a", 1)
+      const writer = yield* Effect.fork(Transactions.prisma(db)(() => numbers.delete("a")))
+      yield* settle
+      const interrupting = yield* Effect.fork(Fiber.interrupt(writer))
+      yield* settle
+      expect(yield* seen("a")).toBe(1)
+      commit()
+      yield* Fiber.join(interrupting)
+      expect([db.events, yield* seen("a")]).toEqual([["commit"], undefined])
+    }))
+
+  test("within another removes after both", () =>
+    Effect.gen(function* () {
+      const transaction = Transactions.prisma(new Prisma())
+      const { deleted, provide } = yield* counting
+      const inner = transaction(() => numbers.delete("a"))
+      expect(yield* provide(transaction(() => Effect.map(inner, () => [...deleted])))).toEqual(["n:a"])
+      expect(deleted).toEqual(["n:a", "n:a"])
     }))
 })
 

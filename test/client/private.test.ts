@@ -127,6 +127,19 @@ describe("the message of a value that does not fit", () => {
     )
   }
 
+  it.effect("can be read whatever the depth of the value", () =>
+    Effect.gen(function* () {
+      const json = JSON.parse(`${"[".repeat(200_000)}${"]".repeat(200_000)}`)
+      const db = yield* GhostDB
+      const deep: typeof db = { ...db, get: () => Effect.succeedSome(json) }
+      const reads: ReadonlyArray<Effect.Effect<unknown, Error, GhostDB>> = [numbers.get("a"), exact.get("a")]
+      for (const read of reads) {
+        const error = yield* Effect.flip(Effect.provideService(read, GhostDB, deep))
+        assert.match(error.message, /^Expected an entry|^JSON nested more than/)
+      }
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+
   it.effect("has no key of a record if JSON cannot hold the value", () =>
     Effect.gen(function* () {
       const error = yield* Effect.flip(GhostDB.forSchema(Prices).put("a", { prices: { [secret]: [Number.NaN] } }))

@@ -4,20 +4,7 @@ import { PgClient } from "@effect/sql-pg"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle } from "drizzle-orm/node-postgres"
-import {
-  Context,
-  Effect,
-  Exit,
-  Fiber,
-  Layer,
-  Option,
-  Redacted,
-  Request,
-  RequestResolver,
-  Runtime,
-  Schema,
-  Scope
-} from "effect"
+import { Context, Effect, Exit, Fiber, Layer, Option, Redacted, Request, RequestResolver, Schema, Scope } from "effect"
 import { GhostDB, GhostDBTest, Resolver, Transactions } from "effect-ghostdb"
 import { Kysely, PostgresDialect } from "kysely"
 import pg from "pg"
@@ -239,17 +226,18 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
     readonly select: () => Promise<string>
   }
 
-  /** Each library runs a callback in a transaction of its own. */
-  const libraries: Record<string, (pool: pg.Pool) => <A>(body: (queries: Queries) => Promise<A>) => Promise<A>> = {
-    Kysely: (pool) => (body) =>
-      new Kysely<{ users: { name: string } }>({ dialect: new PostgresDialect({ pool }) }).transaction().execute((tx) =>
+  type InTransaction = <A, E>(body: (queries: Queries) => Effect.Effect<A, E>) => Effect.Effect<A, unknown>
+
+  const libraries: Record<string, (pool: pg.Pool) => InTransaction> = {
+    kysely: (pool) => (body) =>
+      Transactions.kysely(new Kysely<{ users: { name: string } }>({ dialect: new PostgresDialect({ pool }) }))((tx) =>
         body({
           update: (name) => tx.updateTable("users").set({ name }).execute(),
           select: async () => (await tx.selectFrom("users").select("name").executeTakeFirstOrThrow()).name
         })
       ),
-    Drizzle: (pool) => (body) =>
-      drizzle(pool).transaction((tx) =>
+    drizzle: (pool) => (body) =>
+      Transactions.drizzle(drizzle(pool), { isolationLevel: "serializable" })((tx) =>
         body({
           update: (name) => tx.execute(drizzleSql`update users set name = ${name}`),
           select: async () => (await tx.execute<{ name: string }>(drizzleSql`select name from users`)).rows[0]!.name
@@ -258,39 +246,31 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
   }
 
   for (const [library, begin] of Object.entries(libraries)) {
-    it.scopedLive(`Transactions.around keeps the rule for ${library}`, () =>
+    it.scopedLive(`Transactions.${library} keeps the rule`, () =>
       Effect.gen(function* () {
-        const { name, store } = yield* open(false, 1)
+        const { name, select, store } = yield* open(false, 1)
         const pool = yield* Effect.acquireRelease(
           Effect.sync(() => new pg.Pool({ connectionString: url, max: 1 })),
           (pool) => Effect.promise(() => pool.end())
         )
         /** Renames, lets another request cache the old name, reads its own write, and goes on with `rest`. */
         const rename = <A, E>(to: string, rest: (own: string) => Effect.Effect<A, E>) =>
-          Effect.gen(function* () {
-            const run = Runtime.runPromise(yield* Effect.runtime<never>())
-            const body = ({ select, update }: Queries) =>
-              Effect.gen(function* () {
-                yield* Effect.promise(() => update(to))
-                yield* store.delete("1")
-                yield* elsewhere(name)
-                return yield* rest(yield* store.getOrElse("1", Effect.promise(select)))
-              })
-            return yield* Effect.tryPromise(() => begin(pool)((queries) => run(body(queries))))
-          }).pipe(Effect.uninterruptible, Transactions.around)
+          begin(pool)(({ select, update }) =>
+            Effect.gen(function* () {
+              yield* Effect.promise(() => update(to))
+              yield* store.delete("1")
+              yield* elsewhere(name)
+              return yield* rest(yield* store.getOrElse("1", Effect.promise(select)))
+            })
+          )
 
         expect([yield* rename("new", Effect.succeed), yield* name]).toEqual(["new", "new"])
-        yield* Effect.flip(rename("never", Effect.fail))
-        expect(yield* name).toBe("new")
+        expect([yield* Effect.flip(rename("never", Effect.fail)), yield* name]).toEqual(["never", "new"])
 
-        const [hasWritten, mayCommit] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-        const writer = yield* Effect.fork(rename("newer", () => Effect.zipRight(hasWritten.open, mayCommit.await)))
-        const interrupting = yield* Effect.fork(hasWritten.whenOpen(Fiber.interrupt(writer)))
-        yield* hasWritten.whenOpen(settle)
-        expect(yield* name).toBe("new")
-        yield* mayCommit.open
-        yield* Fiber.join(interrupting)
-        expect(yield* name).toBe("newer")
+        const hasWritten = yield* Effect.makeLatch()
+        const writer = yield* Effect.fork(rename("never", () => Effect.zipRight(hasWritten.open, Effect.never)))
+        yield* hasWritten.whenOpen(Fiber.interrupt(writer))
+        expect([pool.idleCount, yield* store.get("1"), yield* select]).toEqual([1, Option.none(), "new"])
       })
     )
   }

@@ -106,7 +106,7 @@ const withBackend = <Self, A, E, R, K, B, F, S>(
   f: (backend: Backend, operations: Operations.Operations<A, R>, fiber: Caller) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S | Self> => {
   const run = (service: GhostDBService, fiber: Caller) =>
-    f(Service.backendOf(service), Rule.operationsIn(Fibers.contextOf(fiber), operations, given.transactional), fiber)
+    f(Service.backendOf(service), Rule.operationsIn(Fibers.contextOf(fiber), operations, given), fiber)
   return client === undefined ? Fibers.withService(tag, run) : Fibers.withCaller((fiber) => run(client, fiber))
 }
 

@@ -1,4 +1,7 @@
-/** Sends a transaction's removals. One that fails is retried in the background until it succeeds or the client closes. */
+/**
+ * Sends a transaction's removals. One that fails is retried in the background until it succeeds or the client closes.
+ * Until then a reader may build other values from its old entry, so the steps that follow it are sent again after it.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
@@ -8,13 +11,11 @@ import * as ClientContext from "../../backend/ClientContext.js"
 import * as Outage from "../../backend/Outage.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as ClientMetrics from "../../telemetry/ClientMetrics.js"
-import { attempt, type Failed, Removals } from "./Removals.js"
+import { Backlog } from "./Backlog.js"
+import * as Order from "./Order.js"
+import { attempt, batchSize, type Kind, type Removal } from "./Removals.js"
 
-/** At most this many distinct keys and tags wait for a retry. */
-const capacity = 100_000
-
-/** A retry sends at most this many keys and as many tags, so that it can end within the client's deadline. */
-const batchSize = 1000
+const kinds: ReadonlyArray<Kind> = ["entries", "tags"]
 
 /** The pause before a retry doubles from the first to the longest, in milliseconds. */
 const [firstPause, longestPause] = [25, 250]
@@ -23,16 +24,15 @@ const isFull = "too many are waiting for a retry"
 const isClosed = "the client is closed"
 
 class RetryQueue {
-  private waiting = new Removals()
-  /** A batch leaves `waiting` before it is sent, so that a later failure of one of its keys is not forgotten with it. */
-  private inFlight = new Removals()
+  private backlog = new Backlog()
   /** The share of this queue in the metric `pendingRemovals`. */
   private reported = 0
   private state: "new" | "idle" | "retrying" | "closed" = "new"
 
   constructor(private readonly backend: Backend) {}
 
-  offer({ reason, removals }: Failed): Effect.Effect<void> {
+  /** Sends the removal in the background, and the later steps after it. */
+  offer(removal: Removal, later: ReadonlyArray<Removal>): Effect.Effect<void> {
     return Effect.gen(this, function* () {
       const { context } = this.backend
       if (this.state === "new") {
@@ -43,28 +43,31 @@ class RetryQueue {
             Effect.suspend(() => this.close())
           )
       }
-      if (this.state === "closed") return yield* this.drop(removals.size, isClosed)
-      const refused = this.waiting.addAll(removals, capacity - this.inFlight.size)
+      if (this.state === "closed") return yield* this.drop(removal.keys.length, isClosed)
+      const refused = this.backlog.add(removal, later)
       if (this.state === "idle") {
         this.state = "retrying"
         yield* ClientContext.fork(context, this.retry())
       }
       yield* this.report()
-      yield* Outage.warn(context, "GhostDB transactions: a removal has failed, and is being retried", reason)
       yield* this.drop(refused, isFull)
     })
   }
 
   private retry(): Effect.Effect<void> {
     return Effect.gen(this, function* () {
-      for (let pause = firstPause; this.waiting.size > 0; ) {
+      const { backend } = this
+      for (let pause = firstPause; this.backlog.size > 0; ) {
         if (pause > 0) yield* Effect.sleep(pause)
-        this.inFlight = this.waiting.take(batchSize)
-        const failed = yield* attempt(this.backend, this.inFlight)
-        this.inFlight = new Removals()
-        // Failures go to the end of the queue, so that one dead server does not hold up the keys of the others.
-        if (failed !== undefined) this.waiting.addAll(failed.removals)
-        pause = failed === undefined ? 0 : Math.min(Math.max(2 * pause, firstPause), longestPause)
+        let hasFailed = false
+        for (const kind of kinds) {
+          const failed = yield* attempt({ backend, kind, keys: this.backlog.take(kind, batchSize) })
+          hasFailed ||= failed !== undefined
+          for (const [next, ...later] of this.backlog.settle(kind, failed?.keys ?? [])) {
+            if (next !== undefined) yield* queueOf(next.backend).offer(next, later)
+          }
+        }
+        pause = hasFailed ? Math.min(Math.max(2 * pause, firstPause), longestPause) : 0
         yield* this.report()
       }
       this.state = "idle"
@@ -72,15 +75,14 @@ class RetryQueue {
   }
 
   private close(): Effect.Effect<void> {
-    const lost = this.waiting.size + this.inFlight.size
+    const lost = this.backlog.size
     this.state = "closed"
-    this.waiting = new Removals()
-    this.inFlight = new Removals()
+    this.backlog = new Backlog()
     return Effect.zipRight(this.report(), this.drop(lost, isClosed))
   }
 
   private report(): Effect.Effect<void> {
-    const change = this.waiting.size + this.inFlight.size - this.reported
+    const change = this.backlog.size - this.reported
     this.reported += change
     return Metric.incrementBy(ClientMetrics.pendingRemovals, change)
   }
@@ -102,20 +104,43 @@ class RetryQueue {
 
 const queues = /* @__PURE__ */ new WeakMap<Backend, RetryQueue>()
 
-/**
- * Effect 3 passes an interruption on to the children of an uninterruptible fiber, and a service around the client may
- * have some, for a timeout. So the attempt runs in a fiber of its own, which nobody interrupts.
- */
-const shielded = <A>(effect: Effect.Effect<A>): Effect.Effect<A> =>
-  Effect.flatMap(Effect.forkDaemon(Effect.interruptible(effect)), (fiber) => Fibers.stay(Fiber.join(fiber)))
+const queueOf = (backend: Backend): RetryQueue => {
+  const queue = queues.get(backend) ?? new RetryQueue(backend)
+  queues.set(backend, queue)
+  return queue
+}
 
-/** Never fails, because the database may have committed. */
-export const send = (backend: Backend, removals: Removals): Effect.Effect<void> =>
-  Effect.uninterruptible(
-    Effect.flatMap(shielded(attempt(backend, removals)), (failed) => {
-      if (failed === undefined) return Effect.void
-      const queue = queues.get(backend) ?? new RetryQueue(backend)
-      queues.set(backend, queue)
-      return queue.offer(failed)
-    })
+/** Tries a step, and leaves what fails to the queue, with the steps after it. It says whether all was confirmed. */
+const sendStep = (step: Removal, later: () => ReadonlyArray<Removal>): Effect.Effect<boolean> =>
+  Effect.flatMap(attempt(step), (failed) => {
+    if (failed === undefined) return Effect.succeed(true)
+    const message = "GhostDB transactions: a removal has failed, and is being retried"
+    return queueOf(step.backend)
+      .offer({ ...step, keys: failed.keys }, later())
+      .pipe(Effect.zipRight(Outage.warn(step.backend.context, message, failed.reason)), Effect.as(false))
+  })
+
+const sendSteps = Effect.fnUntraced(function* (steps: ReadonlyArray<Removal>) {
+  for (const [at, step] of steps.entries()) {
+    const later = () => steps.slice(at + 1)
+    if (yield* sendStep(step, later)) continue
+    // One dead server must not keep the entries of the others alive. The order comes with the retry.
+    for (const rest of Order.together(later())) yield* sendStep(rest, () => [])
+    return
+  }
+})
+
+/**
+ * Sends removals in their order. It never fails, because the database may have committed.
+ *
+ * Effect 3 passes an interruption on to the children of an uninterruptible fiber, and a service around the client may
+ * have some, for a timeout. So they are sent by a fiber of their own, which nobody interrupts.
+ */
+export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
+  const steps = Order.steps(removals)
+  if (steps.length === 0) return Effect.void
+  return Effect.forkDaemon(Effect.interruptible(sendSteps(steps))).pipe(
+    Effect.flatMap((fiber) => Fibers.stay(Fiber.join(fiber))),
+    Effect.uninterruptible
   )
+}

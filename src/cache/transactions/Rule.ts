@@ -15,23 +15,33 @@ import * as Transaction from "./Transaction.js"
 import * as Unshared from "./Unshared.js"
 import * as Warnings from "./Warnings.js"
 
-/** `transactional` is the store's option of that name. */
+/** The options of a store that the rule looks at. */
+interface Options {
+  readonly name?: string | undefined
+  readonly prefix?: string | undefined
+  readonly transactional?: boolean | undefined
+}
+
 export const operationsIn = <A, R>(
   context: Context.Context<never>,
   usual: Operations<A, R>,
-  transactional: boolean | undefined
+  options: Options
 ): Operations<A, R> => {
-  const transaction = transactional === false ? undefined : Transaction.of(context)
+  const transaction = options.transactional === false ? undefined : Transaction.of(context)
   if (transaction === undefined) return usual
-  return transaction._tag === "Tracked" ? tracked(transaction, transactional === true) : untracked(usual)
+  return transaction._tag === "Tracked" ? tracked(transaction, options) : untracked(usual)
 }
 
-/** The store is empty, and each write becomes a removal. Unless `isDeclared`, the user may not expect that of a `put`. */
-const tracked = <A, R>(transaction: Transaction.Tracked, isDeclared: boolean): Operations<A, R> => {
+/** The store is empty, and each write becomes a removal. Without `transactional`, the user may not expect that of a `put`. */
+const tracked = <A, R>(
+  transaction: Transaction.Tracked,
+  { name, prefix, transactional }: Options
+): Operations<A, R> => {
+  const store = `${name} ${prefix}`
   const get = (_: Backend, key: string) => fromEither(answer(key, Option.none()))
   const remove = (backend: Backend, keys: ReadonlyArray<string>) =>
     Effect.as(
-      transaction.defer(backend, "entries", keys),
+      transaction.defer(backend, "entries", keys, store),
       keys.map((key) => answer(key, "NOT_FOUND" as const))
     )
   const write: typeof Writes.put = (backend, entries, values) =>
@@ -40,7 +50,7 @@ const tracked = <A, R>(transaction: Transaction.Tracked, isDeclared: boolean): O
         backend,
         values.map(({ key }) => key)
       )
-      if (!isDeclared && values.length > 0) yield* Warnings.notStored(backend, entries.name.text)
+      if (transactional !== true && values.length > 0) yield* Warnings.notStored(backend, entries.name.text)
       // A value that could not be stored is an error in a transaction too.
       return yield* Effect.forEach(values, ({ key, value }) =>
         Effect.either(Effect.tap(fromEither(answer(key, "NOT_STORED" as const)), () => entries.encode(key, value)))
@@ -61,7 +71,7 @@ const tracked = <A, R>(transaction: Transaction.Tracked, isDeclared: boolean): O
       Effect.zipRight(Batch.only(remove(backend, [key])), misuse.effect("refresh takes an effect", effect)),
     makeStale: (backend, _entries, key) => Effect.asVoid(Batch.only(remove(backend, [key]))),
     delete: remove,
-    expire: (backend, keys) => transaction.defer(backend, "tags", keys)
+    expire: (backend, keys) => transaction.defer(backend, "tags", keys, store)
   }
 }
 

@@ -4,17 +4,20 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type { Backend } from "../../backend/Backend.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SqlTransaction from "../../runtime/SqlTransaction.js"
-import { type Kind, Removals } from "./Removals.js"
+import * as BeforeCommit from "./BeforeCommit.js"
+import type { Kind, Removal } from "./Removals.js"
 import * as RetryQueue from "./RetryQueue.js"
 
 /** A transaction whose end this package will see. Its stores may belong to another copy of the package. */
 export class Tracked {
   readonly _tag = "Tracked"
   readonly id: object = this
-  private readonly pending = new Map<Backend, Removals>()
+  private readonly pending: Array<Removal> = []
+  private readonly afterEnd: Array<BeforeCommit.AfterEnd> = []
   private isOpen = true
 
   /** `database` is the SQL client that began the transaction, if that is known. */
@@ -24,39 +27,78 @@ export class Tracked {
   ) {}
 
   /** Removes entries after the transaction. A fiber that has outlived all its transactions removes them at once. */
-  defer(backend: Backend, kind: Kind, keys: Iterable<string>): Effect.Effect<void> {
+  defer(backend: Backend, kind: Kind, keys: Iterable<string>, store?: string): Effect.Effect<void> {
+    const removal = { backend, kind, keys: [...new Set(keys)], store }
     const open = this.findOpen(() => true)
-    if (open === undefined) return RetryQueue.send(backend, new Removals().add(kind, keys))
-    open.removalsOf(backend).add(kind, keys)
+    if (open === undefined) return RetryQueue.send([removal])
+    if (open !== this) return open.defer(backend, kind, removal.keys, store)
+    this.pending.push(removal)
     return Effect.void
+  }
+
+  /** Runs the steps that others have added to the client's transactions. */
+  beforeCommit(): Effect.Effect<void> {
+    if (this.database === undefined || this.isSavepoint()) return Effect.void
+    return Effect.forEach(
+      BeforeCommit.of(this.database),
+      (step) => Effect.map(step, (afterEnd) => afterEnd && this.afterEnd.push(afterEnd)),
+      { discard: true }
+    )
   }
 
   /**
    * Passes the removals on to the enclosing transaction, or sends them if there is none. A transaction of a second
-   * database does both: it has really committed, but a write in it may also have gone to the first database.
+   * database does both: it has really committed, but a write in it may also have gone to the first database. A second
+   * call finds nothing left to do.
    */
-  end(): Effect.Effect<void> {
+  end(isCommitted: boolean): Effect.Effect<void> {
     this.isOpen = false
-    const pending = [...this.pending]
-    this.pending.clear()
+    const [pending, afterEnd] = [this.pending.splice(0), this.afterEnd.splice(0)]
     const outer = this.findOpen(() => true)
-    for (const [backend, removals] of pending) outer?.removalsOf(backend).addAll(removals)
-    const isSavepoint = this.findOpen(({ database }) => this.database === undefined || database === this.database)
-    return isSavepoint
-      ? Effect.void
-      : Effect.forEach(pending, ([backend, removals]) => RetryQueue.send(backend, removals), { discard: true })
+    // An open transaction has noted a removal when the call returns.
+    for (const { backend, keys, kind, store } of pending) void outer?.defer(backend, kind, keys, store)
+    const sent = this.isSavepoint() ? Effect.void : RetryQueue.send(pending)
+    return afterEnd.reduce(
+      (before, next) =>
+        Effect.zipRight(
+          before,
+          Effect.suspend(() => next(isCommitted))
+        ),
+      sent
+    )
+  }
+
+  isSavepoint(): boolean {
+    return (
+      this.parent?.findOpen(({ database }) => this.database === undefined || database === this.database) !== undefined
+    )
+  }
+
+  /** The transaction of a caller that has this one in its context. A callback after a commit has left those that ended. */
+  innermost(context: Context.Context<never>): Tracked | undefined {
+    if (this.isOpen) return this
+    const outer = innermostOf(this.parent, context)
+    const hasLeft = this.database === undefined ? outer !== this.parent : SqlTransaction.hasLeft(context, this.database)
+    return hasLeft ? outer : this
+  }
+
+  /** A nested transaction of version 0.2.0 of this package passes its removals on by this method. */
+  removalsOf(backend: Backend): { addAll(removals: Readonly<Record<Kind, Iterable<string>>>): void } {
+    return {
+      addAll: ({ entries, tags }) => {
+        this.pending.push({ backend, kind: "entries", keys: [...entries] }, { backend, kind: "tags", keys: [...tags] })
+      }
+    }
   }
 
   private findOpen(matches: (transaction: Tracked) => boolean): Tracked | undefined {
     return this.isOpen && matches(this) ? this : this.parent?.findOpen(matches)
   }
-
-  private removalsOf(backend: Backend): Removals {
-    const removals = this.pending.get(backend) ?? new Removals()
-    this.pending.set(backend, removals)
-    return removals
-  }
 }
+
+/** A transaction of version 0.2.0 of this package is never left. */
+const innermostOf = (transaction: Tracked | undefined, context: Context.Context<never>): Tracked | undefined =>
+  transaction?.innermost === undefined ? transaction : transaction.innermost(context)
 
 /** A transaction of an SQL client without `Transactions.track`. Nothing tells this package when it ends. */
 export interface Untracked {
@@ -81,23 +123,13 @@ const declaredIn = (context: Context.Context<never>) => Fibers.optional(context,
  */
 const registered = /* @__PURE__ */ new WeakMap<object, Tracked>()
 
-/** Wraps the body of a tracked `withTransaction`, because the SQL client's object exists only in there. */
-export const register = <A, E, R>(body: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => {
-    const context = Fibers.contextOf(fiber)
-    const [declared, connection] = [declaredIn(context), SqlTransaction.of(context)]
-    if (declared?._tag === "Tracked" && connection !== undefined && !registered.has(connection)) {
-      registered.set(connection, declared)
-    }
-    return body
-  })
-
 /** The innermost transaction. A fiber that was forked in one keeps it after its end, as it keeps its connection. */
 export const of = (context: Context.Context<never>): Tracked | Untracked | undefined => {
   const declared = declaredIn(context)
-  if (declared?._tag === "Tracked") return declared
+  const tracked = declared?._tag === "Tracked" ? innermostOf(declared, context) : undefined
+  if (tracked !== undefined) return tracked
   const connection = SqlTransaction.of(context)
-  if (connection === undefined || connection === declared?.hidden) return undefined
+  if (connection === undefined || (declared?._tag === "Outside" && connection === declared.hidden)) return undefined
   return registered.get(connection) ?? { _tag: "Untracked", id: connection }
 }
 
@@ -110,14 +142,48 @@ const enclosing = (context: Context.Context<never>, database: object | undefined
 }
 
 /** The removals are sent however the effect ends, since neither an error nor an interruption proves a rollback. */
-export const run = <A, E, R>(self: Effect.Effect<A, E, R>, database: object | undefined): Effect.Effect<A, E, R> =>
+const within = <A, E, R>(
+  database: object | undefined,
+  self: (transaction: Tracked) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
     const transaction = new Tracked(enclosing(Fibers.contextOf(fiber), database), database)
-    return Effect.ensuring(
-      Effect.provideService(self, tag, transaction),
-      Effect.suspend(() => transaction.end())
+    return Effect.onExit(Effect.provideService(self(transaction), tag, transaction), (exit) =>
+      transaction.end(Exit.isSuccess(exit))
     )
   })
+
+/** Runs an effect that lasts from before a transaction begins until it has ended. */
+export const run = <A, E, R>(self: Effect.Effect<A, E, R>, database: object | undefined): Effect.Effect<A, E, R> =>
+  within(database, () => self)
+
+/** Runs a body in a transaction of an SQL client. `begin` is the client's own `withTransaction`. */
+export const ofClient = <A, E, R, F>(
+  client: object,
+  begin: (body: Effect.Effect<A, E, R>) => Effect.Effect<A, F, R>,
+  body: Effect.Effect<A, E, R>
+): Effect.Effect<A, F, R> =>
+  within(client, (transaction) =>
+    begin(
+      Effect.gen(function* () {
+        // The SQL client's object for the transaction exists only in here.
+        const connection = SqlTransaction.of(yield* Effect.context<never>())
+        if (connection !== undefined && !registered.has(connection)) registered.set(connection, transaction)
+        let hasSucceeded = false
+        if (!transaction.isSavepoint()) {
+          // This callback is the first, so the others find the removals done. A client that keeps none runs it at once.
+          yield* SqlTransaction.afterCommit(
+            client,
+            Effect.suspend(() => (hasSucceeded ? Effect.uninterruptible(transaction.end(true)) : Effect.void))
+          )
+        }
+        const value = yield* body
+        yield* transaction.beforeCommit()
+        hasSucceeded = true
+        return value
+      })
+    )
+  )
 
 export const outside = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) =>

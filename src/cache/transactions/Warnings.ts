@@ -21,7 +21,8 @@ export const untracked = (backend: Backend): Effect.Effect<void> =>
   once(
     backend,
     "GhostDB transactions: a store is used in a transaction that is not tracked, so it may keep old values. " +
-      "Add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client"
+      "Add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client. If it is there, " +
+      "withTransaction was copied before it, as by @effect/sql-kysely: build that on the tracked layer"
   )
 
 export const notStored = (backend: Backend, store: string): Effect.Effect<void> =>

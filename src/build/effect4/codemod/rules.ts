@@ -63,6 +63,7 @@ export const members: Readonly<Record<string, Names>> = {
   },
   "effect/Cause": {
     IllegalArgumentException: "IllegalArgumentError",
+    UnknownException: "UnknownError",
     isIllegalArgumentException: "isIllegalArgumentError",
     isInterruptedOnly: "hasInterruptsOnly",
     isInterrupted: "hasInterrupts",

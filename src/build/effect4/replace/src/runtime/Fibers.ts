@@ -33,6 +33,9 @@ export const contextOf = (fiber: Fiber.Fiber<unknown, unknown>): Context.Context
 export const optional = <Self, S>(context: Context.Context<never>, tag: Context.Key<Self, S>): S | undefined =>
   Context.getOrUndefined(context, tag)
 
+/** All services of a context. */
+export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.mapUnsafe.values()
+
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
 

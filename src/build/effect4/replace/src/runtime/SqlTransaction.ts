@@ -1,8 +1,9 @@
 /**
  * Replaced because each SQL client of Effect 4 has a key of its own for its transactions. A reference has the key of
- * the innermost one.
+ * the innermost one. A client also runs callbacks after a commit, and Reactivity's invalidations are among them.
  */
 import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 
 const innermost = /* @__PURE__ */ Context.Service<never, Context.Key<never, object>>(
   "effect/sql/CurrentTransactionService"
@@ -13,3 +14,17 @@ export const of = (context: Context.Context<never>): object | undefined => {
   const key = Context.getOrUndefined(context, innermost)
   return key === undefined ? undefined : Context.getOrUndefined(context, key)
 }
+
+/** Anything with a `withTransaction` can be tracked, and may lack these members of an `SqlClient`. */
+interface Client {
+  readonly afterCommit?: (effect: Effect.Effect<void>) => Effect.Effect<void>
+  readonly transactionService?: Context.Key<never, object>
+}
+
+/** Has an effect run after the commit of the client's transaction, before the callbacks that are added later. */
+export const afterCommit = (client: Client, effect: Effect.Effect<void>): Effect.Effect<void> =>
+  client.afterCommit?.(effect) ?? Effect.void
+
+/** Whether the client has taken its transaction out of a context, as it does for those callbacks. */
+export const hasLeft = (context: Context.Context<never>, { transactionService }: Client): boolean =>
+  transactionService !== undefined && Context.getOrUndefined(context, transactionService) === undefined

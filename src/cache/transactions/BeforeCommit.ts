@@ -1,0 +1,27 @@
+/** Steps that run in each outermost tracked transaction of an SQL client, after its body and before its commit. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+
+/**
+ * Runs once and uninterruptibly, when the transaction has returned its connection and the program's own removals have
+ * been sent, and before `withTransaction` returns. `isCommitted` is true only if the commit is known to have succeeded.
+ */
+export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
+
+/** Runs on the transaction's connection, if the body has succeeded. */
+export type Step = Effect.Effect<AfterEnd | undefined>
+
+const steps = /* @__PURE__ */ new WeakMap<object, ReadonlyArray<Step>>()
+
+/** The steps of an SQL client. */
+export const of = (client: object): ReadonlyArray<Step> => steps.get(client) ?? []
+
+/** Adds a step until the scope closes. It never runs for a client without `Transactions.track`. */
+export const add = (client: object, step: Step): Effect.Effect<void, never, Scope.Scope> => {
+  const change = (f: (steps: ReadonlyArray<Step>) => ReadonlyArray<Step>) =>
+    Effect.sync(() => void steps.set(client, f(of(client))))
+  return Effect.acquireRelease(
+    change((all) => [...all, step]),
+    () => change((all) => all.filter((_, at) => at !== all.indexOf(step)))
+  )
+}

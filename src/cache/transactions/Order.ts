@@ -1,0 +1,82 @@
+/**
+ * Turns the removals that a program has noted into steps, each of which is sent when the one before it is confirmed.
+ *
+ * A value may be made of others. If its entry went before theirs, a reader would build it again from their old entries.
+ * So each call is a step of its own, as it is outside a transaction, until the round trips become too many.
+ */
+import type { Backend } from "../../backend/Backend.js"
+import type { Removal } from "./Removals.js"
+
+/** More calls of one store in a row are taken for a loop over unrelated keys, and go out together. */
+const longestRun = 16
+
+/** With more steps than this, a plan that sends some keys more than once is considered. */
+const mostSteps = 64
+
+/** A round trip costs about as much as this many more keys in a batch. */
+const keysPerRoundTrip = 50
+
+type Group = [Removal, ...Array<Removal>]
+
+const merged = (group: Readonly<Group>): Removal => ({
+  ...group[0],
+  keys: [...new Set(group.flatMap(({ keys }) => keys))]
+})
+
+const isSameTarget = (one: Removal, other: Removal): boolean => one.backend === other.backend && one.kind === other.kind
+
+/** One removal for each back end and kind, and for each name that `nameOf` gives. It keeps no order. */
+export const together = (
+  removals: ReadonlyArray<Removal>,
+  nameOf: (removal: Removal) => string | undefined = () => undefined
+): ReadonlyArray<Removal> => {
+  const byBackend = new Map<Backend, Map<string, Group>>()
+  for (const removal of removals) {
+    const groups = byBackend.get(removal.backend) ?? new Map<string, Group>()
+    byBackend.set(removal.backend, groups)
+    const name = `${removal.kind} ${nameOf(removal)}`
+    if (groups.get(name)?.push(removal) === undefined) groups.set(name, [removal])
+  }
+  return [...byBackend.values()].flatMap((groups) => Array.from(groups.values(), merged))
+}
+
+/** Leaves out a key if it alone was removed in the step before, since nothing has changed in between. */
+const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+  const steps: Array<Removal> = []
+  for (const removal of removals) {
+    const last = steps.at(-1)
+    const repeated = last?.keys.length === 1 && isSameTarget(last, removal) ? last.keys[0] : undefined
+    const keys = removal.keys.filter((key) => key !== repeated)
+    if (keys.length > 0) steps.push({ ...removal, keys })
+  }
+  return steps
+}
+
+const withoutLongRuns = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+  const runs: Array<Group> = []
+  for (const removal of removals) {
+    const run = runs.at(-1)
+    if (run !== undefined && isSameTarget(run[0], removal) && run[0].store === removal.store) run.push(removal)
+    else runs.push([removal])
+  }
+  return runs.flatMap((run) => (run.length > longestRun ? merged(run) : run))
+}
+
+const cost = (steps: ReadonlyArray<Removal>): number =>
+  steps.reduce((sum, { keys }) => sum + 1 + keys.length / keysPerRoundTrip, 0)
+
+/**
+ * For a loop that goes from store to store, each store's keys go out together, in rounds. Every order of n stores is
+ * contained in n - 1 rounds and the first store once more: two stores need A, B, A.
+ */
+const inRounds = (steps: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+  const round = together(steps, ({ store }) => store)
+  if (round.length * cost(round) >= cost(steps)) return steps
+  return [...round.slice(1).flatMap(() => round), ...round.slice(0, 1)]
+}
+
+/** The steps for removals that are in the order of the program's calls. */
+export const steps = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+  const steps = withoutLongRuns(withoutRepeats(removals))
+  return steps.length > mostSteps ? inRounds(steps) : steps
+}
