@@ -21,7 +21,7 @@ import { illegal } from "./model/shown.js"
 import type { DurationLike } from "./model/Ttl.js"
 import { type Reply, textOf, withheld } from "./model/Wire.js"
 import * as Fibers from "./runtime/Fibers.js"
-import * as TestTime from "./runtime/TestTime.js"
+import * as PatientClock from "./runtime/PatientClock.js"
 import * as CacheNode from "./server/CacheNode.js"
 import * as RaftGroup from "./server/RaftGroup.js"
 import * as FaultInjection from "./server/simulation/FaultInjection.js"
@@ -324,7 +324,7 @@ const makeCluster = Effect.fnUntraced(function* (
   addresses: ReadonlyArray<string>,
   { electionTime, leaseTime, replicationDelay, ...options }: Omit<TestClusterOptions, "nodes" | "client">
 ) {
-  yield* TestTime.awaitFibers
+  yield* PatientClock.awaitFibers
   const raftGroup = yield* RaftGroup.make({ electionTime, leaseTime, replicationDelay })
   const { listeners, member, nodes, start, stop } = yield* makeMembers(addresses, raftGroup, options)
   const faults = FaultInjection.make()

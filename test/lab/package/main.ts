@@ -2,7 +2,7 @@
  * Tests the package as users get it; `npm run smoke`. It follows README's first steps word for word, with each package
  * manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program in
  * JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
- * `test/lab/effect4/smoke.ts` goes on beside Effect 4.
+ * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, rmSync, writeFileSync } from "node:fs"
@@ -29,7 +29,7 @@ const prints = async (args: ReadonlyArray<string>, code: number, stdout: RegExp)
 }
 
 const pack = async () => {
-  const { paths, tarball } = await support.pack(folder)
+  const { paths, tarball } = await support.pack(folder, { build: !process.argv.includes("--no-build") })
   ok(paths.includes("dist/v4/lib/index.js") && paths.includes("README.md") && paths.includes("LICENSE"))
   deepStrictEqual(
     paths.filter((path) => !/^(dist|src|examples)\/|^(package\.json|README\.md|CHANGELOG\.md|LICENSE)$/.test(path)),
