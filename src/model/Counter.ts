@@ -6,6 +6,11 @@
  * head for versions with odd numbers. The server writes only even numbers there. So those clients go on from the
  * server's count, their next change replaces that very entry, and the odd number tells the server that it has to take
  * their count over.
+ *
+ * A request that is sent again gets its first reply, from the **receipt** of its sender. A few receipts lie in the
+ * count's entry. With more senders, each has an entry of its own, so that a call does not read and write those of all
+ * others. A receipt of the sender {@link elsewhere} then says until when there may be such entries. Release 0.2.0 keeps
+ * all its receipts in the count's entry, and leaves that one there like any other.
  */
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.js"
@@ -41,8 +46,14 @@ export const onServer = "server"
 /** The most calls in one request. */
 export const maxTakes = 256
 
-/** For how many senders an entry keeps the last reply. Each of them makes every count of the key a little slower. */
+/** With this many receipts of other senders in a count's entry, a sender's receipt gets an entry of its own. */
+export const fewReceipts = 4
+
+/** The most receipts in a count's entry, where they cannot have their own. */
 export const maxReceipts = 256
+
+/** No sender has this name. */
+export const elsewhere = "*"
 
 /**
  * A count that lies more than so many milliseconds in the future is moved to the present: the clock that it was made by

@@ -95,14 +95,15 @@ const toSeconds = (ttl: Ttl | ShortText): number => {
   return Number.isFinite(millis) ? Math.ceil(millis / 1000) : forever
 }
 
-const slack = 60_000
+/** For how many milliseconds {@link ttlForServer} keeps an entry beyond its use. */
+export const serverSlack = 60_000
 
 /**
  * The server's TTL in seconds for an entry that clients use for `millis`: a minute longer, since clocks differ and the
  * server must not drop it first.
  */
 export const ttlForServer = (millis: number): number => {
-  const seconds = Math.ceil((millis + slack) / 1000)
+  const seconds = Math.ceil((millis + serverSlack) / 1000)
   return Number.isSafeInteger(seconds) && seconds >= 1 ? seconds : forever
 }
 

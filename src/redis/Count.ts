@@ -1,6 +1,14 @@
 /** Counts rate limits on Redis, by a script. `model/Counter.ts` explains the requests and the entry. */
 import * as Effect from "effect/Effect"
-import { type Counter, type CountReply, maxLead, maxReceipts, onServer } from "../model/Counter.js"
+import {
+  type Counter,
+  type CountReply,
+  elsewhere,
+  fewReceipts,
+  maxLead,
+  maxReceipts,
+  onServer
+} from "../model/Counter.js"
 import type { Fault } from "../model/GhostDBError.js"
 import { logWarnings } from "../model/misuse.js"
 import { ttlForServer } from "../model/Ttl.js"
@@ -39,6 +47,9 @@ end
 /**
  * `count` of `server/node/Count.ts`. The reply is nil if the user lacks a right that it needs. Counts are formatted by
  * hand, since `cjson` keeps only 14 digits.
+ *
+ * The key of a receipt has the slot of its count, by a hash tag. It is not among `KEYS`, because a Cluster refuses a
+ * command with two keys while their slot moves. Where the server refuses that key, the receipt stays with the count.
  */
 export const script = `${arithmetic}
 local function json(count)
@@ -60,13 +71,22 @@ local stored = type(text) == 'string' and versionOf(text) or nil
 local isOwn = stored and stored.number % 2 == 0
 if stored and not isOwn and not request.inherited then return string.format('{"now":%.17g,"isForeign":true}', now) end
 
-local receipts = {}
+local receipts, pointer = {}, nil
 for _, receipt in ipairs(isOwn and stored.receipts or {}) do
   if receipt[1] == request.sender then
     if receipt[2] >= request.serial then return receipt[4] end
   elseif receipt[3] > now then
-    receipts[#receipts + 1] = receipt
+    if receipt[1] == '${elsewhere}' then pointer = receipt else receipts[#receipts + 1] = receipt end
   end
+end
+local receiptKey
+if pointer or #receipts >= ${fewReceipts} then
+  local tag = string.find(KEYS[1], '^[^{]*{[^}]+}') and '' or '{' .. KEYS[1] .. '}'
+  receiptKey = KEYS[1] .. ':' .. request.sender .. ':receipt' .. tag
+end
+if pointer then
+  local ok, receipt = pcall(cjson.decode, redis.pcall('GET', receiptKey))
+  if ok and type(receipt) == 'table' and (tonumber(receipt[2]) or -math.huge) >= request.serial then return receipt[4] end
 end
 
 local last = stored
@@ -84,8 +104,15 @@ for _, take in ipairs(request.takes) do
 end
 if not count or isOwn and count == stored.count then return reply end
 
-if #receipts >= ${maxReceipts} then table.remove(receipts, 1) end
-receipts[#receipts + 1] = { request.sender, request.serial, now + request.retriedFor, reply }
+local receipt = { request.sender, request.serial, now + request.retriedFor, reply }
+local millis = string.format('%.17g', math.max(1, request.retriedFor))
+if receiptKey and redis.pcall('SET', receiptKey, cjson.encode(receipt), 'PX', millis).ok then
+  pointer = { '${elsewhere}', 0, math.max(pointer and pointer[3] or 0, receipt[3]), '' }
+else
+  if #receipts >= ${maxReceipts} then table.remove(receipts, 1) end
+  receipts[#receipts + 1] = receipt
+end
+receipts[#receipts + 1] = pointer
 local number = 2 * math.floor((last and last.number or 0) / 2) + 2
 local head = string.format('{"id":"%s-%.17g","first":"${onServer}","number":%.17g', request.sender, request.serial, number)
 local seconds = math.min(math.ceil(math.max(0, count['until'] - now) / 1000) + ${ttlForServer(0)}, 1e12)

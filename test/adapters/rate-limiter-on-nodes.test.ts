@@ -70,6 +70,17 @@ for (const algorithm of algorithms) {
   )
 }
 
+it.scoped("a count does not grow with the limiters that share it, and their receipts end", () =>
+  Effect.gen(function* () {
+    const limiters = yield* Effect.replicateEffect(own, 100)
+    yield* Effect.forEach(limiters, ({ consume }) => consume({ ...call, limit: 1000 }))
+    const { entries } = yield* node
+    expect(Math.max(...(yield* entries).map(({ value }) => value.length))).toBeLessThan(1000)
+    yield* TestClock.adjust("1 minute")
+    expect(yield* entries).toHaveLength(1)
+  }).pipe(inCluster())
+)
+
 it.scoped("an interrupted call leaves its key to the calls that wait for it", () =>
   Effect.gen(function* () {
     const limiter = yield* own

@@ -6,10 +6,12 @@ import type { CountRequest } from "../../src/model/Counter.js"
 import type { Algorithm } from "../../src/model/RateCount.js"
 import { script } from "../../src/redis/Count.js"
 import { count } from "../../src/server/node/Count.js"
+import { load } from "../released/releases.js"
 import * as Clocks from "../support/Clocks.js"
-import { type Call, limiterOn, passed } from "../support/limits.js"
+import { inProcess } from "../support/clusters.js"
+import { built, type Call, limiterOn, passed } from "../support/limits.js"
 import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
+import { freePort, masters, type Server, start } from "./servers.js"
 
 const call: Call = { key: "a", limit: 10, window: "10 hours" }
 const server = (...options: ReadonlyArray<string>) =>
@@ -30,7 +32,7 @@ const take = record({
 const steps = record({
   algorithm: constantFrom<Algorithm>("growingWindow", "window", "bucket", "restingBucket"),
   takes: array(take, { maxLength: 3 }),
-  sender: constantFrom("a", "b", "c"),
+  sender: constantFrom(..."aaabbbcdefgh"),
   isRepeated: constantFrom(false, false, false, true),
   pause: constantFrom(0, 0, 1, 130, 900, 4000, -3000),
   /** A client has counted by itself meanwhile, and the request may inherit a version near that one. */
@@ -38,14 +40,31 @@ const steps = record({
   inherited: option(integer({ min: -1, max: 1 }), { freq: 2, nil: undefined })
 })
 
+const released = await load("0.2.0-8f2ed6e")
+
+const entry = "ghostdb:\u0001RateLimiter::window:a:head1"
+
+/** Has each of 50 senders take a token of a key, with the same requests each time. Returns the replies. */
+const fromMany = (client: Pick<Server["client"], "eval">, key: string) =>
+  Effect.forEach(
+    Array.from({ length: 50 }, (_, at) => `s${at}`),
+    (sender) => {
+      const takes = [{ algorithm: "growingWindow", tokens: 1, interval: 36_000, limit: 1000, allowOverflow: false }]
+      const request = JSON.stringify({ sender, serial: 1, retriedFor: 3_600_000, takes })
+      return Effect.promise(() => client.eval(script, 1, key, request))
+    }
+  )
+
 describe.skipIf(!isInstalled)("rate limits on Redis", () => {
   it.scopedLive("the script replies and stores what a node does, to the last digit", () =>
     Effect.gen(function* () {
       const { client } = yield* server()
-      const atGivenTime = script.replace("redis.pcall('TIME')", "{ math.floor(ARGV[2] / 1000), ARGV[2] % 1000 * 1000 }")
+      const atGivenTime = script
+        .replace("redis.pcall('TIME')", "{ math.floor(ARGV[2] / 1000), ARGV[2] % 1000 * 1000 }")
+        .replace("'PX', millis", "'PX', 3600000")
       const onNode = new Map<string, string>()
       let [now, serial] = [1_800_000_000_000, 0]
-      for (const [at, step] of FastCheck.sample(steps, { seed: 1, numRuns: 600 }).entries()) {
+      for (const [at, step] of FastCheck.sample(steps, { seed: 1, numRuns: 1200 }).entries()) {
         const { algorithm, foreign, inherited, sender } = step
         now += step.pause
         const version = (number: number, tokens: number) => ({
@@ -54,7 +73,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
           number,
           count: { tokens, at: now - 100.5, until: now + 700.25 }
         })
-        if (foreign !== undefined && at % 4 === 0) {
+        if (foreign !== undefined && at % 16 === 0) {
           onNode.set(algorithm, JSON.stringify(version(7, foreign)))
           yield* Effect.promise(() => client.set(algorithm, onNode.get(algorithm)!))
         }
@@ -65,16 +84,19 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
           takes: step.takes.map((take) => ({ ...take, algorithm })),
           inherited: inherited === undefined ? undefined : version(7 + inherited, 1)
         }
-        const { entry, reply } = count("v2", request, onNode.get(algorithm), now)
-        if (entry !== undefined) onNode.set(algorithm, String(entry.value))
+        const { reply, writes = [] } = count("v2", request, algorithm, (key) => onNode.get(key), now)
+        for (const write of writes) if (write._tag === "Put") onNode.set(write.key, String(write.entry.value))
         const replied = yield* Effect.promise(() =>
           client.eval(atGivenTime, 1, algorithm, JSON.stringify(request), now)
         )
         expect(JSON.parse(String(replied))).toEqual(JSON.parse(reply))
         const parsed = (text: string | null | undefined) =>
-          JSON.parse(text ?? "null", (name, value) => (name === "3" ? JSON.parse(value) : value))
+          JSON.parse(text ?? "null", (name, value) =>
+            name === "3" && String(value).startsWith("{") ? JSON.parse(value) : value
+          )
         expect(parsed(yield* Effect.promise(() => client.get(algorithm)))).toEqual(parsed(onNode.get(algorithm)))
       }
+      expect([...onNode.keys()].filter((key) => key.endsWith(":receipt")).length).toBeGreaterThan(8)
     })
   )
 
@@ -94,11 +116,51 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
+  it.scopedLive("a count does not grow with its senders, and each is counted once, also on a Cluster", () =>
+    Effect.gen(function* () {
+      const { servers } = yield* masters([16_383])
+      const { client } = servers[0]!
+      for (const key of ["plain", "with{a}tag", "{{twice}}"]) {
+        expect(yield* fromMany(client, key)).toEqual(yield* fromMany(client, key))
+        expect(yield* Effect.promise(() => client.strlen(key))).toBeLessThan(1000)
+        const slot = yield* Effect.promise(() => client.cluster("KEYSLOT", key))
+        const keys = yield* Effect.promise(() => client.cluster("GETKEYSINSLOT", slot, 100))
+        expect(keys).toHaveLength(47)
+        for (const key of keys) expect(yield* Effect.promise(() => client.pttl(key))).toBeGreaterThan(0)
+      }
+    })
+  )
+
+  it.scopedLive("receipts stay with their count where the server refuses their keys", () =>
+    Effect.gen(function* () {
+      const { client } = yield* server()
+      yield* Effect.promise(() => client.acl("SETUSER", "default", "resetkeys", "~only"))
+      expect(yield* fromMany(client, "only")).toEqual(yield* fromMany(client, "only"))
+      expect(yield* Effect.promise(() => client.get("only"))).toContain('"tokens":50')
+    })
+  )
+
+  it.scopedLive("limiters of release 0.2.0 share a count with many others, and leave their receipts valid", () =>
+    Effect.gen(function* () {
+      const { client, url } = yield* server()
+      const db = yield* released.Redis.make({ url, deadline: "1 hour" })
+      const earlier = yield* Effect.replicateEffect(inProcess(db)(built(released.RateLimiter.layer())), 10)
+      const large = { ...call, limit: 1000 }
+      const replies = yield* fromMany(client, entry)
+      yield* Effect.forEach(earlier, ({ consume }) => consume(large))
+      expect(yield* fromMany(client, entry)).toEqual(replies)
+      const limiter = yield* limiterOn(yield* Redis.make({ url }))
+      expect(yield* limiter.consume(large)).toMatchObject({ remaining: 939 })
+      // Its own receipts are where that release looks for them.
+      expect(JSON.parse((yield* Effect.promise(() => client.get(entry)))!).receipts).toHaveLength(4 + 10 + 1)
+      expect(yield* earlier[0]!.consume(large)).toMatchObject({ remaining: 938 })
+    })
+  )
+
   it.scopedLive("an entry that is no count is replaced", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
       const limiter = yield* limiterOn(yield* Redis.make({ url }))
-      const entry = "ghostdb:\u0001RateLimiter::window:a:head1"
       for (const spoil of [
         () => client.set(entry, "{"),
         () => client.set(entry, "7"),

@@ -1,11 +1,11 @@
 /** The command `count`, by which a node counts a rate limit. `model/Counter.ts` explains it. */
-import { type CountRequest, isCountRequest, maxLead, maxReceipts, onServer } from "../../model/Counter.js"
+import { type CountRequest, elsewhere, fewReceipts, isCountRequest, maxLead, onServer } from "../../model/Counter.js"
 import type { Dialect } from "../../model/Dialect.js"
 import { parse, stringOf } from "../../model/JsonCodec.js"
 import * as RateCount from "../../model/RateCount.js"
-import { Ttl, ttlForServer } from "../../model/Ttl.js"
+import { serverSlack, Ttl, ttlForServer } from "../../model/Ttl.js"
 import type { JsonText } from "../../model/Wire.js"
-import type { NodeEntry } from "./Keyspace.js"
+import type { Write } from "./Keyspace.js"
 import { type NodeReply, ok } from "./ServerDialect.js"
 
 /** The reply to the last request of a sender that changed the count. */
@@ -34,14 +34,21 @@ export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest 
 
 export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
 
-/** Returns the value of the reply, and the key's next entry if the count has changed. */
+/**
+ * Whether a key holds a count, also one that is kept for another node or by the clients. Such an entry is spent
+ * `serverSlack` before it expires.
+ */
+export const isCountKey = (key: string): boolean => key.includes("\u0001RateLimiter:") && /:head[01]$/.test(key)
+
+/** Returns the value of the reply, and what to store if the count has changed. */
 export const count = (
   dialect: Dialect,
   { inherited, retriedFor, sender, serial, takes }: CountRequest,
-  value: JsonText | undefined,
+  key: string,
+  read: (key: string) => JsonText | undefined,
   now: number
-): { readonly reply: string; readonly entry?: NodeEntry } => {
-  const document = documentOf(dialect, value)
+): { readonly reply: string; readonly writes?: ReadonlyArray<Write> } => {
+  const document = documentOf(dialect, read(key))
   const stored = RateCount.isVersion(document) ? document : undefined
   const isOwn = stored !== undefined && stored.number % 2 === 0
   if (stored !== undefined && !isOwn && inherited === undefined) {
@@ -49,7 +56,12 @@ export const count = (
   }
   const receipts =
     isOwn && "receipts" in stored && Array.isArray(stored.receipts) ? stored.receipts.filter(isReceipt) : []
-  const repeated = receipts.find((receipt) => receipt[0] === sender && receipt[1] >= serial)
+  const receiptKey = `${key}:${sender}:receipt`
+  const pointer = receipts.find((receipt) => receipt[0] === elsewhere && receipt[2] > now)
+  const apart = pointer && documentOf(dialect, read(receiptKey))
+  const repeated = (isReceipt(apart) ? [...receipts, apart] : receipts).find(
+    (receipt) => receipt[0] === sender && receipt[1] >= serial
+  )
   if (repeated !== undefined) return { reply: valueOf(dialect, repeated[3]) }
 
   const last = !isOwn && inherited !== undefined && inherited.number >= (stored?.number ?? 0) ? inherited : stored
@@ -61,15 +73,25 @@ export const count = (
   const next = RateCount.after(takes, found, now)
   if (next === undefined || (isOwn && next === stored.count)) return { reply: valueOf(dialect, reply) }
 
-  const others = receipts.filter((receipt) => receipt[0] !== sender && receipt[2] > now).slice(1 - maxReceipts)
+  const others = receipts.filter((receipt) => receipt !== pointer && receipt[0] !== sender && receipt[2] > now)
+  const receipt: Receipt = [sender, serial, now + retriedFor, reply]
+  const isCrowded = pointer !== undefined || others.length >= fewReceipts
   const version = {
     id: `${sender}-${serial}`,
     first: onServer,
     number: 2 * Math.floor((last?.number ?? 0) / 2) + 2,
     count: next,
-    receipts: [...others, [sender, serial, now + retriedFor, reply]]
+    receipts: [...others, isCrowded ? [elsewhere, 0, Math.max(pointer?.[2] ?? 0, receipt[2]), ""] : receipt]
   }
-  const ttl = ttlForServer(Math.max(0, next.until - now))
-  const expiresAt = ttl === Ttl.forever ? Infinity : now + ttl * 1000
-  return { reply: valueOf(dialect, reply), entry: { value: valueOf(dialect, JSON.stringify(version)), expiresAt } }
+  const put = (key: string, document: unknown, expiresAt: number): Write => ({
+    _tag: "Put",
+    key,
+    entry: { value: valueOf(dialect, JSON.stringify(document)), expiresAt }
+  })
+  const left = Math.max(0, Math.ceil(next.until - now))
+  const counted = put(key, version, ttlForServer(left) === Ttl.forever ? Infinity : now + left + serverSlack)
+  return {
+    reply: valueOf(dialect, reply),
+    writes: isCrowded ? [put(receiptKey, receipt, receipt[2]), counted] : [counted]
+  }
 }
