@@ -21,7 +21,7 @@ import * as Certificates from "./production/Certificates.js"
 import * as Garbage from "./production/Garbage.js"
 import { type Listener, listen } from "./production/Listener.js"
 import * as NodeSnapshot from "./production/NodeSnapshot.js"
-import { OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
+import { bucketsAtOnce, OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
 import { type Figures, pages } from "./production/OperatorPages.js"
 import * as Pauses from "./production/Pauses.js"
 
@@ -95,6 +95,21 @@ const refusalReport = (listener: Listener): Effect.Effect<void> => {
   })
 }
 
+const nextTurn = Effect.async<void>((resume) => {
+  const turn = setImmediate(() => resume(Effect.void))
+  return Effect.sync(() => clearImmediate(turn))
+})
+
+/** Sweeps that many buckets, in slices between which the node answers requests. Returns whether there may be more. */
+const sweep = Effect.fnUntraced(function* (entries: OffHeapKeyspace, buckets: number) {
+  for (let left = buckets; entries.sweep(yield* Clock.currentTimeMillis, Math.min(left, bucketsAtOnce)); ) {
+    left -= bucketsAtOnce
+    if (left <= 0) return true
+    yield* nextTurn
+  }
+  return false
+})
+
 /**
  * What a node does without requests: it ends connections that take too long, reports refusals, and drops what has
  * expired, a little ten times a second if there is any. One fiber does it all: each timer would wake up a node that is
@@ -107,7 +122,7 @@ const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<
     listener.checkTimes()
     yield* report
     for (let tenths = 10; tenths > 0; ) {
-      const isDone = !entries.sweep(yield* Clock.currentTimeMillis, buckets)
+      const isDone = !(yield* sweep(entries, buckets))
       yield* Effect.sleep(isDone ? 100 * tenths : 100)
       tenths = isDone ? 0 : tenths - 1
     }

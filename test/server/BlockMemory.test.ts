@@ -1,71 +1,103 @@
 import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
 import { BlockMemory } from "../../src/server/production/BlockMemory.js"
+import { randomOf } from "../lab/bench/workloads.js"
 
-const blockBytes = 96
-
-/** In how many pieces a record is copied when it is read. */
-const runsOf = (memory: BlockMemory, first: number, blocks: number) => {
-  let runs = 0
-  Reflect.get(memory, "forRuns").call(memory, first, 0, blocks * blockBytes, () => runs++)
-  return runs
+/** A memory whose owner knows what each record begins and ends with. */
+const owned = (bytes: number) => {
+  const marks = new Map<number, number>()
+  const counts = { moved: 0, displaced: 0 }
+  const memory = new BlockMemory(bytes, {
+    moved: (from, to) => {
+      counts.moved++
+      marks.set(to, marks.get(from)!).delete(from)
+    },
+    displaced: (record) => {
+      counts.displaced++
+      marks.delete(record)
+    }
+  })
+  let mark = 0
+  const lastWord = (record: number) => memory.sizeOf(record) / 4 - 1
+  const release = (record: number) => {
+    const expected = marks.get(record)
+    if (memory.word(record, 1) !== expected || memory.word(record, lastWord(record)) !== expected) {
+      throw new Error(`the record at ${record} is damaged`)
+    }
+    marks.delete(record)
+    memory.release(record)
+  }
+  /** Releases what `choose` says until there is room, and makes a record. Its size is a multiple of 4. */
+  const add = (size: number, choose: (count: number) => number = () => 0) => {
+    const mostUsed = memory.mostUsedFor(size)
+    while (memory.used > mostUsed && !memory.hasRunFor(size)) release([...marks.keys()][choose(marks.size)]!)
+    const record = memory.allocate(size)
+    marks.set(record, ++mark)
+    memory.setWord(record, 1, mark)
+    memory.setWord(record, lastWord(record), mark)
+    return record
+  }
+  const releaseAll = () => {
+    for (const record of [...marks.keys()]) release(record)
+    expect(memory.used).toBe(0)
+  }
+  return { add, counts, memory, release, releaseAll }
 }
 
 describe("BlockMemory", () => {
   it.prop(
     "never gives a block to two records, and joins all that was released",
-    [fc.array(fc.tuple(fc.integer({ min: 1, max: 120 }), fc.nat()), { minLength: 50, maxLength: 200 })],
+    [fc.array(fc.tuple(fc.integer({ min: 2, max: 1000 }), fc.nat()), { minLength: 50, maxLength: 200 })],
     ([steps]) => {
-      const memory = new BlockMemory(300)
-      const records: Array<{ first: number; bytes: Buffer }> = []
-      const release = (at: number) => {
-        const [{ bytes, first }] = records.splice(at, 1) as [(typeof records)[number]]
-        expect(bytes.equals(memory.read(first, 0, bytes.length))).toBe(true)
-        memory.release(first)
-      }
-      for (const [i, [blocks, victim]] of steps.entries()) {
-        while (!memory.hasRoomFor(blocks)) release(victim % records.length)
-        const record = { first: memory.allocate(blocks), bytes: Buffer.alloc(blocks * blockBytes, `${i},`) }
-        memory.write(record.first, 0, record.bytes)
-        records.push(record)
-      }
-      while (records.length > 0) release(0)
-      expect(memory.used).toBe(0)
-      expect(runsOf(memory, memory.allocate(300), 300)).toBe(1)
+      const { add, counts, memory, releaseAll } = owned(302 * 32)
+      for (const [words, victim] of steps) add(4 * words, (count) => victim % count)
+      releaseAll()
+      expect([memory.hasRunFor(300 * 32), memory.canHold(300 * 32 + 1), counts.displaced]).toEqual([true, false, 0])
     },
     { fastCheck: { seed: 58 } }
   )
 
-  it("splits a record where two segments meet, and frees both parts", () => {
-    const segment = 2 ** 19
-    const memory = new BlockMemory(segment + 9)
-    memory.allocate(segment - 11)
-    const bytes = Buffer.alloc(20 * blockBytes, "0123456")
-    for (let round = 0; round < 2; round++) {
-      const first = memory.allocate(20)
-      memory.write(first, 0, bytes)
-      expect(bytes.equals(memory.read(first, 0, bytes.length))).toBe(true)
-      expect(memory.hasRoomFor(1)).toBe(false)
-      memory.release(first)
-      expect(memory.used).toBe(segment - 11)
-    }
+  it("moves records from one segment to another, and keeps each within one", () => {
+    const size = 2 ** 20
+    const { add, counts, memory, release, releaseAll } = owned(2 ** 28 + 3.5 * size)
+    const records = Array.from({ length: 258 }, () => add(size))
+    expect(memory.hasRunFor(size)).toBe(false)
+    for (const at of [256, ...Array.from({ length: 14 }, (_, at) => 10 * at)]) release(records[at]!)
+    add(4.5 * size)
+    expect(counts).toEqual({ moved: 4, displaced: 0 })
+    releaseAll()
   })
 
-  it("keeps records in few runs after the memory has turned over a hundred times", () => {
-    const memory = new BlockMemory(100_000)
-    const random = fc.sample(fc.noBias(fc.nat()), { seed: 58, numRuns: 10_007 })
-    const records: Array<readonly [first: number, blocks: number]> = []
-    for (let i = 0, allocated = 0; allocated < 100 * memory.capacity; i++) {
-      const blocks = 1 + ((random[i % random.length] ?? 0) % 400)
-      while (!memory.hasRoomFor(blocks)) {
-        const [[first = 0] = []] = records.splice((random[(7 * i + 1) % random.length] ?? 0) % records.length, 1)
-        memory.release(first)
-      }
-      records.push([memory.allocate(blocks), blocks])
-      allocated += blocks
+  it("displaces a record rather than move all others", () => {
+    const { add, counts, memory, release, releaseAll } = owned(2 ** 27)
+    // The gaps are too far apart to be joined, and too short for any record.
+    const gaps = Array.from({ length: 127 }, () => [add(2 ** 20), add(4096)][1]!)
+    while (memory.hasRunFor(8192)) add(8192)
+    for (const gap of gaps) release(gap)
+    memory.release(memory.allocate(400_000))
+    expect(counts.displaced).toBe(1)
+    expect(counts.moved).toBeLessThan(127)
+    releaseAll()
+  })
+
+  it("stays nearly full, with few moves, after the memory has turned over thirty times", () => {
+    const bytes = 2 ** 22
+    const { add, counts, memory, releaseAll } = owned(bytes)
+    const random = randomOf(58)
+    let records = 0
+    for (let allocated = 0; allocated < 30 * bytes; records++) {
+      const size = 4 * Math.ceil(2 + 8000 * random())
+      add(size, (count) => Math.floor(random() * count))
+      allocated += size
     }
-    const runs = records.reduce((sum, [first, blocks]) => sum + runsOf(memory, first, blocks), 0)
-    expect(runs / records.length).toBeLessThan(2.5)
-    expect(memory.used).toBeGreaterThan(0.97 * memory.capacity)
+    expect(counts.moved / records).toBeLessThan(5)
+    expect(counts.displaced).toBe(0)
+    expect(32 * memory.used).toBeGreaterThan(0.95 * bytes)
+    releaseAll()
+  })
+
+  it("numbers the blocks of a memory beyond 64 GiB in 31 bits", () => {
+    const { add, memory } = owned(2 ** 38)
+    expect(memory.blocksOf(add(256))).toBe(2)
   })
 })

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
 import type { Write } from "../../src/server/node/Keyspace.js"
 import { BlockMemory } from "../../src/server/production/BlockMemory.js"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import { bucketsAtOnce, OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 
 const never = Number.POSITIVE_INFINITY
 
@@ -159,6 +159,50 @@ describe("OffHeapKeyspace", () => {
       }
     }
   )
+
+  /** A full node of small entries whose order of use has nothing to do with their places. */
+  const scattered = () => {
+    const entries = new OffHeapKeyspace(unlimited)
+    let count = 0
+    while (entries.evictions === 0) entries.apply(put(`${count}`, `${count++}`.padEnd(40)), 0)
+    for (let at = 0; at < count; at++) entries.use(`${(at * 1_000_003) % count}`, 0)
+    return entries
+  }
+
+  for (const bytes of [500, 20_000, 300_000]) {
+    it(`a put of ${bytes} bytes among small entries evicts about as much, the least recently used`, () => {
+      const entries = scattered()
+      const before = listed(entries, 0)
+      const large = Array.from({ length: 5 }, (_, at) => [`large${at}`, `${at}`.repeat(bytes), never] as const)
+      for (const [key, value] of large) {
+        const { evictions } = entries
+        entries.apply(put(key, value), 0)
+        expect(entries.evictions - evictions).toBeLessThanOrEqual(2 + (1.25 * bytes) / 96)
+      }
+      const expected = [...before, ...large].slice(-entries.length)
+      expect(listed(entries, 0).join()).toBe(expected.join())
+      expect(expected.filter(([key, value]) => text(entries.use(key, 0)?.value) !== value)).toEqual([])
+    })
+  }
+
+  it("reads large values without a copy after a time of small ones", () => {
+    const entries = scattered()
+    for (const key of "ab") entries.apply(put(key, key.repeat(20_000)), 0)
+    const values = [..."ab"].map((key) => entries.use(key, 0)?.value as Uint8Array)
+    expect(values.map(text)).toEqual(["a".repeat(20_000), "b".repeat(20_000)])
+    for (const { buffer } of values) expect(buffer.byteLength).toBeGreaterThan(0.9 * unlimited.maxMemory)
+  })
+
+  it("counts the few entries of a large table without a look at all its buckets", () => {
+    const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 2 ** 28 })
+    for (let i = 0; i < 3000; i++) entries.apply(put(`${i}`, "v", i % 3 === 0 ? 10 : never), 0)
+    const onDone = vi.fn()
+    entries.removeWhere((key) => Number(key) % 3 === 1, onDone)
+    expect(entries.size(10)).toBe(1000)
+    expect(onDone).not.toHaveBeenCalled()
+    while (entries.sweep(10, bucketsAtOnce));
+    expect(onDone.mock.calls).toEqual([[1000]])
+  })
 
   it("an entry larger than the whole memory is not stored, and its old value is removed", () => {
     const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 10_000 })

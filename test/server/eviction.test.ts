@@ -4,16 +4,21 @@ import { Effect, Layer, Schema } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import { inEntries, inMemory } from "../lab/bench/misses.js"
+import { workloads } from "../lab/bench/workloads.js"
 import { standalone } from "../support/standalone.js"
 
 const keys = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 
 const value = "v".repeat(200)
 
+const counts = (prefix: string, count: number) =>
+  keys(`\u0001RateLimiter::window:${prefix}`, count).map((key) => `${key}:head1`)
+
 /** Each has room for 500 of the entries below. */
 const limits = {
   entries: { keyspaceSize: 500, maxMemory: 2 ** 20 },
-  memory: { keyspaceSize: Infinity, maxMemory: 153_600 }
+  memory: { keyspaceSize: Infinity, maxMemory: 135_000 }
 }
 
 for (const [limit, options] of Object.entries(limits)) {
@@ -21,6 +26,7 @@ for (const [limit, options] of Object.entries(limits)) {
     const entries = new OffHeapKeyspace(options)
     const node = Effect.runSync(CacheNode.make({ makeEntries: () => entries }))
     const clock = { now: 0 }
+    let serial = 0
     const send = (command: string, Gobj: object, Fence = "") =>
       JSON.parse(node.unsafeHandle(command, JSON.stringify({ Gobj, Fence }), clock.now).body)
     return {
@@ -37,6 +43,13 @@ for (const [limit, options] of Object.entries(limits)) {
           if (Fence !== undefined) expect(send("put", { Key, Value: value, TTL }, Fence).Message).toBe("STORED")
         }
       },
+      /** Takes a token from each of these rate limits, which give one in that many milliseconds. */
+      count: (keys: ReadonlyArray<string>, interval: number) =>
+        keys.filter((Key) => {
+          const takes = [{ algorithm: "window", tokens: 1, interval, limit: 1, allowOverflow: false }]
+          const Value = { sender: "a", serial: ++serial, retriedFor: 5000, takes }
+          return send("count", { Key, Value, TTL: -1 }).Gobj.Value.count === undefined
+        }).length,
       kept: (keys: ReadonlyArray<string>) => {
         const all = new Set(entries.list(clock.now).map(([key]) => key))
         return keys.filter((key) => all.has(key)).length
@@ -61,7 +74,7 @@ for (const [limit, options] of Object.entries(limits)) {
       const hot = keys("hot", 500)
       load([...hot, ...hot])
       load(keys("scan", 1000))
-      // One key in 16,384 meets the ghost of another and skips probation.
+      // About one key in 65,536 meets the ghost of another and skips probation.
       expect(kept(hot)).toBeGreaterThanOrEqual(445)
     })
 
@@ -88,12 +101,50 @@ for (const [limit, options] of Object.entries(limits)) {
       expect(kept(["deleted", "expired"])).toBe(2)
     })
 
-    it("gives a second chance to values and tag versions that were read again", () => {
-      const { kept, load, put } = makeNode()
-      put(["\u0001tag:a"])
-      load(["often", "often", "often", "once", "once", "\u0001tag:a"])
-      put(keys("new", 500))
-      expect([kept(["often", "\u0001tag:a"]), kept(["once"])]).toEqual([2, 0])
+    it("keeps tag versions with a TTL while they are read, and evicts the others", () => {
+      const { kept, load, put, send } = makeNode()
+      put(["\u0001tag:read", "\u0001tag:idle"], 3600)
+      for (let round = 0; round < 10; round++) {
+        put(keys(`new${round}`, 150))
+        load(keys(`scan${round}`, 500))
+        send("get", { Key: "\u0001tag:read" })
+      }
+      expect([kept(["\u0001tag:read"]), kept(["\u0001tag:idle"])]).toEqual([1, 0])
+    })
+
+    it("resists a scan again after a time in which probation needed most of the node", () => {
+      const { kept, load } = makeNode()
+      for (let round = 0; round < 10; round++) load([...keys(`batch${round}`, 400), ...keys(`batch${round}`, 400)])
+      const hot = keys("hot", 300)
+      for (let round = 0; round < 40; round++) load(hot)
+      load(keys("scan", 1000))
+      expect(kept(hot)).toBe(300)
+    })
+
+    it("drops spent counts before hot values and a day's limit, and keeps them while there is room", () => {
+      const { clock, count, entries, kept, load } = makeNode()
+      const [hot, day] = [keys("hot", 250), counts("day", 1)]
+      load([...hot, ...hot])
+      expect(count(day, 86_400_000)).toBe(1)
+      count(counts("first", 50), 300)
+      clock.now = 59_000
+      entries.sweep(clock.now, Infinity)
+      expect(kept(counts("first", 50))).toBe(50)
+      for (let round = 0; round < 15; round++) {
+        clock.now += 300
+        count(counts(`short${round}`, 100), 300)
+      }
+      expect([kept(hot), count(day, 86_400_000), entries.evictions]).toEqual([250, 0, 0])
+    })
+
+    it("drops the spent counts of clients that count by themselves first", () => {
+      const { clock, kept, put } = makeNode()
+      put(keys("live", 200))
+      for (let round = 0; round < 10; round++) {
+        put(counts(`short${round}`, 100), 61)
+        clock.now += 1000
+      }
+      expect(kept(keys("live", 200))).toBe(200)
     })
 
     it("does not keep room for unread values that are older than all others", () => {
@@ -114,6 +165,18 @@ for (const [limit, options] of Object.entries(limits)) {
     })
   })
 }
+
+describe("beside LRU", () => {
+  const traces = workloads(940, 20_000)
+  for (const [name, trace] of Object.entries(traces)) {
+    it(`a node is at most three points behind on "${name}"`, () => {
+      // A clock that stands still tells the node nothing of the entries' ages.
+      for (const { lru, node } of [inMemory(trace, 2 ** 20, 10), inEntries(trace, 940, 0)]) {
+        expect((node - lru) / trace.length).toBeLessThan(/scans|wonders/.test(name) ? -0.015 : 0.03)
+      }
+    })
+  }
+})
 
 it.scopedLive("a store's scan leaves what the store has read or put", () =>
   Effect.gen(function* () {

@@ -1,287 +1,310 @@
 /**
- * Memory for records of any size, outside the JavaScript heap. A record is a chain of blocks of one size, so that
- * whatever is released fits whatever comes next, and nothing is ever moved.
+ * Memory for records of any size, outside the JavaScript heap. A record is one run of blocks, so that it is read
+ * without a copy. Released runs are joined with their free neighbours, and a record takes about the shortest that fits.
  *
- * A record is read fastest if its blocks lie side by side, in one run. So released runs are joined with their free
- * neighbours, and a record takes about the shortest free run that holds it whole.
+ * When the free blocks are enough but scattered, records are moved out of the way. So what a small record has left
+ * serves a large one, and the owner need not release more than a record takes.
  */
 
 import { Buffer } from "node:buffer"
+import { FreeRuns } from "./FreeRuns.js"
 
-const blockBytes = 96
+/** A segment has 2 to the power of this many bytes, 256 MiB. No run reaches from one segment into the next. */
+const segmentBytesBits = 28
 
-const wordsInBlock = blockBytes / 4
+/** Blocks have 32 bytes, unless the memory has more of those than 31 bits can number. */
+const blockBitsFor = (bytes: number): number => Math.max(5, Math.ceil(Math.log2(bytes)) - 31)
 
-const timesInBlock = blockBytes / 8
+/**
+ * The first word of each run is its tag: these flags, and above them a record's size in bytes. The last word of a free
+ * run is its length. The first block of a segment is not used, and the last has a tag without a size.
+ */
+const isFree = 1
+const followsFree = 2
+const tagBits = 2
 
-/** The memory of a block with its place in a chain. */
-export const blockCost = blockBytes + 4
+/** Up to this share of the memory stays free while records find no run, so that they find one without many moves. */
+const slack = 1 / 32
 
-/** A segment has 2 to the power of this many blocks, 48 MiB. */
-const segmentBits = 19
+// The work of a compaction is counted in bytes that could be copied in the same time.
+const workOfLook = 256
+const workOfMove = 2048
 
-const placeMask = 2 ** segmentBits - 1
+/** A gap is left behind once it has cost that much work for each of its bytes, beyond a first allowance. */
+const workPerByte = 2 / slack
+const allowance = 256 * 1024
 
-/** Up to this share of the blocks stays free so that records need not be split. */
-const slack = 1 / 64
+/** After this much work for a record, the records that are still in its way are displaced: 5 ms, and 3 more for a MiB. */
+const mostWorkFor = (bytes: number): number => 32 * 1024 * 1024 + 16 * bytes
 
-/** The words of a free run's first block that link it with the other runs of its size class. */
-const nextRun = 0
-const previousRun = 1
-
-/** Runs of up to 15 blocks have a size class for each length. Beyond that, each doubling has eight classes. */
-const classOf = (length: number): number => {
-  const shift = Math.max(0, 28 - Math.clz32(length))
-  return 8 * shift + (length >>> shift)
+/** Who refers to the records. */
+export interface Owner {
+  /** The record at `to` was at `from`. */
+  readonly moved: (from: number, to: number) => void
+  /** The record is in the way, and is about to be overwritten. The owner forgets it, and does not release it. */
+  readonly displaced: (record: number) => void
 }
-
-/** A search looks at no more runs of a class that holds both shorter and longer ones than it needs. */
-const mostTries = 8
 
 class Segment {
   readonly words: Int32Array
   readonly times: Float64Array
   readonly bytes: Buffer
-  /** The next block of each block's chain. The first and the last block of a free run have its negative length. */
-  readonly next: Int32Array
 
-  constructor(blocks: number) {
+  constructor(bytes: number) {
     // The system provides the memory when it is first written to.
-    const memory = new ArrayBuffer(blocks * blockBytes)
+    const memory = new ArrayBuffer(bytes)
     this.words = new Int32Array(memory)
     this.times = new Float64Array(memory)
     this.bytes = Buffer.from(memory)
-    this.next = new Int32Array(blocks)
   }
 }
 
-/** Blocks are numbered from 1; 0 is none. */
+/** A record is named by its first block, and 0 is none. Its first word is not the owner's to write. */
 export class BlockMemory {
   private segments: Array<Segment> = []
-  /** The first free run of each size class. No run reaches from one segment into the next. */
-  private readonly runs = new Int32Array(classOf(2 ** segmentBits) + 1)
-  private usedCount = 0
-  /** The highest block that was ever used. */
+  private readonly runs = new FreeRuns(this)
+  private readonly blockBits: number
+  private readonly segmentBits: number
+  private readonly placeMask: number
+  /** How many blocks each segment has for records. */
+  private readonly lengths: Array<number> = []
+  private readonly capacity: number
+  private usedBlocks = 0
+  /** The block after the highest that was ever used. */
   private highest = 0
-  /** For records whose blocks do not lie side by side. */
-  private joined = Buffer.alloc(0)
+  /** The run at which the next compaction begins. It follows the releases, near which more is likely to be free. */
+  private hand = 0
 
-  /** `capacity` is the number of blocks. */
-  constructor(readonly capacity: number) {}
+  constructor(
+    bytes: number,
+    private readonly owner: Owner
+  ) {
+    this.blockBits = blockBitsFor(bytes)
+    this.segmentBits = segmentBytesBits - this.blockBits
+    this.placeMask = 2 ** this.segmentBits - 1
+    for (let left = Math.floor(bytes / 2 ** this.blockBits); left > 2; left -= 2 ** this.segmentBits) {
+      this.lengths.push(Math.min(left, 2 ** this.segmentBits) - 2)
+    }
+    this.capacity = this.lengths.reduce((sum, length) => sum + length, 0)
+  }
 
   /** How many blocks hold records. */
   get used(): number {
-    return this.usedCount
+    return this.usedBlocks
   }
 
   /** How many bytes have been taken from the system. */
   get taken(): number {
-    return this.highest * blockCost
+    return this.highest * 2 ** this.blockBits
   }
 
-  /** How many blocks a record of that many bytes takes. */
-  static blocksFor(bytes: number): number {
-    return Math.max(1, Math.ceil(bytes / blockBytes))
+  /** Whether a record of that many bytes would fit if all others were released. */
+  canHold(bytes: number): boolean {
+    return bytes < 2 ** segmentBytesBits && this.blocksFor(bytes) <= (this.lengths[0] ?? 0)
   }
 
-  /** Whether nothing more should be released for a record of that many blocks. */
-  hasRoomFor(count: number): boolean {
-    const { capacity, usedCount } = this
-    const spare = capacity - usedCount - count
-    return spare >= 0 && (spare >= slack * capacity || usedCount === 0 || this.runFor(count) !== 0)
+  /** Whether a record of that many bytes fits without any move. */
+  hasRunFor(bytes: number): boolean {
+    return this.runFor(this.blocksFor(bytes)) !== 0
   }
 
-  /** The first block of a new chain. There must be that many free ones. */
-  allocate(count: number): number {
-    let first = 0
-    let last = 0
-    for (let left = count; left > 0; ) {
-      const run = this.runFor(left) || this.longRun()
-      const length = this.removeRun(run)
-      const taken = Math.min(length, left)
-      if (taken < length) this.addRun(run + taken, length - taken)
-      if (last === 0) first = run
-      else this.link(last, run)
-      last = run + taken - 1
-      const { next } = this.segment(run)
-      for (let block = run; block < last; block++) next[block & placeMask] = block + 1
-      this.link(last, 0)
-      this.highest = Math.max(this.highest, last)
-      left -= taken
-    }
-    this.usedCount += count
-    return first
+  /**
+   * To how many blocks {@link used} should fall before a record of that many bytes is allocated, unless a run for it
+   * turns up earlier. That releases at most a quarter more than the record takes, so the slack builds up gradually.
+   */
+  mostUsedFor(bytes: number): number {
+    const length = this.blocksFor(bytes)
+    const withSlack = (1 - slack) * this.capacity - length
+    return Math.max(0, withSlack, this.usedBlocks - 1.25 * length)
   }
 
-  /** Releases a chain. */
-  release(first: number): void {
-    for (let start = first; start !== 0; ) {
-      const { next } = this.segment(start)
-      let end = start + 1
-      while (next[(end - 1) & placeMask] === end && (end & placeMask) !== 0) end++
-      const following = this.next(end - 1)
-      this.usedCount -= end - start
-      const before = (start & placeMask) === 0 ? 0 : this.next(start - 1)
-      if (before < 0) start -= this.removeRun(start + before)
-      if ((end & placeMask) !== 0 && end <= this.capacity && this.next(end) < 0) end += this.removeRun(end)
-      this.addRun(start, end - start)
-      start = following
-    }
+  /** Makes a record, for which enough blocks must be free. Others may move. */
+  allocate(bytes: number): number {
+    const length = this.blocksFor(bytes)
+    const run = this.runFor(length) || this.compact(length)
+    this.take(run, bytes)
+    this.usedBlocks += length
+    return run
+  }
+
+  release(record: number): void {
+    let start = record
+    let end = record + this.blocksOf(record)
+    this.usedBlocks -= end - start
+    if (this.word(record, 0) & followsFree) start -= this.runs.remove(record - this.word(record, -1))
+    if (this.word(end, 0) & isFree) end += this.runs.remove(end)
+    this.addRun(start, end - start)
+    this.hand = start
   }
 
   /** Releases everything, and returns the memory to the system. */
   clear(): void {
     this.segments = []
-    this.runs.fill(0)
-    this.usedCount = 0
+    this.runs.clear()
+    this.usedBlocks = 0
     this.highest = 0
+    this.hand = 0
   }
 
-  /** A number of 32 bits in a block. */
-  word(block: number, index: number): number {
-    return this.segment(block).words[(block & placeMask) * wordsInBlock + index] ?? 0
+  /** The bytes of a record. */
+  sizeOf(record: number): number {
+    return this.word(record, 0) >>> tagBits
   }
 
-  setWord(block: number, index: number, value: number): void {
-    this.segment(block).words[(block & placeMask) * wordsInBlock + index] = value
+  blocksOf(record: number): number {
+    return this.blocksFor(this.sizeOf(record))
   }
 
-  /** A number of 64 bits in a block; its index counts in 8 bytes. */
-  time(block: number, index: number): number {
-    return this.segment(block).times[(block & placeMask) * timesInBlock + index] ?? 0
+  /** A number of 32 bits in a record. */
+  word(record: number, index: number): number {
+    return this.segment(record).words[(this.startOf(record) >>> 2) + index] ?? 0
   }
 
-  setTime(block: number, index: number, value: number): void {
-    this.segment(block).times[(block & placeMask) * timesInBlock + index] = value
+  setWord(record: number, index: number, value: number): void {
+    this.segment(record).words[(this.startOf(record) >>> 2) + index] = value
   }
 
-  /**
-   * Part of a record. Valid until the next call or change: it is the memory itself where the blocks lie side by side.
-   */
-  read(first: number, offset: number, length: number): Uint8Array {
-    let whole: Buffer | undefined
-    let done = 0
-    this.forRuns(first, offset, length, (bytes) => {
-      if (bytes.length === length) whole = bytes
-      else {
-        whole ??= this.join(length)
-        whole.set(bytes, done)
-        done += bytes.length
-      }
-    })
-    return whole ?? Buffer.alloc(0)
+  /** A number of 64 bits in a record; its index counts in 8 bytes. */
+  time(record: number, index: number): number {
+    return this.segment(record).times[(this.startOf(record) >>> 3) + index] ?? 0
   }
 
-  private join(length: number): Buffer {
-    // The system provides memory when it is first written to.
-    if (this.joined.length < length) this.joined = Buffer.allocUnsafeSlow(2 * length)
-    return this.joined.subarray(0, length)
+  setTime(record: number, index: number, value: number): void {
+    this.segment(record).times[(this.startOf(record) >>> 3) + index] = value
+  }
+
+  /** Part of a record. It is the memory itself, and so valid until the next change. */
+  read(record: number, offset: number, length: number): Buffer {
+    const start = this.startOf(record) + offset
+    return this.segment(record).bytes.subarray(start, start + length)
+  }
+
+  /** Copies a short part of a record to the beginning of `target`. That is quicker than to make a view of it. */
+  copy(record: number, offset: number, length: number, target: Uint8Array): void {
+    const { bytes } = this.segment(record)
+    const start = this.startOf(record) + offset
+    for (let i = 0; i < length; i++) target[i] = bytes[start + i] ?? 0
   }
 
   /** Whether part of a record is the first `length` of these bytes. */
-  equals(first: number, offset: number, bytes: Uint8Array, length: number): boolean {
-    if (offset + length > blockBytes) {
-      return Buffer.compare(this.read(first, offset, length), bytes.subarray(0, length)) === 0
-    }
-    const memory = this.segment(first).bytes
-    const start = (first & placeMask) * blockBytes + offset
-    for (let i = 0; i < length; i++) if (memory[start + i] !== bytes[i]) return false
+  equals(record: number, offset: number, other: Uint8Array, length: number): boolean {
+    const { bytes } = this.segment(record)
+    const start = this.startOf(record) + offset
+    // Keys differ most often at their end.
+    for (let i = length - 1; i >= 0; i--) if (bytes[start + i] !== other[i]) return false
     return true
   }
 
-  write(first: number, offset: number, bytes: Uint8Array): void {
-    let done = 0
-    this.forRuns(first, offset, bytes.length, (run) => {
-      run.set(run.length === bytes.length ? bytes : bytes.subarray(done, done + run.length))
-      done += run.length
-    })
+  write(record: number, offset: number, bytes: Uint8Array): void {
+    this.segment(record).bytes.set(bytes, this.startOf(record) + offset)
   }
 
-  /** Visits part of a record in pieces that lie side by side. */
-  private forRuns(first: number, offset: number, length: number, visit: (run: Buffer) => void): void {
-    let block = first
-    let from = offset
-    for (; from >= blockBytes; from -= blockBytes) block = this.next(block)
-    for (let left = length; left > 0; ) {
-      const { bytes, next } = this.segment(block)
-      const start = (block & placeMask) * blockBytes + from
-      let room = blockBytes - from
-      let following = next[block & placeMask] ?? 0
-      while (room < left && following === block + 1 && (following & placeMask) !== 0) {
-        block = following
-        following = next[block & placeMask] ?? 0
-        room += blockBytes
+  /**
+   * Makes a free run of that many blocks or more. A gap opens at the hand and moves through the memory. It takes in each
+   * free run that it meets, and the place of each record that fits into a run elsewhere. Other records slide across it.
+   */
+  private compact(wanted: number): number {
+    const mostWork = mostWorkFor(wanted << this.blockBits)
+    let gap = this.hand || 1
+    if (this.word(gap, 0) & followsFree) gap -= this.word(gap, -1)
+    let length = 0
+    let work = 0
+    let workBeforeGap = 0
+    const reopenAt = (block: number) => {
+      if (length > 0) this.addRun(gap, length)
+      gap = block
+      length = 0
+      workBeforeGap = work
+    }
+    while (length < wanted || this.word(gap + length, 0) & isFree) {
+      const next = gap + length
+      if (this.word(next, 0) & isFree) {
+        length += this.runs.remove(next)
+        continue
       }
-      const taken = Math.min(room, left)
-      visit(bytes.subarray(start, start + taken))
-      left -= taken
-      block = following
-      from = 0
+      const blocks = this.blocksOf(next)
+      if (blocks === 0) {
+        work += allowance
+        reopenAt(((((next >>> this.segmentBits) + 1) % this.segments.length) << this.segmentBits) + 1)
+        continue
+      }
+      const elsewhere = this.runs.find(blocks)
+      const bytes = this.sizeOf(next)
+      const isAffordable = work + bytes - workBeforeGap <= allowance + workPerByte * length * 2 ** this.blockBits
+      if (elsewhere !== 0) {
+        this.take(elsewhere, bytes)
+        this.move(next, elsewhere, bytes)
+        length += blocks
+      } else if (work > mostWork) {
+        this.owner.displaced(next)
+        this.usedBlocks -= blocks
+        length += blocks
+      } else if (length > 0 && isAffordable) {
+        work += workOfMove + bytes
+        this.setWord(gap, 0, bytes << tagBits)
+        this.move(next, gap, bytes)
+        gap += blocks
+      } else {
+        work += workOfLook
+        reopenAt(next + blocks)
+      }
     }
+    this.addRun(gap, length)
+    this.hand = gap
+    return gap
   }
 
-  /** A short free run that has that many blocks or more; 0 if none is found. */
-  private runFor(count: number): number {
-    const { runs } = this
-    const own = classOf(count)
-    for (let run = runs[own] ?? 0, tries = 0; run !== 0 && tries < mostTries; run = this.word(run, nextRun), tries++) {
-      if (-this.next(run) >= count) return run
-    }
-    for (let larger = own + 1; larger < runs.length; larger++) if (runs[larger] !== 0) return runs[larger] ?? 0
-    return this.grow() ? this.runFor(count) : 0
+  /** Copies all of a record but its tag. The two places may overlap. */
+  private move(from: number, to: number, bytes: number): void {
+    const source = this.segment(from).bytes
+    const target = this.segment(to).bytes
+    const start = this.startOf(from)
+    if (source === target) source.copyWithin(this.startOf(to) + 4, start + 4, start + bytes)
+    else target.set(new Uint8Array(source.buffer, start + 4, bytes - 4), this.startOf(to) + 4)
+    this.owner.moved(from, to)
   }
 
-  /** A free run of the highest size class that has one. */
-  private longRun(): number {
-    const { runs } = this
-    let sizeClass = runs.length - 1
-    while (runs[sizeClass] === 0) sizeClass--
-    return runs[sizeClass] ?? 0
+  /** Turns the beginning of a free run into a record. */
+  private take(run: number, bytes: number): void {
+    const length = this.blocksFor(bytes)
+    const rest = this.runs.remove(run) - length
+    const end = run + length
+    this.setWord(run, 0, bytes << tagBits)
+    if (rest > 0) this.addRun(end, rest)
+    else this.setWord(end, 0, this.word(end, 0) & ~followsFree)
+    this.highest = Math.max(this.highest, end)
   }
 
   private addRun(run: number, length: number): void {
-    const sizeClass = classOf(length)
-    const next = this.runs[sizeClass] ?? 0
-    this.link(run, -length)
-    this.link(run + length - 1, -length)
-    this.setWord(run, previousRun, 0)
-    this.setWord(run, nextRun, next)
-    if (next !== 0) this.setWord(next, previousRun, run)
-    this.runs[sizeClass] = run
+    const end = run + length
+    this.setWord(run, 0, isFree)
+    this.setWord(end, -1, length)
+    this.setWord(end, 0, this.word(end, 0) | followsFree)
+    this.runs.add(run, length)
   }
 
-  /** Takes a free run out of its size class, and returns its length. */
-  private removeRun(run: number): number {
-    const length = -this.next(run)
-    const previous = this.word(run, previousRun)
-    const next = this.word(run, nextRun)
-    if (previous === 0) this.runs[classOf(length)] = next
-    else this.setWord(previous, nextRun, next)
-    if (next !== 0) this.setWord(next, previousRun, previous)
-    return length
+  /** A free run of that many blocks or more, in a new segment if need be; 0 if there is none. */
+  private runFor(length: number): number {
+    const run = this.runs.find(length)
+    const blocks = run === 0 ? this.lengths[this.segments.length] : undefined
+    if (blocks === undefined) return run
+    const first = (this.segments.length << this.segmentBits) + 1
+    this.segments.push(new Segment((blocks + 2) << this.blockBits))
+    this.addRun(first, blocks)
+    return this.runFor(length)
   }
 
-  /** Adds a segment as one free run. Returns false if the capacity allows no more. */
-  private grow(): boolean {
-    const start = this.segments.length * 2 ** segmentBits
-    const end = Math.min(start + 2 ** segmentBits, this.capacity + 1)
-    if (end <= start) return false
-    this.segments.push(new Segment(end - start))
-    const first = Math.max(1, start)
-    this.addRun(first, end - first)
-    return true
+  private blocksFor(bytes: number): number {
+    return (bytes + (1 << this.blockBits) - 1) >>> this.blockBits
   }
 
-  private next(block: number): number {
-    return this.segment(block).next[block & placeMask] ?? 0
-  }
-
-  private link(block: number, next: number): void {
-    this.segment(block).next[block & placeMask] = next
+  /** The first byte of a block in its segment. */
+  private startOf(block: number): number {
+    return (block & this.placeMask) << this.blockBits
   }
 
   private segment(block: number): Segment {
-    const segment = this.segments[block >>> segmentBits]
+    const segment = this.segments[block >>> this.segmentBits]
     if (segment === undefined) throw new RangeError(`no block ${block}`)
     return segment
   }

@@ -6,7 +6,6 @@ export class EarliestExpiries {
   /** The root is at 1, and the children of `n` are at `2n` and `2n + 1`. */
   private readonly tree: Float64Array
 
-  /** `groups` is a power of two. */
   constructor(private readonly groups: number) {
     this.tree = new Float64Array(2 * groups).fill(Infinity)
   }

@@ -3,46 +3,40 @@
  *
  * - A value that a program has loaded after a miss is on probation until it is read. That list gives up its entries
  *   first while it has more than its share of the node, so that a scan does not flush the rest.
- * - All other entries are in the main list. One that was read there gets a second chance at the list's end, unless it
- *   is a user's plain `put`: those go strictly in the order of their use.
+ * - All other entries are in the main list.
  *
- * Keys that went lately leave a ghost. A key that comes back to its ghost needs no probation, and shows which of the
- * lists was too short: the share of probation follows that, between a tenth and a fifth.
+ * The share adapts as in ARC (Megiddo and Modha, FAST 2003). A key that comes back to its ghost needs no probation, and
+ * shows which list was too short. The keys of a scan do not come back, so a scan does not raise the share.
  */
 
 import type { BlockMemory } from "./BlockMemory.js"
-import { blocksOf, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
-
-/** How an entry came to be stored. `own` is a `put` of this package's, such as a tag version or a rate limit's count. */
-export type Origin = "loaded" | "own" | "put"
+import { keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
+import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./Ghosts.js"
 
 // The flags of an entry.
 const onProbation = 1
 const wasLoaded = 2
-const earnsSecondChance = 4
-/** The entry was read or replaced while it was in the main list, and has had no second chance since. */
-const wasUsed = 8
-const allFlags = 15
-
-const flagsByOrigin = { loaded: wasLoaded | earnsSecondChance, own: earnsSecondChance, put: 0 } as const
+/** The entry was read or replaced. */
+const wasUsed = 4
+const allFlags = 7
 
 // The number of an entry's list is its flag `onProbation`.
 const main = 0
 const probation = onProbation
 
-// Why a key went, in the lowest two bits of its ghost. The other bits are the highest of the key's hash.
-const evictedFromProbation = 1
-const evictedFromMain = 2
-const deletedOrExpired = 3
-const reasonBits = 3
-
-const fingerprintOf = (hash: number): number => (hash >>> 16) & ~reasonBits
-
 const leastShare = 0.1
-const mostShare = 0.2
 
-/** One eviction gives no more second chances than this, so that it never walks a whole list. */
-const mostChances = 64
+/** A `put` that nobody has read has proved no more than a value on probation, so it yields at least this share. */
+const shareBesideUnread = 0.2
+
+/** By how many entries a ghost moves the share. One, as in ARC, would cost a miss for each entry of a change. */
+const step = 4
+
+/**
+ * By how many entries a hit in the main list lowers the share. Otherwise a large share would outlast the traffic that
+ * needed it, and the next scan would take it. If it is needed again, that costs at most as many misses for each hit.
+ */
+const decay = 1 / 32
 
 /** The longest age by which {@link EvictionOrder.sortByUse} tells entries apart: 24 days, in seconds. */
 const longestAge = 2 ** 21 - 1
@@ -54,15 +48,15 @@ export class EvictionOrder {
   private readonly lengths = new Int32Array(2)
   private blocksOnProbation = 0
   private share = leastShare
-  /** A later ghost overwrites an earlier one in the same place. */
-  private readonly ghosts: Uint16Array
+  private readonly ghosts: Ghosts
 
-  /** `mostGhosts` is a power of two. */
+  /** `mostEntries` is the node's limit. While it has that many, shares are those of its entries, not of its memory. */
   constructor(
     private readonly memory: BlockMemory,
+    private readonly mostEntries: number,
     mostGhosts: number
   ) {
-    this.ghosts = new Uint16Array(mostGhosts)
+    this.ghosts = new Ghosts(mostGhosts)
   }
 
   /** How many entries there are. */
@@ -81,17 +75,18 @@ export class EvictionOrder {
    * The flags for {@link add} of an entry that is about to be stored. They are decided before others make room for it,
    * whose ghosts could overwrite its own. `replaced` is the key's present entry, or 0.
    */
-  admit(hash: number, origin: Origin, replaced: number): number {
-    const flags = flagsByOrigin[origin]
-    if (replaced !== 0) {
-      return flags | (origin === "loaded" && this.has(replaced, onProbation) ? onProbation : wasUsed)
-    }
-    const ghost = this.ghosts[this.placeOfGhost(hash)] ?? 0
-    const reason = (ghost & ~reasonBits) === fingerprintOf(hash) ? ghost & reasonBits : 0
-    const step = 1 / (this.length + 1)
-    if (reason === evictedFromProbation) this.share = Math.min(mostShare, this.share + step)
-    if (reason === evictedFromMain) this.share = Math.max(leastShare, this.share - 2 * step)
-    return origin === "loaded" && reason === 0 ? flags | onProbation : flags
+  admit(hash: number, isLoaded: boolean, replaced: number): number {
+    const flags = isLoaded ? wasLoaded : 0
+    if (replaced !== 0) return flags | (isLoaded && this.has(replaced, onProbation) ? onProbation : wasUsed)
+    const { ghosts } = this
+    const ghost = ghosts.take(hash)
+    const depth = ghost === 0 ? Infinity : ghosts.depthOf(ghost)
+    if (depth > 1) return isLoaded ? flags | onProbation : flags
+    const reason = ghosts.reasonOf(ghost)
+    // Probation could have kept such a key if it had the rest of the node too.
+    if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(step)
+    if (reason === evictedFromMain) this.adapt(-step)
+    return flags
   }
 
   /** Adds an entry as the most recently used of its list. */
@@ -120,39 +115,45 @@ export class EvictionOrder {
     this.count(entry, list, -1)
   }
 
+  /** Notes that an entry lies elsewhere in the memory. */
+  moved(entry: number): void {
+    const { memory } = this
+    const list = this.flagsOf(entry) & onProbation
+    const before = memory.word(entry, older)
+    const after = memory.word(entry, newer)
+    if (before === 0) this.oldest[list] = entry
+    else memory.setWord(before, newer, entry)
+    if (after === 0) this.newest[list] = entry
+    else memory.setWord(after, older, entry)
+  }
+
   /** Notes that an entry was read. */
   use(entry: number): void {
     const flags = this.flagsOf(entry)
+    if ((flags & onProbation) === 0) this.adapt(-decay)
     this.remove(entry)
-    this.add(entry, flags & onProbation ? flags & ~onProbation : flags | wasUsed)
+    this.add(entry, (flags & ~onProbation) | wasUsed)
   }
 
-  /** The entry to evict next. `isLimitedByCount` says that the node is short of entries rather than of memory. */
-  victim(isLimitedByCount: boolean): number {
+  /** The entry to evict next. */
+  victim(): number {
     const { memory } = this
     const unread = this.oldest[probation] ?? 0
-    const taken = isLimitedByCount ? (this.lengths[probation] ?? 0) / this.length : this.blocksOnProbation / memory.used
-    for (let chances = 0; ; chances++) {
-      const other = this.oldest[main] ?? 0
-      if (other === 0) return unread
-      const flags = this.flagsOf(other)
-      // A `put` that nobody has read has proved no more than a value on probation, so it yields more room.
-      const share = flags === 0 ? mostShare : this.share
-      if (unread !== 0 && (taken > share || usedAtOf(memory, unread) < usedAtOf(memory, other))) return unread
-      if (!this.has(other, earnsSecondChance | wasUsed) || chances === mostChances) return other
-      this.remove(other)
-      this.add(other, flags & ~wasUsed)
-    }
+    const other = this.oldest[main] ?? 0
+    if (unread === 0 || other === 0) return unread || other
+    const share = this.flagsOf(other) === 0 ? Math.max(this.share, shareBesideUnread) : this.share
+    return this.takenByProbation > share || usedAtOf(memory, unread) < usedAtOf(memory, other) ? unread : other
   }
 
   /** Leaves the ghost of an entry that is being evicted. */
   evicted(entry: number, hash: number): void {
-    this.leaveGhost(hash, this.has(entry, onProbation) ? evictedFromProbation : evictedFromMain)
+    const share = this.isLimitedByCount ? 1 / this.length : this.memory.blocksOf(entry) / this.memory.used
+    this.ghosts.leave(hash, this.has(entry, onProbation) ? evictedFromProbation : evictedFromMain, share)
   }
 
   /** Notes that an entry is being deleted or has expired. If it had passed probation, its next value need not. */
   ended(entry: number, hash: number): void {
-    if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.leaveGhost(hash, deletedOrExpired)
+    if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.ghosts.leave(hash, deletedOrExpired, 0)
   }
 
   /** Puts all entries into the main list, in the order of their last use as far as seconds tell. Returns the latest. */
@@ -184,6 +185,21 @@ export class EvictionOrder {
     this.blocksOnProbation = 0
   }
 
+  private get isLimitedByCount(): boolean {
+    return this.length >= this.mostEntries
+  }
+
+  /** The share of the node that is on probation. */
+  private get takenByProbation(): number {
+    if (this.isLimitedByCount) return (this.lengths[probation] ?? 0) / this.length
+    return this.blocksOnProbation / Math.max(1, this.memory.used)
+  }
+
+  /** Changes the share of probation by that many entries. */
+  private adapt(entries: number): void {
+    this.share = Math.min(1, Math.max(leastShare, this.share + entries / (this.length + 1)))
+  }
+
   private flagsOf(entry: number): number {
     return this.memory.word(entry, keyLengthAndFlags) & allFlags
   }
@@ -194,15 +210,6 @@ export class EvictionOrder {
 
   private count(entry: number, list: number, change: 1 | -1): void {
     this.lengths[list] = (this.lengths[list] ?? 0) + change
-    if (list === probation) this.blocksOnProbation += change * blocksOf(this.memory, entry)
-  }
-
-  private leaveGhost(hash: number, reason: number): void {
-    this.ghosts[this.placeOfGhost(hash)] = fingerprintOf(hash) | reason
-  }
-
-  /** One or two places are in use for each entry, so that a ghost lasts about as long as an entry would have. */
-  private placeOfGhost(hash: number): number {
-    return hash & (-1 >>> Math.clz32(this.length | 1)) & (this.ghosts.length - 1)
+    if (list === probation) this.blocksOnProbation += change * this.memory.blocksOf(entry)
   }
 }

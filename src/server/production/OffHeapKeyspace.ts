@@ -1,31 +1,33 @@
 /**
  * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a
- * fixed memory. Expiry is exact, as in `Keyspace`. When room is needed, expired entries go first, and then those that
- * `EvictionOrder` chooses.
+ * fixed memory. Expiry is exact, as in `Keyspace`. When room is needed, expired entries and the spent counts of rate
+ * limits go first, and then those that `EvictionOrder` chooses. No operation of a request looks at all entries.
  *
- * An entry is a chain of blocks: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers, keys that
+ * An entry is a record of `BlockMemory`: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers, keys that
  * differ only in lone surrogates are one key.
  */
 
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
+import { serverSlack } from "../../model/Ttl.js"
 import type { JsonText } from "../../model/Wire.js"
+import { isCountKey } from "../node/Count.js"
 import { KeyHash } from "../node/KeyHash.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
-import { BlockMemory, blockCost } from "./BlockMemory.js"
+import { BlockMemory } from "./BlockMemory.js"
 import { EarliestExpiries } from "./EarliestExpiries.js"
 import {
   expiresAt,
   flagBits,
   headerBytes,
+  isCount,
   keyLengthAndFlags,
   keyLengthOf,
   nextInBucket,
   usedAt,
-  usedAtOf,
-  valueLength
+  usedAtOf
 } from "./EntryHeader.js"
-import { EvictionOrder, type Origin } from "./EvictionOrder.js"
+import { EvictionOrder } from "./EvictionOrder.js"
 import { Removal } from "./Removal.js"
 
 /** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
@@ -34,14 +36,21 @@ const fewEntries = 10_000
 /** The entries of this many buckets are a group of {@link EarliestExpiries}. */
 const groupSize = 16
 
-/** The memory of a bucket: 4 bytes for itself, 2 for a ghost, and 1 for its part of the earliest expiries. */
-const bucketCost = 7
+/** There is a bucket for so many bytes of the memory, up to as many as a hash can tell apart. */
+const bytesPerBucket = 200
+const mostBuckets = 2 ** 30
+
+/** The memory of a bucket: 4 bytes for itself, 4 for a ghost, and 1 for its part of each `EarliestExpiries`. */
+const bucketCost = 10
+
+/** So many buckets are swept in a millisecond or two. */
+export const bucketsAtOnce = 1024
 
 /**
- * A write gives up its search for expired entries after this many groups that have none. Such groups are those whose
- * earliest entry was replaced or deleted, and a search through all of them would stall a large node.
+ * A write gives up its search for expired entries after this many groups. A group may have few, or none if its earliest
+ * entry was replaced or deleted, and a search through all of them would stall a large node.
  */
-const mostEmptyGroups = 256
+const mostGroups = 256
 
 /** The first byte of the keys that this package adds to those of its users. */
 const ownMark = 1
@@ -61,10 +70,11 @@ export interface PackedEntry {
 export class OffHeapKeyspace implements Keyspace {
   private readonly memory: BlockMemory
   private buckets: Int32Array
-  private readonly mask: number
   private readonly hasher = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
   private readonly order: EvictionOrder
   private readonly expiries: EarliestExpiries
+  /** The same, but with the times at which counts are spent. They stay until they expire unless room is needed. */
+  private readonly ends: EarliestExpiries
   /** The removals that have not reached all groups yet, the oldest first. */
   private readonly removals: Array<Removal> = []
   /** How many entries had to go for others. */
@@ -79,15 +89,23 @@ export class OffHeapKeyspace implements Keyspace {
   private keySize = 0
   /** The hash of that key. */
   private hash = 0
+  /** The key of another entry, while it is hashed. It is as long as {@link scratch}. */
+  private otherKey = Buffer.allocUnsafeSlow(1024)
 
   constructor(private readonly limits: Limits) {
-    // There is a bucket for every two to four blocks.
-    const buckets = Math.max(groupSize, 2 ** Math.floor(Math.log2(limits.maxMemory / blockCost / 2)))
-    this.memory = new BlockMemory(Math.max(1, Math.floor((limits.maxMemory - buckets * bucketCost) / blockCost)))
+    const groups = Math.max(1, Math.floor(Math.min(limits.maxMemory / bytesPerBucket, mostBuckets) / groupSize))
+    const buckets = groups * groupSize
+    this.memory = new BlockMemory(Math.max(0, limits.maxMemory - buckets * bucketCost), {
+      moved: (from, to) => {
+        this.relink(this.hashOf(to), from, to)
+        this.order.moved(to)
+      },
+      displaced: (entry) => this.evict(entry)
+    })
     this.buckets = new Int32Array(buckets)
-    this.mask = buckets - 1
-    this.order = new EvictionOrder(this.memory, buckets)
-    this.expiries = new EarliestExpiries(buckets / groupSize)
+    this.order = new EvictionOrder(this.memory, limits.keyspaceSize, buckets)
+    this.expiries = new EarliestExpiries(groups)
+    this.ends = new EarliestExpiries(groups)
   }
 
   /** How many entries there are, expired ones that were not swept yet included. */
@@ -135,14 +153,20 @@ export class OffHeapKeyspace implements Keyspace {
     for (const entry of this.order) {
       if (this.memory.time(entry, expiresAt) <= now) continue
       const { expiresAt: expiry, value } = this.entryOf(entry)
-      entries.push([String(this.keyOf(entry)), { value: Uint8Array.from(Buffer.from(value)), expiresAt: expiry }])
+      entries.push([this.keyOf(entry), { value: Uint8Array.from(Buffer.from(value)), expiresAt: expiry }])
     }
     return entries
   }
 
   /** Exact for few entries. With many, expired and removed ones count until {@link sweep} has passed. */
   size(now: number): number {
-    if (this.length <= fewEntries) this.sweep(now, Infinity)
+    if (this.length <= fewEntries && this.sweep(now, bucketsAtOnce)) {
+      // In a large table, the entries are found sooner than the groups that a sweep has yet to look at.
+      for (const hash of Array.from(this.order, (entry) => this.hashOf(entry))) this.clean(this.bucketOf(hash))
+      for (const entry of [...this.order]) {
+        if (this.memory.time(entry, expiresAt) <= now) this.end(entry, this.hashOf(entry))
+      }
+    }
     return this.length
   }
 
@@ -157,7 +181,9 @@ export class OffHeapKeyspace implements Keyspace {
    */
   sweep(now: number, buckets: number): boolean {
     this.continueRemovals(buckets)
-    for (let swept = 0; swept < buckets && now >= this.expiries.time; swept += groupSize) this.sweepEarliestGroup(now)
+    for (let swept = 0; swept < buckets && now >= this.expiries.time; swept += groupSize) {
+      this.sweepGroup(this.expiries.group, now, -Infinity)
+    }
     return now >= this.expiries.time || this.removals.length > 0
   }
 
@@ -171,10 +197,9 @@ export class OffHeapKeyspace implements Keyspace {
     const { memory } = this
     this.clean(bucket)
     for (let entry = this.buckets[bucket] ?? 0; entry !== 0; entry = memory.word(entry, nextInBucket)) {
-      const keyBytes = keyLengthOf(memory, entry)
       visit({
-        content: memory.read(entry, headerBytes, keyBytes + memory.word(entry, valueLength)),
-        keyLength: keyBytes,
+        content: memory.read(entry, headerBytes, memory.sizeOf(entry) - headerBytes),
+        keyLength: keyLengthOf(memory, entry),
         expiresAt: memory.time(entry, expiresAt),
         usedAt: usedAtOf(memory, entry)
       })
@@ -204,34 +229,39 @@ export class OffHeapKeyspace implements Keyspace {
   private store(value: Uint8Array, expiry: number, use: number, isLoaded: boolean, now: number): boolean {
     const { hash, keySize, memory, scratch } = this
     const old = this.find()
-    const origin: Origin = isLoaded ? "loaded" : keySize > 0 && scratch[0] === ownMark ? "own" : "put"
-    const flags = this.order.admit(hash, origin, old)
+    const flags = this.order.admit(hash, isLoaded, old)
     if (old !== 0) this.drop(old, hash)
-    const blocks = BlockMemory.blocksFor(headerBytes + keySize + value.length)
-    if (blocks > memory.capacity) return false
-    this.makeRoom(blocks, now)
-    const entry = memory.allocate(blocks)
-    const bucket = hash & this.mask
+    const bytes = headerBytes + keySize + value.length
+    if (!memory.canHold(bytes)) return false
+    this.makeRoom(bytes, now)
+    const entry = memory.allocate(bytes)
+    const bucket = this.bucketOf(hash)
+    const kind = scratch[0] === ownMark && isCountKey(scratch.toString("latin1", 0, keySize)) ? isCount : 0
     memory.setWord(entry, nextInBucket, this.buckets[bucket] ?? 0)
     this.buckets[bucket] = entry
-    memory.setWord(entry, keyLengthAndFlags, keySize << flagBits)
-    memory.setWord(entry, valueLength, value.length)
+    memory.setWord(entry, keyLengthAndFlags, (keySize << flagBits) | kind)
     memory.setWord(entry, usedAt, use)
     memory.setTime(entry, expiresAt, expiry)
     memory.write(entry, headerBytes, scratch.subarray(0, keySize))
     memory.write(entry, headerBytes + keySize, value)
     this.order.add(entry, flags)
     this.expiries.add(Math.floor(bucket / groupSize), expiry)
+    this.ends.add(Math.floor(bucket / groupSize), this.endOf(entry))
     return true
   }
 
-  /** Drops entries until there is room for one more, of that many blocks. */
-  private makeRoom(blocks: number, now: number): void {
-    for (let emptyGroups = 0; ; ) {
-      const isLimitedByCount = this.length >= this.limits.keyspaceSize
-      if (!isLimitedByCount && this.memory.hasRoomFor(blocks)) return
-      if (now < this.expiries.time || emptyGroups === mostEmptyGroups) this.evict(this.order.victim(isLimitedByCount))
-      else if (!this.sweepEarliestGroup(now)) emptyGroups++
+  /** Drops entries until there is room for one more, of that many bytes. */
+  private makeRoom(bytes: number, now: number): void {
+    const { ends, memory } = this
+    const mostUsed = memory.mostUsedFor(bytes)
+    let groups = 0
+    while (this.length >= this.limits.keyspaceSize || (memory.used > mostUsed && !memory.hasRunFor(bytes))) {
+      if (now >= ends.time && groups++ < mostGroups) this.sweepGroup(ends.group, now, now)
+      else {
+        const victim = this.order.victim()
+        this.evict(victim)
+        memory.release(victim)
+      }
     }
   }
 
@@ -246,8 +276,9 @@ export class OffHeapKeyspace implements Keyspace {
 
   private find(): number {
     const { keySize, memory, scratch } = this
-    this.clean(this.hash & this.mask)
-    let entry = this.buckets[this.hash & this.mask] ?? 0
+    const bucket = this.bucketOf(this.hash)
+    this.clean(bucket)
+    let entry = this.buckets[bucket] ?? 0
     while (
       entry !== 0 &&
       !(keyLengthOf(memory, entry) === keySize && memory.equals(entry, headerBytes, scratch, keySize))
@@ -274,22 +305,28 @@ export class OffHeapKeyspace implements Keyspace {
 
   /** Makes room for a key of that many bytes. */
   private reserve(bytes: number): void {
-    if (this.scratch.length < bytes) this.scratch = Buffer.allocUnsafeSlow(2 * bytes)
+    if (this.scratch.length >= bytes) return
+    this.scratch = Buffer.allocUnsafeSlow(2 * bytes)
+    this.otherKey = Buffer.allocUnsafeSlow(2 * bytes)
+  }
+
+  private bucketOf(hash: number): number {
+    return (hash >>> 1) % this.buckets.length
   }
 
   private bytesOf(value: JsonText): Uint8Array {
     return typeof value === "string" ? Buffer.from(value) : value
   }
 
-  private keyOf(entry: number): Buffer {
-    return Buffer.from(this.memory.read(entry, headerBytes, keyLengthOf(this.memory, entry)))
+  private keyOf(entry: number): string {
+    return this.memory.read(entry, headerBytes, keyLengthOf(this.memory, entry)).toString()
   }
 
   private entryOf(entry: number): NodeEntry {
     const { memory } = this
     const start = headerBytes + keyLengthOf(memory, entry)
     return {
-      value: memory.read(entry, start, memory.word(entry, valueLength)),
+      value: memory.read(entry, start, memory.sizeOf(entry) - start),
       expiresAt: memory.time(entry, expiresAt)
     }
   }
@@ -302,33 +339,43 @@ export class OffHeapKeyspace implements Keyspace {
     return this.lastUse
   }
 
-  private evict(entry: number): void {
-    this.evictions++
-    if (this.memory.read(entry, headerBytes, 1)[0] === ownMark) {
-      this.onEvict?.(String(this.keyOf(entry)), this.entryOf(entry).value)
-    }
-    const hash = this.hashOf(entry)
-    this.order.evicted(entry, hash)
-    this.drop(entry, hash)
+  /** The time from which an entry is worth no room: its expiry, or for a count the return of its last token. */
+  private endOf(entry: number): number {
+    const { memory } = this
+    return memory.time(entry, expiresAt) - (memory.word(entry, keyLengthAndFlags) & isCount ? serverSlack : 0)
   }
 
+  /** Forgets an entry that has to go for others. The caller sees to its memory. */
+  private evict(entry: number): void {
+    const hash = this.hashOf(entry)
+    const isOwn = keyLengthOf(this.memory, entry) > 0 && this.otherKey[0] === ownMark
+    this.evictions++
+    if (isOwn) this.onEvict?.(this.keyOf(entry), this.entryOf(entry).value)
+    this.order.evicted(entry, hash)
+    this.forget(entry, hash)
+  }
+
+  /** Puts an entry's key into {@link otherKey}, and hashes it. */
   private hashOf(entry: number): number {
     const length = keyLengthOf(this.memory, entry)
-    return this.hasher.of(this.memory.read(entry, headerBytes, length), length)
+    this.memory.copy(entry, headerBytes, length, this.otherKey)
+    return this.hasher.of(this.otherKey, length)
   }
 
-  /** Drops what has expired in the group with the earliest expiry. Returns whether there was anything. */
-  private sweepEarliestGroup(now: number): boolean {
-    const { expiries, length, memory } = this
-    const { group } = expiries
-    let earliest = Infinity
+  /** Drops the entries of a group that have expired by `now`, and the counts that are spent by `spentBy`. */
+  private sweepGroup(group: number, now: number, spentBy: number): void {
+    let [earliestExpiry, earliestEnd] = [Infinity, Infinity]
     this.forGroup(group, (entry) => {
-      const expiry = memory.time(entry, expiresAt)
-      if (expiry <= now) this.end(entry, this.hashOf(entry))
-      else earliest = Math.min(earliest, expiry)
+      const expiry = this.memory.time(entry, expiresAt)
+      const end = this.endOf(entry)
+      if (expiry <= now || end <= spentBy) this.end(entry, this.hashOf(entry))
+      else {
+        earliestExpiry = Math.min(earliestExpiry, expiry)
+        earliestEnd = Math.min(earliestEnd, end)
+      }
     })
-    expiries.set(group, earliest)
-    return this.length < length
+    this.expiries.set(group, earliestExpiry)
+    this.ends.set(group, earliestEnd)
   }
 
   /** Carries out the open removals in the group of a bucket. This must precede each use of the bucket. */
@@ -338,7 +385,7 @@ export class OffHeapKeyspace implements Keyspace {
     const removals = this.removals.filter((removal) => removal.markClean(group))
     if (removals.length === 0) return
     this.forGroup(group, (entry) => {
-      const key = String(this.keyOf(entry))
+      const key = this.keyOf(entry)
       const removal = removals.find(({ matches }) => matches(key))
       if (removal === undefined) return
       removal.removed++
@@ -377,17 +424,25 @@ export class OffHeapKeyspace implements Keyspace {
   }
 
   private drop(entry: number, hash: number): void {
-    const { buckets, memory } = this
-    const bucket = hash & this.mask
-    const next = memory.word(entry, nextInBucket)
-    let before = buckets[bucket] ?? 0
-    if (before === entry) buckets[bucket] = next
-    else {
-      while (memory.word(before, nextInBucket) !== entry) before = memory.word(before, nextInBucket)
-      memory.setWord(before, nextInBucket, next)
-    }
+    this.forget(entry, hash)
+    this.memory.release(entry)
+  }
+
+  private forget(entry: number, hash: number): void {
+    this.relink(hash, entry, this.memory.word(entry, nextInBucket))
     this.order.remove(entry)
-    memory.release(entry)
+  }
+
+  /** Lets the link in a bucket that leads to `from` lead to `to`. */
+  private relink(hash: number, from: number, to: number): void {
+    const { buckets, memory } = this
+    const bucket = this.bucketOf(hash)
+    let before = buckets[bucket] ?? 0
+    if (before === from) buckets[bucket] = to
+    else {
+      while (memory.word(before, nextInBucket) !== from) before = memory.word(before, nextInBucket)
+      memory.setWord(before, nextInBucket, to)
+    }
   }
 
   private clear(): void {
@@ -395,6 +450,7 @@ export class OffHeapKeyspace implements Keyspace {
     this.memory.clear()
     this.order.clear()
     this.expiries.clear()
+    this.ends.clear()
     this.endRemovals(Infinity)
   }
 }

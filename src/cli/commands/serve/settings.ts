@@ -59,7 +59,7 @@ const mebibyte = 1024 * 1024
 const runtimeBytes = 72 * mebibyte
 
 /** How `--memory` is divided. Without it, a node holds as much as the real servers do by default. */
-const memoryOf = ({ entries, memory }: ProductionOptions) =>
+export const memoryOf = ({ entries, memory }: Pick<ProductionOptions, "entries" | "memory">) =>
   Option.match(memory, {
     onNone: () => ({
       entries: Option.getOrElse(entries, () => 65_536),

@@ -1,0 +1,83 @@
+/**
+ * The free runs of a `BlockMemory`, by their length in blocks. There is a list for each size class, whose links lie in
+ * the runs themselves, and a bitmap of the lists that are not empty, as in the allocator TLSF.
+ */
+
+/** The words of the runs' first blocks. */
+export interface Words {
+  readonly word: (block: number, index: number) => number
+  readonly setWord: (block: number, index: number, value: number) => void
+}
+
+// The indexes of a free run's words. The first word belongs to `BlockMemory`.
+const nextRun = 1
+const previousRun = 2
+const runLength = 3
+
+/** Runs of up to 63 blocks have a size class for each length. Beyond that, each doubling has 32 classes. */
+const classOf = (length: number): number => {
+  const shift = Math.max(0, 26 - Math.clz32(length))
+  return 32 * shift + (length >>> shift)
+}
+
+const classes = classOf(2 ** 24)
+
+/** A search looks at no more runs of a class that holds both shorter and longer ones than it needs. */
+const mostTries = 8
+
+export class FreeRuns {
+  private readonly firsts = new Int32Array(classes)
+  private readonly bitmap = new Int32Array(classes / 32)
+
+  constructor(private readonly memory: Words) {}
+
+  /** About the shortest run that has that many blocks or more; 0 if none is found. */
+  find(length: number): number {
+    const { bitmap, firsts, memory } = this
+    const own = classOf(length)
+    let run = firsts[own] ?? 0
+    for (let tries = 0; run !== 0 && tries < mostTries; tries++, run = memory.word(run, nextRun)) {
+      if (memory.word(run, runLength) >= length) return run
+    }
+    for (let at = own >>> 5, mask = -2 << (own & 31); at < bitmap.length; at++, mask = -1) {
+      const larger = (bitmap[at] ?? 0) & mask
+      if (larger !== 0) return firsts[32 * at + 31 - Math.clz32(larger & -larger)] ?? 0
+    }
+    return 0
+  }
+
+  add(run: number, length: number): void {
+    const { memory } = this
+    const sizeClass = classOf(length)
+    const next = this.firsts[sizeClass] ?? 0
+    memory.setWord(run, runLength, length)
+    memory.setWord(run, previousRun, 0)
+    memory.setWord(run, nextRun, next)
+    if (next !== 0) memory.setWord(next, previousRun, run)
+    this.setFirst(sizeClass, run)
+  }
+
+  /** Returns the run's length. */
+  remove(run: number): number {
+    const { memory } = this
+    const length = memory.word(run, runLength)
+    const previous = memory.word(run, previousRun)
+    const next = memory.word(run, nextRun)
+    if (previous === 0) this.setFirst(classOf(length), next)
+    else memory.setWord(previous, nextRun, next)
+    if (next !== 0) memory.setWord(next, previousRun, previous)
+    return length
+  }
+
+  clear(): void {
+    this.firsts.fill(0)
+    this.bitmap.fill(0)
+  }
+
+  private setFirst(sizeClass: number, run: number): void {
+    const bits = this.bitmap[sizeClass >>> 5] ?? 0
+    const bit = 1 << (sizeClass & 31)
+    this.firsts[sizeClass] = run
+    this.bitmap[sizeClass >>> 5] = run === 0 ? bits & ~bit : bits | bit
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Remembers keys that have left a node, in four bytes each: why they went, and when. A later ghost overwrites an earlier
+ * one in the same place.
+ *
+ * Time is told by evictions, for each list of `EvictionOrder`. A ghost's depth is the share of the node that its list
+ * has evicted since, which is how much longer that list would have had to be to keep the key.
+ */
+
+export const evictedFromMain = 1
+export const evictedFromProbation = 2
+/** The entry was in the main list. */
+export const deletedOrExpired = 3
+
+export type Reason = typeof evictedFromMain | typeof evictedFromProbation | typeof deletedOrExpired
+
+// A ghost has the upper half of its key's hash, then the time, then the reason.
+const reasonBits = 2
+const reasonMask = 2 ** reasonBits - 1
+const timeMask = 2 ** 14 - 1
+const hashMask = -1 << 16
+
+/** The ticks in which a list evicts as much as the node holds. */
+const ticksPerNode = 64
+
+export class Ghosts {
+  private readonly table: Int32Array
+  private ticksOfMain = 0
+  private ticksOfProbation = 0
+
+  constructor(places: number) {
+    this.table = new Int32Array(places)
+  }
+
+  /** `share` is the part of the node that an eviction has made free. */
+  leave(hash: number, reason: Reason, share: number): void {
+    const ticks = (this.ticksOf(reason) + share * ticksPerNode) % (timeMask + 1)
+    if (reason === evictedFromProbation) this.ticksOfProbation = ticks
+    else this.ticksOfMain = ticks
+    this.table[this.placeOf(hash)] = (hash & hashMask) | (ticks << reasonBits) | reason
+  }
+
+  /** Removes the ghost of a key and returns it; 0 if it has none. */
+  take(hash: number): number {
+    const place = this.placeOf(hash)
+    const ghost = this.table[place] ?? 0
+    if (((ghost ^ hash) & hashMask) !== 0) return 0
+    this.table[place] = 0
+    return ghost
+  }
+
+  reasonOf(ghost: number): number {
+    return ghost & reasonMask
+  }
+
+  depthOf(ghost: number): number {
+    return ((Math.floor(this.ticksOf(this.reasonOf(ghost))) - (ghost >>> reasonBits)) & timeMask) / ticksPerNode
+  }
+
+  private ticksOf(reason: number): number {
+    return reason === evictedFromProbation ? this.ticksOfProbation : this.ticksOfMain
+  }
+
+  private placeOf(hash: number): number {
+    return (hash >>> 1) % this.table.length
+  }
+}
