@@ -1,12 +1,12 @@
 /**
  * A Cloudflare Worker with a cache. Each request makes its own client. That costs no round trip, because the `dialect`
  * is given, and a client opens connections only when it needs them. A client shared by requests would remember dead
- * nodes.
+ * nodes. A stale quote is answered at once, and the client stays open until it has been reloaded.
  *
  * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:10.0.0.1,10.0.0.2`. It imports the entry points
  * that load no module of Node.js, and its bundle has only the commands that it uses.
  */
-import { Console, Effect, Layer, Schema } from "effect"
+import { Cause, Clock, Effect, Exit, Layer, ManagedRuntime, Schema } from "effect"
 import * as Client from "effect-ghostdb/Client"
 import * as FetchTransport from "effect-ghostdb/FetchTransport"
 import * as GhostDB from "effect-ghostdb/GhostDB"
@@ -16,11 +16,26 @@ interface Env {
   readonly GHOSTDB_NODES: string
 }
 
-class Quote extends Schema.Class<Quote>("Quote")({ symbol: Schema.String, price: Schema.Number }) {}
+interface ExecutionContext {
+  /** Keeps the Worker running after its response, until the promise has settled. */
+  waitUntil(promise: Promise<unknown>): void
+}
 
-const fetchQuote = (symbol: string) => Effect.delay(Effect.succeed(new Quote({ symbol, price: 3107.3 })), "50 millis")
+class Quote extends Schema.Class<Quote>("Quote")({ symbol: Schema.String, price: Schema.Number, at: Schema.Number }) {}
 
-const quotes = GhostDB.forSchema(Quote, { prefix: "quote:", ttl: 300, onDecodeError: "miss" })
+const fetchQuote = (symbol: string) =>
+  Effect.delay(
+    Effect.map(Clock.currentTimeMillis, (at) => new Quote({ symbol, price: 3107.3, at })),
+    "50 millis"
+  )
+
+const quotes = GhostDB.forSchema(Quote, {
+  prefix: "quote:",
+  expiry: "exact",
+  ttl: "2 seconds",
+  staleFor: "5 minutes",
+  onDecodeError: "miss"
+})
 
 const cache = (env: Env) =>
   Client.layer({
@@ -38,13 +53,13 @@ const handle = (request: Request) => {
 }
 
 export default {
-  fetch: (request: Request, env: Env): Promise<Response> =>
-    handle(request).pipe(
-      Effect.provide(cache(env)),
-      Effect.catchTag("NodesFileError", (error) =>
-        Effect.as(Console.error(error.message), new Response("GHOSTDB_NODES names no nodes", { status: 500 }))
-      ),
-      Effect.orDie,
-      Effect.runPromise
-    )
+  fetch: async (request: Request, env: Env, context: ExecutionContext): Promise<Response> => {
+    const runtime = ManagedRuntime.make(cache(env))
+    const exit = await runtime.runPromiseExit(handle(request))
+    // Closing the client would interrupt a reload, and so would the end of the request.
+    context.waitUntil(runtime.runPromiseExit(GhostDB.awaitIdle).then(() => runtime.dispose()))
+    if (Exit.isSuccess(exit)) return exit.value
+    console.error(Cause.pretty(exit.cause))
+    return new Response("no quote: see the log", { status: 500 })
+  }
 }

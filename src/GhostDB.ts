@@ -13,6 +13,7 @@ import * as Stream from "effect/Stream"
 import type * as Types from "effect/Types"
 import type { KeyResult } from "./backend/Backend.js"
 import * as Batch from "./backend/Batch.js"
+import * as ClientContext from "./backend/ClientContext.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
 import * as Service from "./backend/Service.js"
 import * as KeyEncoding from "./cache/keys/KeyEncoding.js"
@@ -240,6 +241,16 @@ export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, op
  */
 export const cacheEvents: typeof GhostDB.cacheEvents = /* @__PURE__ */ Stream.unwrap(
   /* @__PURE__ */ Effect.map(tag, (db) => CacheEvents.stream(Service.backendOf(db).context.eventListeners))
+)
+
+/**
+ * {@link GhostDB.awaitIdle} as a value of the module: waits for the client's work in the background.
+ *
+ * @category caching
+ * @since 0.3.0
+ */
+export const awaitIdle: typeof GhostDB.awaitIdle = /* @__PURE__ */ Effect.flatMap(tag, (db) =>
+  ClientContext.tasksOf(Service.backendOf(db).context).awaitIdle()
 )
 
 /**
@@ -637,6 +648,19 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * @since 0.1.0
    */
   static readonly cacheEvents: Stream.Stream<CacheEvent, never, GhostDB> = cacheEvents
+
+  /**
+   * Ends when the client has no work left in the background: reloads of stale values, loads that have outlived their
+   * callers, releases of locks, a near cache's messages, and the retries of a transaction's removals. Give it to a
+   * Worker's `waitUntil`, or run it before a function ends or the client is closed.
+   *
+   * It also waits for work that begins meanwhile, and removals are retried for as long as an outage lasts, so add a
+   * timeout where time is limited. An interruption ends only the wait. Do not run it in a load, which would wait for itself.
+   *
+   * @category caching
+   * @since 0.3.0
+   */
+  static readonly awaitIdle: Effect.Effect<void, never, GhostDB> = awaitIdle
 
   /**
    * Keeps an outage of the cache from failing the effect: within it, commands answer a miss, `NOT_STORED`, `NOT_FOUND`

@@ -6,6 +6,7 @@ import * as Scope from "effect/Scope"
 import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
+import { Tasks } from "../runtime/Tasks.js"
 import type { CacheEvent } from "../telemetry/CacheEvents.js"
 
 export interface ClientContext {
@@ -13,6 +14,8 @@ export interface ClientContext {
   readonly scope: Scope.Scope | undefined
   /** Starts a write in the background. Closing the client waits for it. */
   readonly forkWrite: BackgroundWrites.ForkWrite
+  /** What {@link fork} has started. A client of version 0.2.0 has none: see {@link tasksOf}. */
+  readonly tasks?: Tasks
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
   /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */
@@ -32,7 +35,7 @@ export interface WriteListener {
   beforeFlush(): void
 }
 
-export type Background = Pick<ClientContext, "scope" | "forkWrite">
+export type Background = Pick<ClientContext, "scope" | "forkWrite" | "tasks">
 
 const childScope = Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.close(scope, exit))
 
@@ -45,8 +48,10 @@ export const open = <A, E, R>(
 ): Effect.Effect<A, E, Exclude<R, Scope.Scope> | Scope.Scope> =>
   Effect.gen(function* () {
     const connections = yield* childScope
-    const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections }, write))
-    return yield* Scope.extend(start({ scope: yield* childScope, forkWrite }), connections)
+    const tasks = new Tasks()
+    yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
+    const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
+    return yield* Scope.extend(start({ scope: yield* childScope, forkWrite, tasks }), connections)
   })
 
 export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => ({
@@ -56,15 +61,17 @@ export const make = (settings: Omit<ClientContext, "writeListeners" | "eventList
 })
 
 /** A service that a user has written gets this context, which has a client's default deadline. */
-export const standalone = (): ClientContext =>
-  make({
-    scope: undefined,
-    forkWrite: (write) => Effect.asVoid(fork({ scope: undefined }, write)),
+export const standalone = (): ClientContext => {
+  const place = { scope: undefined, tasks: new Tasks() }
+  return make({
+    ...place,
+    forkWrite: (write) => Effect.asVoid(fork(place, write)),
     deadline: 5000,
     isTraced: Fibers.isTraced,
     isolatesCallers: false,
     registry: Registry.global
   })
+}
 
 /** Keeps one value for each client, made at first use. Other copies of the package keep their own. */
 export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientContext) => A) => {
@@ -79,18 +86,39 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
   }
 }
 
-/**
- * Runs the effect in the background until the client's scope closes. If the scope has already closed, the effect never
- * starts: its own finalizers do not run, but `onEnd` is called.
- */
-export const fork = <A, E, R>(
-  { scope }: Pick<ClientContext, "scope">,
-  effect: Effect.Effect<A, E, R>,
-  onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
+type Place = Pick<ClientContext, "scope" | "tasks">
+
+const ofOlderClients = /* @__PURE__ */ new WeakMap<Place, Tasks>()
+
+/** The background work that `GhostDB.awaitIdle` waits for. */
+export const tasksOf = (context: Place): Tasks => {
+  if (context.tasks !== undefined) return context.tasks
+  const tasks = ofOlderClients.get(context) ?? new Tasks()
+  ofOlderClients.set(context, tasks)
+  return tasks
+}
+
+/** Runs work without an end in the background, until the client's scope closes. Nobody waits for it. */
+export const forkWatcher = <A, E, R>(
+  { scope }: Place,
+  effect: Effect.Effect<A, E, R>
 ): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
   const interruptible = Effect.interruptible(Fibers.interruptible(effect))
-  return Effect.tap(
-    scope === undefined ? Effect.forkDaemon(interruptible) : Effect.forkIn(interruptible, scope),
-    (fiber) => Effect.sync(() => fiber.addObserver(onEnd))
-  )
+  return scope === undefined ? Effect.forkDaemon(interruptible) : Effect.forkIn(interruptible, scope)
 }
+
+/**
+ * Runs the effect in the background until the client's scope closes, as a task that can be waited for. If the scope has
+ * already closed, the effect never starts: its own finalizers do not run, but `onEnd` is called.
+ */
+export const fork = <A, E, R>(
+  context: Place,
+  effect: Effect.Effect<A, E, R>,
+  onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
+): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> =>
+  Effect.tap(forkWatcher(context, effect), (fiber) =>
+    Effect.sync(() => {
+      tasksOf(context).add(fiber)
+      fiber.addObserver(onEnd)
+    })
+  )

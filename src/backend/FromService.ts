@@ -36,7 +36,7 @@ const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect
 /** `spreads` is the back end of the client that the service has spread, as in `{ ...db, get }`. */
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
-  const get = (key: string, options?: ReadOptions) => read(service, spreads, key, options)
+  const get = (key: string, options?: ReadOptions) => read(service, context, spreads, key, options)
   return announcingWrites({
     context,
     admin: adminOf(service),
@@ -53,7 +53,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
       each(keys, (key) => {
         const remove: Interception.Interceptor["delete"] = (backend, to) =>
           backend.delete([to], to === key ? options : { ...options, fill: undefined })
-        return call({ delete: remove }, () => service.delete(key))
+        return call(context, { delete: remove }, () => service.delete(key))
       }),
     fences: (keys, isExact) =>
       Effect.forEach(
@@ -101,15 +101,31 @@ const adminOf = (service: GhostDBService): Backend["admin"] => ({
 })
 
 /** Calls a command of the service. A fiber that the command leaves behind is not intercepted afterwards. */
-const call = <A, E>(changes: Partial<Interception.Interceptor>, command: () => Effect.Effect<A, E>) =>
+const call = <A, E>(
+  context: ClientContext.ClientContext,
+  changes: Partial<Interception.Interceptor>,
+  command: () => Effect.Effect<A, E>
+) =>
   Effect.suspend(() => {
-    const interceptor = { ...Interception.direct, ...changes }
+    const changed = { ...Interception.direct, ...changes }
+    // Whoever waits for the wrapper's background work also waits for that of the clients behind it.
+    const reached = (backend: Backend) => {
+      ClientContext.tasksOf(context).reach(ClientContext.tasksOf(backend.context))
+      return backend
+    }
+    const interceptor: Interception.Interceptor = {
+      ...changed,
+      get: (backend, ...rest) => changed.get(reached(backend), ...rest),
+      store: (backend, ...rest) => changed.store(reached(backend), ...rest),
+      delete: (backend, ...rest) => changed.delete(reached(backend), ...rest)
+    }
     const end = Effect.sync(() => Object.assign(interceptor, Interception.direct))
     return Effect.ensuring(Interception.within(interceptor, command()), end)
   })
 
 const read = Effect.fnUntraced(function* (
   service: GhostDBService,
+  context: ClientContext.ClientContext,
   spreads: Backend | undefined,
   key: string,
   options: ReadOptions | undefined
@@ -123,7 +139,7 @@ const read = Effect.fnUntraced(function* (
       return read
     })
   }
-  const found = yield* call({ get }, () => service.get(key))
+  const found = yield* call(context, { get }, () => service.get(key))
   // A wrapper that reads elsewhere may still write to the client that it has spread.
   if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
     places.push({ backend: spreads, key })
@@ -182,7 +198,9 @@ const store = Effect.fnUntraced(function* (
     })
   }
   // The caller has checked that the value is JSON.
-  const answer = yield* call({ store: intercept }, () => service[command]<Json>(key, value as Storable<Json>, ttl))
+  const answer = yield* call(context, { store: intercept }, () =>
+    service[command]<Json>(key, value as Storable<Json>, ttl)
+  )
   const isRefused = answers.includes("REFUSED")
   // After these answers the fill counts its fence as used, also at the places that the wrapper has only read.
   if (isRefused || answer === "STORED") yield* releaseAt(fence?.places?.filter((place) => !reached.has(place)) ?? [])

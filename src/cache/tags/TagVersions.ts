@@ -151,7 +151,7 @@ const watchNodes = (backend: Backend): Effect.Effect<void> =>
       const hasReturned = before.size > 0 && [...live].some((node) => !before.has(node))
       return hasReturned ? read(backend, memory.keys(), true) : Effect.void
     })
-    return Effect.asVoid(ClientContext.fork(context, watch))
+    return Effect.asVoid(ClientContext.forkWatcher(context, watch))
   })
 
 /**

@@ -181,12 +181,16 @@ const managers = async (tarball: string, { edition, served }: Project) => {
 
 // Runtimes
 
-/** Runs a Worker module in workerd. Returns the answers to requests made at the same time. */
+/**
+ * Runs a Worker module in workerd. Returns the answers to requests made at the same time. With `untilChanged`, the first
+ * request is then repeated until its answer is another, for half a minute at most, and the last answer is added.
+ */
 const worker = async (
   served: string,
   entry: string,
   bindings: Readonly<Record<string, string>>,
-  urls: ReadonlyArray<string>
+  urls: ReadonlyArray<string>,
+  untilChanged = false
 ): Promise<ReadonlyArray<string>> => {
   const { outputFiles } = await build({
     absWorkingDir: served,
@@ -208,7 +212,12 @@ import { Miniflare } from "miniflare"
 const [bindings, urls] = process.argv.slice(2).map((text) => JSON.parse(text))
 const script = readFileSync("worker.mjs", "utf8")
 const worker = new Miniflare({ modules: true, script, compatibilityDate: "2026-01-01", bindings })
-const answers = await Promise.all(urls.map(async (url) => (await worker.dispatchFetch(url)).text()))
+const ask = async (url) => (await worker.dispatchFetch(url)).text()
+const answers = await Promise.all(urls.map(ask))
+for (let tries = 0, last = answers[0]; ${untilChanged} && tries < 120 && last === answers[0]; tries++) {
+  await new Promise((resolve) => setTimeout(resolve, 250))
+  answers[urls.length] = last = await ask(urls[0])
+}
 await worker.dispose()
 console.log(JSON.stringify(answers))
 `
@@ -223,6 +232,20 @@ const workers = async ({ edition, served }: Project) => {
     const [answer = ""] = await worker(served, "worker.mjs", bindings, ["http://worker/"])
     return contractResult(answer)
   })
+  await cell(`runtimes, Effect ${edition}`, "workerd, examples/edge-worker.ts reloads a stale quote", async () => {
+    copyProgram(edition, "examples/edge-worker.ts", join(served, "edge-worker.ts"))
+    const answers = await worker(
+      served,
+      "edge-worker.ts",
+      { GHOSTDB_NODES: nodesIn(served) },
+      ["http://worker/OLD"],
+      true
+    )
+    const [first, last] = answers.map((answer) => JSON.parse(answer).at)
+    // The quote is served for five minutes, so only a reload that has outlived its response gives a later one.
+    ok(last > first, answers.join("\n"))
+    return "reloaded"
+  })
   const ten = Array.from({ length: 10 }, (_, i) => `http://worker/QUOTE${i}`)
   for (const [name, nodes] of [
     ["live", nodesIn(served)],
@@ -235,7 +258,7 @@ const workers = async ({ edition, served }: Project) => {
         copyProgram(edition, "examples/edge-worker.ts", join(served, "edge-worker.ts"))
         const answers = await worker(served, "edge-worker.ts", { GHOSTDB_NODES: nodes }, ten)
         ok(
-          answers.every((answer, i) => answer === `{"symbol":"QUOTE${i}","price":3107.3}`),
+          answers.every((answer, i) => answer.startsWith(`{"symbol":"QUOTE${i}","price":3107.3,`)),
           answers.join("\n")
         )
         return "answers"

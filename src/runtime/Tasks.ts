@@ -1,0 +1,44 @@
+/** The background work of a client that has an end, such as a reload, so that a caller can wait for all of it. */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Fibers from "./Fibers.js"
+
+type Task = Fiber.RuntimeFiber<unknown, unknown>
+
+export class Tasks {
+  /** This is set when the client has closed. */
+  isClosed = false
+  private readonly running = new Set<Task>()
+  private readonly reached = new Set<Tasks>()
+
+  /** A wrapper's task also counts for the clients behind it, since its user may wait for either. */
+  add(task: Task): void {
+    for (const { running } of this.all()) {
+      running.add(task)
+      task.addObserver(() => running.delete(task))
+    }
+  }
+
+  /** Notes that a wrapper with these tasks has sent a command to a client with the others. */
+  reach(others: Tasks): void {
+    if (others === this || this.reached.has(others)) return
+    // A wrapper may make a client for each command.
+    for (const tasks of this.reached) if (tasks.isClosed) this.reached.delete(tasks)
+    this.reached.add(others)
+  }
+
+  /** Ends when no task runs, which includes those that begin meanwhile. */
+  awaitIdle(): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const [task] = [...this.all()].find(({ running }) => running.size > 0)?.running ?? []
+      return task === undefined ? Effect.void : Effect.zipRight(Fibers.stay(Fiber.await(task)), this.awaitIdle())
+    })
+  }
+
+  private all(): Iterable<Tasks> {
+    if (this.reached.size === 0) return [this]
+    const all = new Set<Tasks>([this])
+    for (const { reached } of all) for (const tasks of reached) all.add(tasks)
+    return all
+  }
+}
