@@ -24,6 +24,7 @@ import * as CachedFunction from "./cache/store/CachedFunction.js"
 import * as Stores from "./cache/store/Store.js"
 import type { StoreOf } from "./cache/store/StoreOf.js"
 import * as Writes from "./cache/store/Writes.js"
+import * as Enclosing from "./cache/tags/Enclosing.js"
 import * as TagVersions from "./cache/tags/TagVersions.js"
 import * as Rule from "./cache/transactions/Rule.js"
 import { fromEither } from "./model/fromEither.js"
@@ -232,6 +233,15 @@ export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, op
     const [backend, keys] = [Service.backendOf(db), Writes.keysOfTags(tags)]
     return Rule.expiring(Fibers.contextOf(fiber), backend, keys, TagVersions.expire(backend, keys, keepsStale(options)))
   })
+
+/**
+ * {@link GhostDB.dependsOn} as a function: gives tags to the entry that is being loaded.
+ *
+ * @category caching
+ * @since 0.3.0
+ */
+export const dependsOn: typeof GhostDB.dependsOn = (tags) =>
+  Effect.suspend(() => Enclosing.dependsOn(Writes.keysOfTags(tags)))
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -630,8 +640,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    * of an effect that is running already goes to its current callers, and to nobody else. A string is one tag.
    *
    * Nothing is deleted. Each tag has a small entry in the cluster, which this changes, and readers ignore what was
-   * loaded before the change, whatever their clocks say. If Redis or one of GhostDB's own servers loses that entry,
-   * and no running process has seen it, expired values can come back.
+   * loaded before the change, whatever their clocks say. If a server loses that entry, the tag's entries are misses.
    *
    * @category caching
    * @since 0.1.0
@@ -639,6 +648,24 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   static expireTags(tags: Iterable<string>): Effect.Effect<void, NoMoreServers | KeyError, GhostDB>
   static expireTags(tags: Iterable<string>, options?: StoreOptions.ExpireOptions) {
     return expireTags(tags, options)
+  }
+
+  /**
+   * Gives tags to the entry that is being loaded, from where its data is read. Call it before the query: an `expireTags`
+   * from then on ends the entry. Outside a load it does nothing, and it never fails. A string is one tag.
+   *
+   * @example
+   * import { Effect } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const query = (id: number) => Effect.succeed({ id, name: "Ann" })
+   * const findUser = (id: number) => Effect.andThen(GhostDB.dependsOn([`user:${id}`]), query(id))
+   *
+   * @category caching
+   * @since 0.3.0
+   */
+  static dependsOn(tags: Iterable<string>): Effect.Effect<void> {
+    return dependsOn(tags)
   }
 
   /**

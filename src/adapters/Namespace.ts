@@ -2,7 +2,7 @@
  * The entries of one adapter's store, which can be cleared all at once, although GhostDB cannot list keys.
  *
  * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since 1970, or null> }`. It is
- * valid only while its generation is the `id` of the store's version, which is kept as a tag's is: see `TagVersions`.
+ * valid only while its generation is the `id` of the store's version: see `Generation`.
  * `clear` writes a new version. Losing the version to an eviction or a restart loses entries, but never revives any.
  *
  * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are
@@ -24,8 +24,6 @@ import * as Service from "../backend/Service.js"
 import { expiryOf } from "../cache/entry/EntryFormat.js"
 import * as SafeDecode from "../cache/entry/SafeDecode.js"
 import * as Fill from "../cache/flight/Fill.js"
-import type { TagState } from "../cache/tags/TagState.js"
-import * as TagVersions from "../cache/tags/TagVersions.js"
 import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import { fromEither } from "../model/fromEither.js"
@@ -36,6 +34,7 @@ import * as Losses from "../model/Losses.js"
 import { illegal, shown } from "../model/shown.js"
 import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
+import * as Generation from "./Generation.js"
 import { Refills } from "./Refills.js"
 
 /**
@@ -115,13 +114,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     refills: Refills,
     fiber: Fiber.RuntimeFiber<unknown, unknown>,
     missing: ReadonlyArray<readonly [key: string, KeyResult<Read>]>,
-    version: Option.Option<TagState>
+    found: string | undefined
   ) {
     // The values need a generation from before their load, so that a `clear` during the load invalidates them.
-    const current = Option.isSome(version)
-      ? version
-      : yield* Effect.option(TagVersions.readOrMake(backend, space.generation))
-    const generation = Option.getOrUndefined(current)?.id
+    const generation =
+      found ?? Option.getOrUndefined(yield* Effect.option(Generation.readOrMake(backend, space.generation)))
     const targets = missing.map(([key, read]): Fill.Target => {
       // A value that was loaded in an outage is never stored.
       if (Either.isLeft(read) || generation === undefined) return { key, fence: Fence.broken }
@@ -143,25 +140,27 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
         const result = results.get(key) ?? absent
         return fromEither(failsOpen && Outage.isOutageResult(result) ? absent : result)
       }
-      const version = yield* TagVersions.settle(backend, space.generation, yield* found(space.generation))
+      const generation = Generation.of(yield* found(space.generation))
       const now = yield* Clock.currentTimeMillis
       const values: Array<Option.Option<unknown>> = []
       const missing: Array<readonly [string, KeyResult<Read>]> = []
       for (const key of entryKeys) {
         const read = yield* found(key)
         const value =
-          read._tag === "Miss" || Option.isNone(version) ? Option.none() : valueOf(read.value, version.value.id, now)
+          read._tag === "Miss" || generation === undefined ? Option.none() : valueOf(read.value, generation, now)
         values.push(value)
         if (Option.isNone(value)) missing.push([key, results.get(key) ?? absent])
       }
-      if (refills !== undefined && missing.length > 0) yield* beginRefills(refills, fiber, missing, version)
+      if (refills !== undefined && missing.length > 0) yield* beginRefills(refills, fiber, missing, generation)
       return values
     })
-    return Fibers.withCaller(get)
+    const nothing = keys.map(() => Option.none())
+    return orElse(nothing, Effect.zipRight(Generation.catchUp(backend, space.generation), Fibers.withCaller(get)))
   }
 
   const setMany: Namespace["setMany"] = (entries) => {
     const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
+      yield* Generation.catchUp(backend, space.generation)
       const now = yield* Clock.currentTimeMillis
       const setAt = Fibers.now(Fibers.clockOf(fiber))
       const checked = Array.from(entries, ([key, value, ttl]) => {
@@ -174,7 +173,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
         ttl: ttlForServer(ttl)
       })
       const given = checked.filter(({ refill }) => refill === undefined)
-      const generation = given.length === 0 ? "" : (yield* TagVersions.readOrMake(backend, space.generation)).id
+      const generation = given.length === 0 ? "" : yield* Generation.readOrMake(backend, space.generation)
       const loaded = checked.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation)))
       const targets = checked.flatMap(({ refill }) => refill ?? [])
       const filled = yield* Fill.resume(backend, targets, "load", (fill) => fill.store(loaded))
@@ -214,7 +213,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       ),
     clear: ending(
       (refills, fiber) => refills.endAll(fiber),
-      orElse(undefined, TagVersions.expire(backend, [space.generation]))
+      orElse(undefined, Generation.replace(backend, space.generation))
     )
   }
 }

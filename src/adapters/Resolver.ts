@@ -12,6 +12,7 @@ import * as RequestResolver from "effect/RequestResolver"
 import type * as Types from "effect/Types"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
+import * as Enclosing from "../cache/tags/Enclosing.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -84,22 +85,26 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const batches = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
+    const usual = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
+    const ofLoads = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
     const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
 
-    /** The requests of a transaction share no batch with others. */
-    const batchIn = (context: Context.Context<GhostDB>) => {
+    /** The requests of a transaction share no batch with others, and those of loads only with each other. */
+    const batchIn = (context: Context.Context<GhostDB>, isInLoad: boolean) => {
+      const batches = isInLoad ? ofLoads : usual
       const db = Context.get(context, GhostDB)
-      if (transactionOf(context) !== undefined) return batched(db, self, options)
-      const join = batches.get(db) ?? batched(db, self, options)
+      if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
+      const join = batches.get(db) ?? batched(db, self, options, isInLoad)
       batches.set(db, join)
       return join
     }
 
     const resolver = RequestResolver.makeBatched((requests: Arr.NonEmptyArray<Req>) =>
-      Effect.flatMap(Effect.context<GhostDB>(), (context) => {
-        const join = batchIn(context)
-        return join((ask) => complete(requests, (request) => ask(options.key(request), request)))
+      Effect.flatMap(Effect.zip(Effect.context<GhostDB>(), Enclosing.current), ([context, loads]) => {
+        const join = batchIn(context, loads.length > 0)
+        return join((ask) =>
+          complete(requests, (request) => ResolverBatch.received(ask(options.key(request), request), loads))
+        )
       })
     )
     return Effect.contextWith((context: Context.Context<GhostDB | R>) =>
@@ -113,10 +118,15 @@ export const cached: {
   }
 )
 
+type Resolved<Req extends Request.Request<unknown, unknown>> = ResolverBatch.Resolved<
+  Request.Request.Success<Req>,
+  Request.Request.Error<Req>
+>
+
 type JoinRequests<Req extends Request.Request<unknown, unknown>, R, K> = SharedBatch.Join<
   Req,
-  Request.Request.Success<Req>,
-  Request.Request.Error<Req>,
+  Resolved<Req>,
+  never,
   R,
   K
 >
@@ -144,15 +154,17 @@ const complete = <Req extends Request.Request<unknown, unknown>>(
 const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G, K>(
   db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
-  { store, ttl }: CachedOptions<Req, E, R, X, G, K>
+  { store, ttl }: CachedOptions<Req, E, R, X, G, K>,
+  isInLoad: boolean
 ): JoinRequests<Req, GhostDB | R, K> =>
-  SharedBatch.make<Req, Request.Request.Success<Req>, Request.Request.Error<Req>, GhostDB | R, K>(
+  SharedBatch.make<Req, Resolved<Req>, never, GhostDB | R, K>(
     (requests, answer) =>
       ResolverBatch.resolve<Request.Request.Success<Req>, Request.Request.Error<Req>, E, R, X, G, K>({
         db,
         store,
         ttl: Ttl.known(ttl),
         keys: [...requests.keys()],
+        isInLoad,
         ask: (missing) =>
           Effect.forEach(
             missing.flatMap((key) => requests.get(key)?.item ?? []),
@@ -163,7 +175,7 @@ const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseE
             Effect.withRequestCaching(false),
             Effect.map((results) => Arr.zip(missing, results))
           ),
-        finish: answer
+        finish: (key, result) => answer(key, Exit.succeed(result))
       }),
     Exit.interrupt(FiberId.none),
     Internals.identityOf(store)

@@ -12,18 +12,21 @@ import * as Outage from "../backend/Outage.js"
 import * as Service from "../backend/Service.js"
 import * as Entries from "../cache/entry/Entries.js"
 import * as Prepare from "../cache/entry/Prepare.js"
+import * as Serve from "../cache/entry/Serve.js"
 import * as Versions from "../cache/entry/Versions.js"
 import * as Fill from "../cache/flight/Fill.js"
 import * as Settings from "../cache/options/Settings.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
 import * as Reads from "../cache/store/Reads.js"
-import * as SeenVersions from "../cache/tags/SeenVersions.js"
+import { Dependencies, type Ingredient } from "../cache/tags/Dependencies.js"
+import * as Enclosing from "../cache/tags/Enclosing.js"
 import * as Transaction from "../cache/transactions/Transaction.js"
 import * as Warnings from "../cache/transactions/Warnings.js"
 import type { GhostDB, Store } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
+import * as Fibers from "../runtime/Fibers.js"
 
 /** A batch whose requests succeed with `A` and fail with `F`. */
 export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, G, K> {
@@ -32,26 +35,48 @@ export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, 
   /** With 0, successes are not stored. Undefined stands for the store's TTL. */
   readonly ttl: Ttl | undefined
   readonly keys: Iterable<K>
-  /** Resolves the requests that are not in the store. */
-  readonly ask: (keys: ReadonlyArray<K>) => Effect.Effect<ReadonlyArray<readonly [key: K, Exit.Exit<A, F>]>>
+  /** True if requests come from inside loads, which take nothing from a near cache. */
+  readonly isInLoad: boolean
+  /** Resolves the requests that are not in the store, as part of these loads. */
+  readonly ask: (
+    keys: ReadonlyArray<K>,
+    loads: Enclosing.Loads
+  ) => Effect.Effect<ReadonlyArray<readonly [key: K, Exit.Exit<A, F>]>>
   /** Receives the result of a key. */
-  readonly finish: (key: K, result: Exit.Exit<A, F>) => void
+  readonly finish: (key: K, result: Resolved<A, F>) => void
 }
+
+/** The result of a request, with what it depends on. */
+export interface Resolved<A, F> {
+  readonly exit: Exit.Exit<A, F>
+  readonly ingredient: Ingredient | undefined
+}
+
+/** Gives a requester its result, and tells the loads that it is part of. */
+export const received = <A, F>(result: Effect.Effect<Resolved<A, F>>, loads: Enclosing.Loads): Effect.Effect<A, F> =>
+  Effect.flatMap(result, ({ exit, ingredient }) => {
+    Enclosing.use(loads, ingredient)
+    return exit
+  })
 
 /** What a lookup has found for a request. */
 interface Looked<A> extends Omit<Fill.Target, "key"> {
   readonly value: Either.Either<Option.Option<A>, unknown>
+  readonly ingredient?: Ingredient | undefined
 }
 
 /** How a batch reads and writes its store. */
 interface Access<A, R, K> {
   readonly keyOf: (request: K) => string
-  readonly isExact: boolean
+  readonly holder: Dependencies["holder"]
   readonly lookUp: (requests: ReadonlyArray<K>) => Effect.Effect<ReadonlyArray<Looked<A> | undefined>, never, R>
-  /** Runs before the requests are resolved, and gives the function that stores their values. */
-  readonly begin: (
-    fill: Fill.Fill
-  ) => Effect.Effect<(values: ReadonlyArray<readonly [K, A]>) => Effect.Effect<unknown, never, R>>
+  /** Gives the keys of the tags that the store's options give a request's value, or else of its fixed tags. */
+  readonly tagKeysOf: (request: K | undefined, values: ReadonlyArray<A>) => ReadonlyArray<string>
+  readonly store: (
+    fill: Fill.Fill,
+    values: ReadonlyArray<readonly [K, A]>,
+    dependencies: Dependencies
+  ) => Effect.Effect<unknown, never, R>
 }
 
 /** The transaction of a caller with this context, unless the store has opted out of the rule. */
@@ -74,7 +99,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const access: Access<A, GhostDB | R, K> =
       internals === undefined || internals.isChanged
         ? byMethods(batch, backend, internals)
-        : direct(backend, internals, ttl)
+        : direct(backend, internals, ttl, batch.isInLoad)
 
     const requests = [...batch.keys]
     const lookups = yield* Effect.catchAllDefect(
@@ -85,7 +110,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const targets = new Map<K, Fill.Target>()
     for (const [request, looked] of Batch.zip(requests, lookups)) {
       if (looked?.value._tag === "Right" && Option.isSome(looked.value.right)) {
-        finish(request, Exit.succeed(looked.value.right.value))
+        finish(request, { exit: Exit.succeed(looked.value.right.value), ingredient: looked.ingredient })
         continue
       }
       missing.push(request)
@@ -97,14 +122,22 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
 
     if (transaction?._tag === "Untracked" && missing.length > 0) yield* Warnings.untracked(backend)
 
+    const now = (yield* Effect.clock).unsafeCurrentTimeMillis()
+    const dependencies = new Dependencies(backend, access.holder, now, targets.size > 0)
+    const asked = Effect.flatten(
+      Enclosing.run(
+        dependencies,
+        Effect.flatMap(Enclosing.current, (loads) => ask(missing, loads))
+      )
+    )
     const load = Effect.fnUntraced(function* (fill: Fill.Fill) {
-      const store = yield* access.begin(fill)
-      const results = yield* ask(missing)
+      yield* dependencies.begin(access.tagKeysOf(undefined, []))
+      const results = yield* asked
       const values = results.flatMap(([request, result]) =>
         targets.has(request) && Exit.isSuccess(result) ? [[request, result.value] as const] : []
       )
       yield* Effect.catchAllCause(
-        Effect.suspend(() => store(values)),
+        Effect.suspend(() => access.store(fill, values, dependencies)),
         (cause) =>
           Cause.isInterruptedOnly(cause)
             ? Effect.failCause(cause)
@@ -112,52 +145,57 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       )
       return results
     })
-    const options = { kind: "load", isExact: access.isExact } as const
-    const results = yield* targets.size === 0 ? ask(missing) : Fill.run(backend, [...targets.values()], options, load)
-    for (const [request, result] of results) finish(request, result)
+    const options = { kind: "load", isExact: access.holder.holdsTags } as const
+    const results = yield* targets.size === 0 ? asked : Fill.run(backend, [...targets.values()], options, load)
+    for (const [request, exit] of results) {
+      const ingredient = dependencies.ingredient(() =>
+        access.tagKeysOf(request, Exit.isSuccess(exit) ? [exit.value] : [])
+      )
+      finish(request, { exit, ingredient })
+    }
   })
 
 /** A store of this package is read and written as its own loads do it. */
 const direct = <A, R, K>(
   backend: Backend,
   { entries, fix }: Internals.Internals<A, R, K>,
-  ttl: Ttl | undefined
+  ttl: Ttl | undefined,
+  fresh: boolean
 ): Access<A, R, K> => {
   const settings = Settings.withTtl(entries.settings, ttl === 0 ? undefined : ttl)
-  const { isExact } = entries.format
   const keyOf = (request: K) => fix(request).key
   return {
     keyOf,
-    isExact,
+    holder: Entries.holderOf(entries, settings),
     lookUp: Effect.fnUntraced(function* (requests) {
-      const found = yield* Entries.findMany(backend, entries, requests.map(keyOf), settings.fixedTags)
-      const values = yield* Reads.make(entries).valuesOf(backend, yield* Effect.clock, found)
+      const options = { ...entries.readOptions, fresh }
+      const found = yield* Entries.findMany(backend, entries, requests.map(keyOf), settings.fixedTags, options)
+      // The fiber of a batch is that of any one requester, whose load must not inherit from the others.
+      const values = yield* Fibers.withCaller((fiber) =>
+        Reads.make(entries).valuesOf(backend, fiber, found, Enclosing.none)
+      )
       return values.map((value, at) => {
         const read = found[at]?._tag === "Right" ? found[at].right : undefined
-        return { value, origin: read?.origin, fence: read?._tag === "Miss" ? read.fence : undefined }
+        if (read?._tag !== "Found") return { value, origin: read?.origin, fence: read?.fence }
+        return { value, origin: read.origin, ingredient: Serve.ingredientOf(backend, read, Infinity) }
       })
     }),
-    begin: (fill) =>
-      Effect.map(SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags)), (start) =>
-        Effect.fnUntraced(function* (values) {
-          const keyed = values.map(([request, value]) => ({ ...fix(request), value }))
-          const prepared = yield* Prepare.values(backend, entries, keyed, settings, { start, took: 0 })
-          const writes: Array<Prepare.Prepared & { readonly key: string }> = []
-          for (const exit of prepared) {
-            // A value that cannot be encoded is left out, while a defect of the store's options is reported.
-            const write = yield* Effect.orElseSucceed(exit, () => undefined)
-            if (write !== undefined) writes.push({ ...write, key: write.entry.key })
-          }
-          yield* Versions.store(backend, fill, entries.format, writes, {
-            staleFor: settings.staleFor,
-            hasLooked: false
-          })
-        })
-      )
+    tagKeysOf: (request, values) =>
+      Entries.tagKeysOf(entries, settings, values, request === undefined ? undefined : fix(request).id),
+    store: Effect.fnUntraced(function* (fill, values, dependencies) {
+      const keyed = values.map(([request, value]) => ({ ...fix(request), value }))
+      const writes: Array<Prepare.Prepared & { readonly key: string }> = []
+      for (const exit of yield* Prepare.values(entries, keyed, settings, { dependencies, took: 0 })) {
+        // A value that cannot be encoded is left out, while a defect of the store's options is reported.
+        const write = yield* Effect.orElseSucceed(exit, () => undefined)
+        if (write !== undefined) writes.push({ ...write, key: write.entry.key })
+      }
+      yield* Versions.store(backend, fill, entries.format, writes, { staleFor: settings.staleFor, hasLooked: false })
+    })
   }
 }
 
-/** A store that a user has written or changed is reached by its methods, and those take no fences. */
+/** A store that a user has written or changed is reached by its methods, and those take neither fences nor tags. */
 const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
   { store, ttl }: ResolverBatch<A, F, E, R, X, G, K>,
   backend: Backend,
@@ -166,7 +204,7 @@ const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
   const keyOf = (request: K) => internals?.fix(request).key ?? String(request)
   return {
     keyOf,
-    isExact: false,
+    holder: { name: internals?.entries.name.text ?? "", holdsTags: false, inheritsTags: false, lifetime: 0 },
     lookUp: (requests) =>
       Effect.map(store.getMany(requests), (found) =>
         requests.map((request) => {
@@ -174,12 +212,10 @@ const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
           return value && { value }
         })
       ),
-    begin: (fill) =>
-      Effect.as(Outage.recordUnfencedStore(backend.context), (values) =>
-        store.putMany(
-          values.filter(([request]) => fill.isWanted(keyOf(request))),
-          { ttl }
-        )
-      )
+    tagKeysOf: () => [],
+    store: (fill, values, { staleSince }) => {
+      const wanted = values.filter(([request]) => fill.isWanted(keyOf(request)) && !Number.isFinite(staleSince))
+      return Effect.zipRight(Outage.recordUnfencedStore(backend.context), store.putMany(wanted, { ttl }))
+    }
   }
 }

@@ -7,6 +7,7 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type * as Answer from "../model/Answer.js"
 import type { Counter } from "../model/Counter.js"
@@ -63,7 +64,7 @@ export interface Backend extends Commands {
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
   /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
-  readonly peek?: ((key: string) => Read | undefined) | undefined
+  readonly peek?: ((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) | undefined
   /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
@@ -82,6 +83,11 @@ export type Admin = Omit<GhostDBService, keyof DataCommands>
 export interface Options {
   /** An outage is an error even if the back end fails open, because the caller has to know of it. */
   readonly strict?: boolean | undefined
+  /**
+   * If a user's wrapper passes the command on to a client, it goes to the back end that this gives for the client's. A
+   * near cache above the wrapper learns in this way which keys the servers see.
+   */
+  readonly beneathWrapper?: ((client: Backend, isRenamed: boolean) => Backend) | undefined
 }
 
 export interface ReadOptions extends Options {
@@ -118,7 +124,7 @@ export interface Entry {
   readonly key: string
   readonly value: unknown
   readonly ttl: Ttl
-  /** With a fence, a `put` stores the entry only if its key was not written since. */
+  /** With a fence, a `put` stores the entry only if its key was not written since. So does an `add` on a node. */
   readonly fence?: Fence | undefined
 }
 
@@ -143,7 +149,8 @@ export interface Decoded {
 }
 
 export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }
-export type Miss = Answer.Miss & Pick<Located, "origin">
+/** A miss `isOutage` if no server has answered, and the back end fails open. */
+export type Miss = Answer.Miss & Pick<Located, "origin"> & { readonly isOutage?: boolean | undefined }
 export type Read = Hit | Miss
 
 export type CommandError = NoMoreServers | KeyError

@@ -31,9 +31,12 @@ export interface ClientContext {
 /** A write listener hears of this process's writes before they are sent, so that it can cancel older loads. */
 export interface WriteListener {
   /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
-  beforeWrite(keys: ReadonlyArray<string>): Effect.Effect<void> | undefined
+  beforeWrite(keys: ReadonlyArray<string>, spares?: Spares): Effect.Effect<void> | undefined
   beforeFlush(): void
 }
+
+/** Says which flights of its keys a write does not concern. `origin` is the name of an `Origin`, if that is known. */
+export type Spares = (flight: { readonly kind: string; readonly origin: string | undefined }) => boolean
 
 export type Background = Pick<ClientContext, "scope" | "forkWrite" | "tasks">
 

@@ -2,20 +2,29 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import { miss, type Written } from "../model/Answer.js"
+import { Miss, type Written } from "../model/Answer.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, CommandError, KeyResult, Options, Read, Results } from "./Backend.js"
+import type { Backend, KeyResult, Options, Read, Results } from "./Backend.js"
 import { aroundWrites } from "./Middleware.js"
+import { originOf } from "./Origins.js"
 import * as Outage from "./Outage.js"
 
+/** The miss that stands for an outage. */
+export const missed = (error: NoMoreServers): Read =>
+  Object.assign(new Miss(), { origin: originOf(error), isOutage: true })
+
 /** Puts the answer in place of each outage among the results, and records those. */
-export const orElse = <A>({ context }: Backend, answer: A, results: ReadonlyArray<KeyResult<A>>): Results<A> => {
+export const orElse = <A>(
+  { context }: Backend,
+  answer: (error: NoMoreServers) => A,
+  results: ReadonlyArray<KeyResult<A>>
+): Results<A> => {
   const outages = results.filter(Outage.isOutageResult)
   if (outages[0] === undefined) return Fibers.succeed(results)
-  const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer) : result))
+  const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer(result.left)) : result))
   return Effect.as(Outage.record(context, outages[0].left, outages.length), answers)
 }
 
@@ -24,7 +33,11 @@ export const failOpen = (backend: Backend): Backend => {
   const { admin, context } = backend
   const otherwise = <A, E>(answer: A, command: Effect.Effect<A, E | NoMoreServers>) =>
     Effect.catchIf(command, Outage.isOutage, (error) => Effect.as(Outage.record(context, error), answer))
-  const eachOrElse = <A>(answer: A, options: Options | undefined, command: Results<A>): Results<A> =>
+  const eachOrElse = <A>(
+    answer: (error: NoMoreServers) => A,
+    options: Options | undefined,
+    command: Results<A>
+  ): Results<A> =>
     options?.strict === true ? command : Effect.flatMap(command, (results) => orElse(backend, answer, results))
   return {
     ...backend,
@@ -32,11 +45,13 @@ export const failOpen = (backend: Backend): Backend => {
     get: (key, options) =>
       options?.strict === true
         ? backend.get(key, options)
-        : otherwise<Read, CommandError>(miss, backend.get(key, options)),
-    getMany: (keys, options) => eachOrElse<Read>(miss, options, backend.getMany(keys, options)),
-    put: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.put(entries, options)),
-    add: (entries, options) => eachOrElse<Written>("NOT_STORED", options, backend.add(entries, options)),
-    delete: (keys, options) => eachOrElse<DeleteResult>("NOT_FOUND", options, backend.delete(keys, options)),
+        : Effect.catchIf(backend.get(key, options), Outage.isOutage, (error) =>
+            Effect.as(Outage.record(context, error), missed(error))
+          ),
+    getMany: (keys, options) => eachOrElse<Read>(missed, options, backend.getMany(keys, options)),
+    put: (entries, options) => eachOrElse<Written>(() => "NOT_STORED", options, backend.put(entries, options)),
+    add: (entries, options) => eachOrElse<Written>(() => "NOT_STORED", options, backend.add(entries, options)),
+    delete: (keys, options) => eachOrElse<DeleteResult>(() => "NOT_FOUND", options, backend.delete(keys, options)),
     admin: {
       ...admin,
       flush: otherwise<FlushResult, never>("ERR_FLUSH", admin.flush),

@@ -15,10 +15,22 @@ import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json, Storable } from "../model/Json.js"
 import { logWarnings } from "../model/misuse.js"
-import type { Backend, CommandError, Entry, Origin, Read, ReadOptions, Results, WriteOptions } from "./Backend.js"
+import type {
+  Backend,
+  CommandError,
+  Entry,
+  Options,
+  Origin,
+  Read,
+  ReadOptions,
+  Results,
+  WriteOptions
+} from "./Backend.js"
 import * as ClientContext from "./ClientContext.js"
 import * as Interception from "./Interception.js"
-import { announcingWrites } from "./Middleware.js"
+import { announce, announcingWrites } from "./Middleware.js"
+import { withOrigin } from "./Origins.js"
+import { isOutage } from "./Outage.js"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
 type Place = Origin["places"][number]
@@ -37,7 +49,7 @@ const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
   const get = (key: string, options?: ReadOptions) => read(service, context, spreads, key, options)
-  return announcingWrites({
+  const backend: Backend = {
     context,
     admin: adminOf(service),
     failsOpen: spreads?.failsOpen ?? false,
@@ -50,11 +62,18 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     put: (entries, options) => each(entries, (entry) => store(service, context, "put", entry, options)),
     add: (entries, options) => each(entries, (entry) => store(service, context, "add", entry, options)),
     delete: (keys, options) =>
-      each(keys, (key) => {
-        const remove: Interception.Interceptor["delete"] = (backend, to) =>
-          backend.delete([to], to === key ? options : { ...options, fill: undefined })
-        return call(context, { delete: remove }, () => service.delete(key))
-      }),
+      each(keys, (key) =>
+        writing(
+          context,
+          key,
+          options,
+          (send) => ({
+            delete: (backend, to) =>
+              send(backend, to, (via) => via.delete([to], to === key ? options : { ...options, fill: undefined }))
+          }),
+          () => service.delete(key)
+        )
+      ),
     fences: (keys, isExact) =>
       Effect.forEach(
         keys,
@@ -69,8 +88,45 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
       ),
     holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency }),
     release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads)))
-  })
+  }
+  // Before the wrapper has run, nobody knows which of the entries that a key stands for a write will reach.
+  return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
+
+/** Whether a flight's read went to another key or client than its caller named. */
+const isElsewhere = (origin: string | undefined): origin is string => origin !== undefined && origin !== ""
+
+const beneath = (options: Options | undefined, backend: Backend, isRenamed: boolean): Backend =>
+  options?.beneathWrapper?.(backend, isRenamed) ?? backend
+
+/** Sends a write that a wrapper has passed on to a client. */
+type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A>) => Results<A>
+
+/**
+ * Calls a write of the service. The flights of the key that read elsewhere hear of it if it reaches their place, so that
+ * one tenant's write leaves another's load alone. If it reaches no client, all of them do.
+ */
+const writing = <A, E>(
+  context: ClientContext.ClientContext,
+  key: string,
+  options: WriteOptions | undefined,
+  interceptor: (send: Send) => Partial<Interception.Interceptor>,
+  command: () => Effect.Effect<A, E>
+): Effect.Effect<A, E> =>
+  Effect.suspend(() => {
+    let isAnnounced = options?.fill !== undefined
+    const send: Send = (backend, to, write) => {
+      const sent = () => write(beneath(options, backend, to !== key))
+      if (options?.fill !== undefined) return sent()
+      isAnnounced = true
+      const place = JSON.stringify(nameOf({ backend, key: to }))
+      return announce(context, [key], options, sent, ({ origin }) => !isElsewhere(origin) || !origin.includes(place))
+    }
+    const toAll = Effect.suspend(() =>
+      isAnnounced ? Effect.void : announce(context, [key], options, () => Effect.void)
+    )
+    return Effect.ensuring(call(context, interceptor(send), command), toAll)
+  })
 
 const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =>
   Effect.forEach(
@@ -132,24 +188,29 @@ const read = Effect.fnUntraced(function* (
 ) {
   const places: Array<Place> = []
   let answer: Read | undefined
-  const get: Interception.Interceptor["get"] = (backend, key) => {
-    places.push({ backend, key })
-    return Effect.map(backend.get(key, options), (read) => {
+  const get: Interception.Interceptor["get"] = (backend, to) => {
+    places.push({ backend, key: to })
+    return Effect.map(beneath(options, backend, to !== key).get(to, options), (read) => {
       answer = read
       return read
     })
   }
-  const found = yield* call(context, { get }, () => service.get(key))
+  const result = yield* Effect.either(call(context, { get }, () => service.get(key)))
   // A wrapper that reads elsewhere may still write to the client that it has spread.
   if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
     places.push({ backend: spreads, key })
   }
   const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
   const origin = { name: isDirect ? "" : JSON.stringify(places.map(nameOf)), places }
+  if (Either.isLeft(result)) {
+    return yield* Effect.fail(isOutage(result.left) ? withOrigin(result.left, origin) : result.left)
+  }
+  const found = result.right
   if (Option.isSome(found))
     return Object.assign(new Hit(found.value, answer?._tag === "Hit" ? answer.timeLeft : undefined), { origin })
-  const fence = places.length === 1 && answer?._tag === "Miss" ? answer.fence : undefined
-  return Object.assign(new Miss(fence && combine(places, [fence])), { origin })
+  const miss = answer?._tag === "Miss" ? answer : undefined
+  const fence = places.length === 1 ? miss?.fence : undefined
+  return Object.assign(new Miss(fence && combine(places, [fence])), { origin, isOutage: miss?.isOutage })
 })
 
 const clientId = /* @__PURE__ */ ClientContext.slot(() => crypto.randomUUID())
@@ -182,24 +243,31 @@ const store = Effect.fnUntraced(function* (
 ) {
   const answers: Array<Written> = []
   const reached = new Set<object>()
-  const intercept: Interception.Interceptor["store"] = (backend, command, entry) => {
-    // A fence without places comes from an outage or from a gateway's client. It goes with every put of the wrapper.
-    const place =
-      fence !== undefined && fence.places === undefined
-        ? { fence }
-        : fence?.places?.find((place) => place.key === entry.key && place.backend.context === backend.context)
-    if (place !== undefined) reached.add(place)
-    const isSameEntry = place !== undefined || entry.key === key
-    const own = isSameEntry ? options : { ...options, fill: undefined }
-    return Effect.map(backend[command]([{ ...entry, fence: place?.fence }], own), (results) => {
-      const [result] = results
-      if (isSameEntry && result !== undefined && Either.isRight(result)) answers.push(result.right)
-      return results
-    })
-  }
+  const intercept =
+    (send: Send): Interception.Interceptor["store"] =>
+    (backend, command, entry) => {
+      // A fence without places comes from an outage or from a gateway's client. It goes with every put of the wrapper.
+      const place =
+        fence !== undefined && fence.places === undefined
+          ? { fence }
+          : fence?.places?.find((place) => place.key === entry.key && place.backend.context === backend.context)
+      if (place !== undefined) reached.add(place)
+      const isSameEntry = place !== undefined || entry.key === key
+      const own = isSameEntry ? options : { ...options, fill: undefined }
+      const sent = send(backend, entry.key, (via) => via[command]([{ ...entry, fence: place?.fence }], own))
+      return Effect.map(sent, (results) => {
+        const [result] = results
+        if (isSameEntry && result !== undefined && Either.isRight(result)) answers.push(result.right)
+        return results
+      })
+    }
   // The caller has checked that the value is JSON.
-  const answer = yield* call(context, { store: intercept }, () =>
-    service[command]<Json>(key, value as Storable<Json>, ttl)
+  const answer = yield* writing(
+    context,
+    key,
+    options,
+    (send) => ({ store: intercept(send) }),
+    () => service[command]<Json>(key, value as Storable<Json>, ttl)
   )
   const isRefused = answers.includes("REFUSED")
   // After these answers the fill counts its fence as used, also at the places that the wrapper has only read.

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import type { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Backend, Commands, Results, WriteOptions } from "./Backend.js"
-import type { ClientContext } from "./ClientContext.js"
+import type { ClientContext, Spares } from "./ClientContext.js"
 
 /** Runs around a write of any kind. `write` sends it, with the options given. */
 export type AroundWrite = <A extends string>(
@@ -24,7 +24,7 @@ export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Comman
 })
 
 /** Tells the write listeners of each write and flush. Every client has this middleware, beneath all others. */
-export const announcingWrites = (backend: Backend): Backend => ({
+export const announcingWrites = (backend: Backend, spares?: Spares): Backend => ({
   ...backend,
   ...aroundWrites(backend, (targets, options, write) =>
     options?.fill === undefined
@@ -32,7 +32,8 @@ export const announcingWrites = (backend: Backend): Backend => ({
           backend.context,
           targets.map(({ key }) => key),
           options,
-          write
+          write,
+          spares
         )
       : write(options)
   ),
@@ -50,10 +51,11 @@ export const announce = <A, E, R>(
   { deadline, writeListeners }: ClientContext,
   keys: ReadonlyArray<string>,
   options: WriteOptions | undefined,
-  write: (options: WriteOptions | undefined) => Effect.Effect<A, E, R>
+  write: (options: WriteOptions | undefined) => Effect.Effect<A, E, R>,
+  spares?: Spares
 ): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
-    const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys) ?? [])
+    const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys, spares) ?? [])
     if (waits.length === 0) return write(options)
     const startedAt = options?.startedAt ?? Fibers.now(Fibers.clockOf(fiber))
     const waited = Fibers.timeoutOption(Effect.all(waits, { discard: true }), deadline)

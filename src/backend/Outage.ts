@@ -103,3 +103,28 @@ export const recordUnmatchedRow = (
     "GhostDB getOrElseMany: the loader returned rows that match no key, so they are left out; compare the ids' type and letter case",
     `it was asked for ${shown(asked)}, and returned ${typeof returned === "string" ? shown(returned) : `an id of type ${typeof returned}`}`
   )
+
+/** A load has called `dependsOn` in a store whose entries have no place for tags. This is logged once for each store. */
+export const recordUnheldTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> => {
+  const warned = storesWithoutTags(context)
+  if (warned.has(store)) return Effect.void
+  warned.add(store)
+  return Effect.logWarning(
+    `GhostDB dependsOn: the store ${shown(store)} cannot hold tags, so expireTags does not end its entries; give it expiry: "exact"`
+  )
+}
+
+const storesWithoutTags = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+
+/** A load has inherited or declared more tags than an entry may have. */
+export const recordTooManyTags = (
+  context: ClientContext.ClientContext,
+  key: string,
+  count: number,
+  limit: number
+): Effect.Effect<void> =>
+  warn(
+    context,
+    "GhostDB cache-aside: a result is not stored, because it depends on too many tags",
+    `the key ${shown(key)} has ${count}, and the limit is ${limit}; use fewer and wider tags`
+  )

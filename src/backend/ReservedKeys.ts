@@ -80,13 +80,23 @@ export const space = (
   }
 }
 
-export const isVolatile = (key: string): boolean => kinds.get(kindOf(key))?.includes("volatile") === true
+/** A user's wrapper may have put something in front of a reserved key. */
+const has = (key: string, trait: "overwritten" | "volatile"): boolean => {
+  const start = key.indexOf(mark)
+  return start >= 0 && kinds.get(kindOf(key.slice(start)))?.includes(trait) === true
+}
 
-export const isOverwritten = (key: string): boolean => kinds.get(kindOf(key))?.includes("overwritten") === true
+export const isVolatile = (key: string): boolean => has(key, "volatile")
 
-/** Whether the key holds the version of a tag or of a store. Most of those do not exist, so near caches hold misses. */
+export const isOverwritten = (key: string): boolean => has(key, "overwritten")
+
+/** Whether the key holds the version of a tag or of a store. Entries of earlier releases are valid without one. */
 export const isTagVersion = (key: string): boolean => kindOf(key) === "tag" || kindOf(key) === "prefix"
 
+const afterKind = (key: string): string => key.slice(key.indexOf(":") + 1)
+
 /** The tag whose version has this key, if it is one. */
-export const tagOf = (key: string): string | undefined =>
-  kindOf(key) === "tag" ? key.slice(key.indexOf(":") + 1) : undefined
+export const tagOf = (key: string): string | undefined => (kindOf(key) === "tag" ? afterKind(key) : undefined)
+
+/** The prefix of the store whose version has this key. */
+export const prefixOf: (key: string) => string = afterKind

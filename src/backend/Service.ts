@@ -63,7 +63,7 @@ const read = (backend: Backend, key: string, fiber: Fiber.RuntimeFiber<unknown, 
       intercepted((via) => via.get(backend, key)),
       toAnswer
     )
-  const held = backend.peek?.(key)
+  const held = backend.peek?.(key, fiber)
   return held === undefined ? Effect.flatMap(backend.get(key), toAnswer) : toAnswer(held)
 }
 

@@ -41,24 +41,19 @@ const guessPrefix = Effect.fnUntraced(function* (
   key: string,
   { loadedAt, seen, tags }: EntryFormat.StoredEntry
 ) {
-  const text = seen[tags.length]
-  const before = text === undefined ? undefined : TagState.parseSeen(text).state
-  if (!Number.isFinite(loadedAt) || (before === undefined && seen.length > 0)) return undefined
+  const record = seen[tags.length]
+  if (!Number.isFinite(loadedAt) || (record === undefined && seen.length > 0)) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
-  const versions = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
-  const longest = (fits: (version: TagState.TagState) => boolean) =>
+  const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
+  const longest = (fits: (version: TagState.Version) => boolean) =>
     prefixes.findLast((prefix) => {
-      const read = versions.get(ReservedKeys.prefix(prefix))
-      return read !== undefined && Either.isRight(read) && fits(read.right)
+      const state = states.get(ReservedKeys.prefix(prefix))
+      return state?._tag === "Version" && fits(state)
     })
-  const later = longest(({ _tag, at }) => _tag !== "Missing" && at >= loadedAt)
-  if (before === undefined) return later
-  const same = longest(
-    (state) =>
-      TagState.baseOf(state) === TagState.baseOf(before) && (state._tag === "Missing") === (before._tag === "Missing")
-  )
-  // Many prefixes lack a version in the same way, but an id belongs to one.
-  return (before._tag === "Missing" ? (later ?? same) : (same ?? later)) ?? key.replace(/(?<=:)[^:]*$/, "")
+  const later = longest(({ at }) => at >= loadedAt)
+  if (record === undefined) return later
+  const same = longest((version) => TagState.compare(record, loadedAt, version) !== "invalid")
+  return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
 })
 
 const stateOf = Effect.fnUntraced(function* (
@@ -67,22 +62,29 @@ const stateOf = Effect.fnUntraced(function* (
   entry: EntryFormat.StoredEntry,
   prefix: string | undefined
 ) {
+  const ofStore = (prefix: string, record: string | undefined) => ({
+    of: { prefix },
+    key: ReservedKeys.prefix(prefix),
+    record
+  })
   const versions = [
-    ...entry.tags.map((tag) => ({ of: { tag }, key: ReservedKeys.tag(tag) })),
-    ...(prefix === undefined ? [] : [{ of: { prefix }, key: ReservedKeys.prefix(prefix) }])
+    ...entry.tags.map((tag, at) => ({ of: { tag }, key: ReservedKeys.tag(tag), record: entry.seen[at] })),
+    ...(prefix === undefined ? [] : [ofStore(prefix, entry.seen[entry.tags.length])]),
+    ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
   ]
   // The entry with all its versions, and then as if it had only one.
-  const records = [
-    { ...entry, tagKeys: versions.map(({ key }) => key) },
-    ...versions.map(({ key }, at) => ({ ...entry, seen: entry.seen.slice(at, at + 1), tagKeys: [key] }))
-  ]
+  const records = [versions, ...versions.map((one) => [one])].map((some) => ({
+    loadedAt: entry.loadedAt,
+    seen: some.map(({ record }) => record),
+    tagKeys: some.map(({ key }) => key)
+  }))
   const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* fromEither(
     Either.all(yield* SeenVersions.check(backend, records))
   )
   const endedBy = versions.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {
     const { isInvalidated, compared, staleSince } = each[place] ?? all
-    const read = compared?.states.get(key)
-    const at = read !== undefined && Either.isRight(read) && read.right._tag !== "Missing" ? read.right.at : null
+    const state = compared?.states.get(key)
+    const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
     return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
   })
   const found = { ...all, _tag: "Found" as const, key, json: null, entry: Either.right(entry) }

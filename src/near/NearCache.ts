@@ -4,18 +4,15 @@ import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
-import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../backend/Backend.js"
 import * as ClientContext from "../backend/ClientContext.js"
-import { aroundWrites } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import { GhostDB } from "../GhostDB.js"
-import { Hit, miss } from "../model/Answer.js"
+import { Hit, Miss } from "../model/Answer.js"
 import { unknownOptions } from "../model/GhostDBConfig.js"
 import * as JsonValue from "../model/JsonValue.js"
 import { logWarnings } from "../model/misuse.js"
@@ -25,8 +22,9 @@ import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
 import type { Invalidation, Invalidations, Timed } from "./Channel.js"
+import * as NearCommands from "./NearCommands.js"
 import * as NearEntries from "./NearEntries.js"
-import * as NearReads from "./NearReads.js"
+import type * as NearReads from "./NearReads.js"
 import { NearRequests } from "./NearRequests.js"
 
 /**
@@ -114,7 +112,7 @@ export interface NearCacheService {
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so the key is not held for twice
  *   the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
- * - Locks, and the lookups of callers that wait for one, bypass the near cache.
+ * - Reads inside a load, locks, and the lookups of callers that wait for one bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
  *
  * @example
@@ -185,16 +183,17 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
+      if (read.isOutage === true) return
       // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
-      else entries.hold(key, miss, settings.absenceLifetime)
+      else entries.hold(key, Object.assign(new Miss(), { origin: read.origin }), settings.absenceLifetime)
       return
     }
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
     const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
-    const held = Object.assign(new Hit(read.value), { decoded })
+    const held = Object.assign(new Hit(read.value), { decoded, origin: read.origin })
     entries.hold(key, held, Math.min(settings.lifetime, holdFor, onServer, byItself))
   }
   const drop = (key: string) => {
@@ -257,28 +256,13 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(options.invalidations, forkWrite, tier)
 
-  // The keys are dropped after the write, because a read in flight may have been answered before it.
-  const writes = aroundWrites(backend, (targets, options, write) =>
-    Effect.onExit(write(options), (exit) => {
-      const keys: Array<string> = []
-      for (const [at, { key, ttl }] of targets.entries()) {
-        // The client refuses invalid keys of untyped code.
-        if (typeof key !== "string") continue
-        const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
-        tier.written(key, result && Either.getOrUndefined(result), ttl)
-        keys.push(key)
-      }
-      return invalidations.keys(keys)
-    })
-  )
   const flush = Effect.onExit(admin.flush, () => {
     tier.dropAll()
     return invalidations.all
   })
   const near: Backend = {
     ...backend,
-    ...writes,
-    ...NearReads.make(backend, tier),
+    ...NearCommands.make(backend, { ...tier, publish: invalidations.keys }),
     admin: { ...admin, flush },
     isNear: true,
     // The near cache may answer differently from the client that a wrapper beneath it spreads.

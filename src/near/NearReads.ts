@@ -3,9 +3,20 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
-import type { Backend, CommandError, KeyResult, Read, ReadOptions, Results } from "../backend/Backend.js"
+import type * as Fiber from "effect/Fiber"
+import type {
+  Backend,
+  CommandError,
+  KeyResult,
+  Read,
+  ReadManyOptions,
+  ReadOptions,
+  Results
+} from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as Enclosing from "../cache/tags/Enclosing.js"
+import * as Fibers from "../runtime/Fibers.js"
 import type { NearRequests } from "./NearRequests.js"
 
 /** The near cache's entries and the operations on them. */
@@ -23,7 +34,13 @@ export interface Tier {
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
-export const make = (backend: Backend, tier: Tier): Pick<Backend, "get" | "getMany" | "peek"> => {
+/** A load would store a late value for all processes and for its whole TTL, so it reads from the server. */
+const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
+  caller !== undefined && Enclosing.of(caller).length > 0 ? { ...options, fresh: true } : options
+
+export type Reads = Pick<Backend, "get" | "getMany" | "peek">
+
+export const make = (backend: Backend, tier: Tier): Reads => {
   const held = (key: string, options: ReadOptions | undefined) =>
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key)
 
@@ -33,7 +50,8 @@ export const make = (backend: Backend, tier: Tier): Pick<Backend, "get" | "getMa
     const misses = tier.missed(keys.length)
     const results = tier.requests.get(keys, {
       // A fresh read must not share an older request, and a strict one must not share one that fails open.
-      variant: fresh === true ? `fresh ${misses}` : strict === true ? "strict" : "",
+      // Nor must a read beneath a wrapper wait for the read of that wrapper.
+      variant: fresh === true ? `fresh ${misses}` : `${strict === true} ${backend.wrapper === undefined}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
@@ -48,15 +66,17 @@ export const make = (backend: Backend, tier: Tier): Pick<Backend, "get" | "getMa
   }
 
   return {
-    peek: (key) => held(key, undefined),
-    get: (key, options) =>
-      Effect.suspend(() => {
+    peek: (key, caller) => held(key, optionsOf(caller)),
+    get: (key, given) =>
+      Fibers.withCaller((caller) => {
+        const options = optionsOf(caller, given)
         const found = held(key, options)
         if (found !== undefined) return Effect.succeed(found)
         return isNear(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
       }),
-    getMany: (keys, options) =>
-      Effect.suspend(() => {
+    getMany: (keys, given) =>
+      Fibers.withCaller((caller) => {
+        const options: ReadManyOptions | undefined = optionsOf(caller, given)
         // The caller's `onResult` counts positions among all keys, so it cannot be passed on with some of them.
         const { onResult: _, ...own } = options ?? {}
         const results: Array<KeyResult<Read>> = []

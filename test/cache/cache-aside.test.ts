@@ -304,23 +304,26 @@ describe("cache-aside: stale while refreshing", () => {
       })
     )
 
-    it.effect("a failed refresh leaves the stale value, and the next caller tries again, until staleFor ends", () =>
-      Effect.gen(function* () {
-        yield* exact.getOrElse("swr:fails", Effect.succeed(1), stale)
-        yield* TestClock.adjust("60 seconds")
-        let runs = 0
-        const failing = Effect.suspend(() => Effect.fail(new NotFound({ id: ++runs })))
-        for (let i = 1; i <= 3; i++) {
+    it.effect(
+      "a failed refresh leaves the stale value, and a caller tries again after a pause, until staleFor ends",
+      () =>
+        Effect.gen(function* () {
+          yield* exact.getOrElse("swr:fails", Effect.succeed(1), stale)
+          yield* TestClock.adjust("60 seconds")
+          let runs = 0
+          const failing = Effect.suspend(() => Effect.fail(new NotFound({ id: ++runs })))
+          for (let i = 1; i <= 3; i++) {
+            expect(yield* exact.getOrElse("swr:fails", failing, stale)).toBe(1)
+            yield* settle
+            expect(runs).toBe(i)
+            yield* TestClock.adjust("5 seconds")
+          }
+          yield* TestClock.adjust("14999 millis")
           expect(yield* exact.getOrElse("swr:fails", failing, stale)).toBe(1)
           yield* settle
-          expect(runs).toBe(i)
-        }
-        yield* TestClock.adjust("29999 millis")
-        expect(yield* exact.getOrElse("swr:fails", failing, stale)).toBe(1)
-        yield* settle
-        yield* TestClock.adjust("1 millis")
-        expect(yield* Effect.flip(exact.getOrElse("swr:fails", failing, stale))).toEqual(new NotFound({ id: 5 }))
-      })
+          yield* TestClock.adjust("1 millis")
+          expect(yield* Effect.flip(exact.getOrElse("swr:fails", failing, stale))).toEqual(new NotFound({ id: 5 }))
+        })
     )
 
     it.effect("the server keeps a value for as long as it may be served stale", () =>

@@ -1,6 +1,6 @@
 /** One entry's life under any sequence of time, invalidations, writes and reads, held against a model. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, FastCheck, Layer, Logger, LogLevel, Option, Schema, TestClock } from "effect"
+import { Clock, Effect, FastCheck, Layer, Logger, LogLevel, Option, Schedule, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle, valueOrError } from "../support/cache.js"
 
@@ -12,6 +12,7 @@ const store = GhostDB.forSchema(Schema.Number, {
   expiry: "exact",
   ttl: `${ttl} millis`,
   staleFor: `${staleFor} millis`,
+  reloadBackoff: Schedule.forever,
   tags: ["tag"],
   clearable: true
 })

@@ -24,6 +24,8 @@ const wrong: Record<Exclude<keyof StoreOptions<never, "fail", "exact">, "onOutag
   refreshAhead: "1s",
   failure: {},
   absenceTtl: "soon",
+  inheritTags: "yes",
+  reloadBackoff: "5s",
   tags: "a",
   extraTags: "a"
 }

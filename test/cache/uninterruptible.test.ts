@@ -81,7 +81,7 @@ const everywhere = (fault: NodeFault, options?: InjectOptions) =>
 /** Leaves a load whose value is on its way to a slow node. */
 const whileStoring = <A, E, R>(load: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    const faults = yield* everywhere({ latency: "400 millis" }, { command: ["put", "add"] })
+    const faults = yield* everywhere({ latency: "400 millis" }, { command: "put" })
     const fiber = yield* Effect.fork(load)
     yield* settle
     expect(yield* Fiber.poll(fiber)).toEqual(Option.none())

@@ -6,11 +6,11 @@ import type { Backend, CommandError, KeyResult, Miss, Read, ReadOptions } from "
 import * as Batch from "../../backend/Batch.js"
 import * as FailOpen from "../../backend/FailOpen.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import { miss } from "../../model/Answer.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
 import type { Name } from "../stats/StoreStats.js"
+import type { Holder } from "../tags/Dependencies.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
 import * as TagVersions from "../tags/TagVersions.js"
 import * as AsJson from "./AsJson.js"
@@ -53,6 +53,28 @@ export const make = <A, I, R>(
     tagKeys: (tags) => (tags.length === 0 || !format.isExact ? ownKeys : [...tags.map(ReservedKeys.tag), ...ownKeys]),
     readOptions: format.isExact ? { expiryOf } : { holdFor: settings.longest }
   }
+}
+
+/** A version that turns out to be too short for its entry is renewed. */
+const guessedLifetime = 10 * 60_000
+
+/** What a load with these settings needs to know of its store. */
+export const holderOf = <A, R>(entries: Entries<A, R>, { isTtlByValue, longest, staleFor }: Settings<A>): Holder => ({
+  name: entries.name.text,
+  holdsTags: entries.format.isExact,
+  inheritsTags: entries.settings.inheritsTags,
+  lifetime: (isTtlByValue ? guessedLifetime : longest) + staleFor
+})
+
+/** The keys of the tags that the settings give a value. Without one, or if the user's function throws, the fixed ones. */
+export const tagKeysOf = <A, R>(
+  entries: Entries<A, R>,
+  { fixedTags, tagsOf }: Settings<A>,
+  values: ReadonlyArray<A>,
+  id: unknown
+): ReadonlyArray<string> => {
+  const tags = Either.try(() => values.flatMap((value) => tagsOf(value, id)))
+  return entries.tagKeys([...fixedTags, ...Either.getOrElse(tags, () => [])])
 }
 
 /** A miss, with the states of the tags that were read beside it. */
@@ -103,21 +125,21 @@ export const findMany = <A, R>(
   options = entries.readOptions
 ): Effect.Effect<ReadonlyArray<KeyResult<Found | Missed>>> => {
   const check = (reads: ReadonlyArray<KeyResult<Read>>, states?: TagVersions.States) => {
-    // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
-    const compared = states === undefined || backend.isNear ? undefined : { states }
+    const compared = states && { states }
     const found = reads.map((result, at) =>
       Either.map(result, (read) => parse(entries, keys[at] ?? "", read, compared))
     )
-    return checkTags(backend, entries, found, states)
+    return checkTags(backend, entries, found, states, options.fresh)
   }
   // A user's wrapper may hide a near cache or a client that fails open, which treat entries and tags differently.
   const tagKeys = keys.length === 0 || backend.wrapper !== undefined ? [] : entries.tagKeys(expected)
   if (tagKeys.length === 0) return Effect.flatMap(backend.getMany(keys, options), (reads) => check(reads))
-  return Effect.flatMap(TagVersions.readBeside(backend, keys, tagKeys, options), ({ reads, states }) =>
-    Eager.flatMap(backend.failsOpen ? FailOpen.orElse<Read>(backend, miss, reads) : Fibers.succeed(reads), (reads) =>
-      check(reads, states)
-    )
-  )
+  // The read is strict for all keys, because an outage must not pass for a missing version.
+  return Effect.flatMap(backend.getMany(keys.concat(tagKeys), { ...options, strict: true }), (results) => {
+    const [reads, states] = [results.slice(0, keys.length), TagVersions.statesOf(tagKeys, results, keys.length)]
+    if (!backend.failsOpen) return check(reads, states)
+    return Eager.flatMap(FailOpen.orElse(backend, FailOpen.missed, reads), (reads) => check(reads, states))
+  })
 }
 
 const parse = <A, R>(
@@ -135,26 +157,35 @@ const parse = <A, R>(
 /** What the entry has recorded of its tags; undefined if no tag can invalidate it. */
 const taggedOf = <A, R>(entries: Entries<A, R>, found: Found | Miss): SeenVersions.Tagged | undefined => {
   if (found._tag === "Miss" || Either.isLeft(found.entry)) return undefined
-  const { loadedAt, seen, tags } = found.entry.right
+  const { expiresAt, loadedAt, seen, stores, tags } = found.entry.right
   const tagKeys = entries.tagKeys(tags)
-  return tagKeys.length === 0 ? undefined : { loadedAt, seen, tagKeys }
+  if (stores === undefined) return tagKeys.length === 0 ? undefined : { expiresAt, loadedAt, seen, tagKeys }
+  return {
+    loadedAt,
+    seen: [...tagKeys.map((_, at) => seen[at]), ...Object.values(stores)],
+    tagKeys: [...tagKeys, ...Object.keys(stores).map(ReservedKeys.prefix)]
+  }
 }
 
 const checkTags = <A, R>(
   backend: Backend,
   entries: Entries<A, R>,
   results: ReadonlyArray<KeyResult<Found | Missed>>,
-  known?: TagVersions.States
+  known?: TagVersions.States,
+  fresh?: boolean
 ): Effect.Effect<ReadonlyArray<KeyResult<Found | Missed>>> => {
   const tagged = results.map((result) => (Either.isRight(result) ? taggedOf(entries, result.right) : undefined))
   const toCheck = tagged.filter((one) => one !== undefined)
   if (toCheck.length === 0) return Fibers.succeed(results)
-  return Eager.map(SeenVersions.check(backend, toCheck, known), (answers) => {
-    const validities = Batch.zip<SeenVersions.Tagged | undefined, (typeof answers)[number]>(toCheck, answers)
+  return Eager.map(SeenVersions.check(backend, toCheck, known, fresh), (validities) => {
+    let next = 0
     return results.map((result, at) => {
-      const validity = validities.get(tagged[at])
-      if (validity === undefined) return result
-      return Either.flatMap(result, (found) => Either.map(validity, (validity) => ({ ...found, ...validity })))
+      const validity = tagged[at] === undefined ? undefined : validities[next++]
+      if (validity === undefined || result._tag === "Left" || result.right._tag === "Miss") return result
+      if (validity._tag === "Left") return Either.left(validity.left)
+      const { decoded, entry, json, key, origin } = result.right
+      const { compared, isInvalidated, staleSince } = validity.right
+      return Either.right({ _tag: "Found", key, json, entry, origin, decoded, compared, isInvalidated, staleSince })
     })
   })
 }

@@ -4,7 +4,7 @@
  * With `expiry: "server"` an entry is only the value's encoded JSON. With `expiry: "exact"` it is `{ "value": <JSON>,
  * "expiresAt": <number> | null }`, or `{ "failure": <JSON>, "expiresAt": … }` for a cached failure; `expiresAt` is in
  * milliseconds since the epoch, `null` for never. If needed, it also has `"loadedAt"` and `"seen"` (see `SeenVersions`),
- * `"tags"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
+ * `"tags"`, `"stores"`, `"kept"`, and `"took"`, the duration of the effect in milliseconds. A key that a loader has no value for is
  * `{ "failure": null, "expiresAt": 0, "absentUntil": … }`, which every release can take for a miss. For the member
  * `"versions"`, see `Versions`.
  */
@@ -24,7 +24,12 @@ export interface StoredEntry extends Seen {
   readonly json: unknown
   /** `Infinity` for never. */
   readonly expiresAt: number
+  readonly seen: ReadonlyArray<string>
   readonly tags: ReadonlyArray<string>
+  /** The records of other clearable stores whose entries the value was made from, by their prefixes. */
+  readonly stores?: Readonly<Record<string, string>> | undefined
+  /** True if the value was invalidated with `keepStale`, or made from one that was. */
+  readonly isKept?: boolean | undefined
   /** The duration of the effect, in milliseconds; 0 if the entry does not have it. */
   readonly took: number
 }
@@ -65,6 +70,8 @@ interface Envelope {
   readonly loadedAt?: number
   readonly seen?: unknown
   readonly tags?: ReadonlyArray<string>
+  readonly stores?: unknown
+  readonly kept?: unknown
   readonly took?: number
 }
 
@@ -72,6 +79,9 @@ const isFiniteIfGiven = (value: unknown) => value === undefined || Number.isFini
 
 const isTags = (value: unknown) =>
   value === undefined || (Array.isArray(value) && value.every((tag) => typeof tag === "string"))
+
+const isRecords = (value: unknown): value is Readonly<Record<string, string>> =>
+  typeof value === "object" && value !== null && isTags(Object.values(value))
 
 const isEnvelope = (json: unknown): json is Envelope => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return false
@@ -133,15 +143,19 @@ export const exact: Format = {
       loadedAt: json.loadedAt ?? -Infinity,
       seen: Array.isArray(json.seen) && isTags(json.seen) ? json.seen : noTags,
       tags: json.tags ?? noTags,
+      stores: isRecords(json.stores) ? json.stores : undefined,
+      isKept: json.kept === true,
       took: json.took ?? 0
     })
   },
-  write: ({ _tag, expiresAt, json, loadedAt, seen, tags, took }) => ({
+  write: ({ _tag, expiresAt, isKept, json, loadedAt, seen, stores, tags, took }) => ({
     ...(_tag === "Value" ? { value: json } : { failure: json }),
     ...(_tag === "Absence" ? { ...nothing, absentUntil: endOf(expiresAt) } : { expiresAt: endOf(expiresAt) }),
     ...(Number.isFinite(loadedAt) ? { loadedAt } : {}),
     ...(seen.length > 0 ? { seen } : {}),
     ...(tags.length > 0 ? { tags } : {}),
+    ...(stores === undefined ? {} : { stores }),
+    ...(isKept === true ? { kept: true } : {}),
     ...(took > 0 ? { took } : {})
   }),
   ttl: (livesFor, staleFor) => ttlForServer(livesFor + staleFor)

@@ -27,10 +27,11 @@ export const of = (
 ): Freshness => {
   if (Either.isLeft(found.entry)) return { _tag: "Broken", error: found.entry.left }
   const stored = found.entry.right
-  // A tag has made the entry stale by now, whatever the clock of the tag's writer says.
-  const entry = Number.isFinite(found.staleSince)
-    ? { ...stored, expiresAt: Math.min(stored.expiresAt, found.staleSince, now) }
-    : stored
+  // A `keepStale` has made the entry stale by now, whatever the clock of its writer says.
+  const entry =
+    Number.isFinite(found.staleSince) || stored.isKept === true
+      ? { ...stored, expiresAt: Math.min(stored.expiresAt, found.staleSince, now) }
+      : stored
   if (entry._tag !== "Value") {
     const isValid = !found.isInvalidated && now < entry.expiresAt
     return isValid ? { _tag: entry._tag, entry } : { _tag: "Expired", entry: undefined }

@@ -1,15 +1,20 @@
 /** Makes the entries that a store writes: it encodes each value, and adds its expiry and the versions of its tags. */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import type { ParseError } from "effect/ParseResult"
 import * as Random from "effect/Random"
-import type { Backend, Entry } from "../../backend/Backend.js"
+import type { Entry } from "../../backend/Backend.js"
+import * as Outage from "../../backend/Outage.js"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import type { Json } from "../../model/Json.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
-import * as SeenVersions from "../tags/SeenVersions.js"
+import type { Dependencies } from "../tags/Dependencies.js"
+import * as Renewal from "../tags/Renewal.js"
+import type * as SeenVersions from "../tags/SeenVersions.js"
 import type { Entries } from "./Entries.js"
 import * as EntryFormat from "./EntryFormat.js"
 
@@ -22,6 +27,7 @@ export interface Keyed<A> {
 
 /** What an entry is made of. Times are in milliseconds. */
 export interface Content extends Pick<EntryFormat.StoredEntry, "_tag" | "tags" | "took"> {
+  readonly key: string
   readonly json: Json
   readonly lifetime: number
   readonly staleFor: number
@@ -33,72 +39,120 @@ export interface Prepared extends SeenVersions.Tagged {
   readonly entry: Entry & { readonly value: Json }
 }
 
-/** When values were loaded, and how many milliseconds that took. */
-export interface LoadTime {
-  /** The values of a `put` have no start, and neither have those of a store without exact expiry. */
-  readonly start: SeenVersions.LoadStart | undefined
+/** What a load depends on, and how many milliseconds it took. */
+export interface LoadRecord {
+  readonly dependencies: Dependencies
   readonly took: number
 }
 
-export const wrap = <A, R>(
-  entries: Entries<A, R>,
-  key: string,
-  { _tag, json, lifetime, staleFor, tags, took }: Content,
-  start: SeenVersions.LoadStart | undefined,
-  now: number
-): Prepared => {
-  const { format } = entries
-  const tagKeys = entries.tagKeys(tags)
-  const { loadedAt, seen } =
-    start === undefined || tagKeys.length === 0 ? SeenVersions.none : SeenVersions.of(start, tagKeys)
-  // Untyped code may cache a failure in any store, and as plain JSON it would pass for a value.
-  const { write } = _tag === "Value" || format.isExact ? format : EntryFormat.exact
-  const value = write({ _tag, json, expiresAt: now + lifetime, loadedAt, seen, tags, took })
-  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, tagKeys, loadedAt, seen }
-}
+/** Each hit reads the version of each tag, so an entry that has gained more tags than this is not stored. */
+export const maxGainedTags = 5000
 
 /**
  * The entries of values, in their order. A value whose TTL is 0 has none. If a function among the settings throws, that
  * is a defect of its value alone.
  */
 export const values = <A, R>(
-  backend: Backend,
   entries: Entries<A, R>,
   values: ReadonlyArray<Keyed<A>>,
   settings: Settings<A>,
-  time: LoadTime
+  load: LoadRecord
 ): Effect.Effect<ReadonlyArray<Exit.Exit<Prepared | undefined, ParseError>>, never, R> =>
-  Fibers.withCaller((fiber) => {
-    const took = settings.refreshAhead > 0 ? Math.max(Math.round(time.took), 1) : 0
+  Effect.suspend(() => {
+    const took = settings.refreshAhead > 0 ? Math.max(Math.round(load.took), 1) : 0
     return Eager.flatMap(Eager.results(values.map((one) => contentOf(entries, one, settings, took))), (results) => {
-      const contents = results.map((result) => (Either.isLeft(result) ? Exit.fail(result.left) : result.right))
-      const tagKeys = contents.flatMap((content) =>
-        Exit.isSuccess(content) && content.value !== undefined ? entries.tagKeys(content.value.tags) : []
+      const exits = results.map((result) => (Either.isLeft(result) ? Exit.fail(result.left) : result.right))
+      const contents = exits.flatMap((exit) => (Exit.isSuccess(exit) && exit.value) || [])
+      return Effect.map(wrap(entries, contents, load.dependencies), (prepared) =>
+        exits.map((exit) => Exit.map(exit, (content) => content && prepared.get(content)))
       )
-      const start = tagKeys.length === 0 || !entries.format.isExact ? noStart : startWith(backend, time, tagKeys)
-      return Eager.map(start, (start) => {
-        const now = Fibers.clockOf(fiber).unsafeCurrentTimeMillis()
-        return contents.map((content) =>
-          Exit.map(content, (content) => content && wrap(entries, content.key, content, start, now))
-        )
-      })
     })
   })
 
-const noStart: Effect.Effect<SeenVersions.LoadStart | undefined> = Fibers.succeed(undefined)
+/** The entries of contents, each with the record of its tags. It leaves out those that must not be stored. */
+export const wrap = <A, R>(
+  entries: Entries<A, R>,
+  all: ReadonlyArray<Content>,
+  dependencies: Dependencies
+): Effect.Effect<ReadonlyMap<Content, Prepared>> => {
+  const { backend, gained, staleSince, states } = dependencies
+  if (gained.size > maxGainedTags && all[0] !== undefined) {
+    return Effect.as(Outage.recordTooManyTags(backend.context, all[0].key, gained.size, maxGainedTags), new Map())
+  }
+  // A value that was made from a stale one is stale itself, and of use only to a store that serves such values.
+  const contents = Number.isFinite(staleSince)
+    ? all.filter(({ staleFor }) => staleFor > 0 && entries.format.isExact)
+    : all
+  const tagged = contents.map((content) => ({ content, ...tagsOf(entries, content.tags, gained) }))
+  const longest = contents.reduce((longest, { lifetime, staleFor }) => Math.max(longest, lifetime + staleFor), 0)
+  const tagKeys = tagged.flatMap(({ ownKeys, storeKeys }) => ownKeys.concat(storeKeys))
+  const time = Eager.flatMap(dependencies.complete(tagKeys, longest), () => Clock.currentTimeMillis)
+  return Effect.flatMap(time, (now) => {
+    const prepared = new Map<Content, Prepared>()
+    const needs = new Map<string, Renewal.Need>()
+    for (const { content, ...tags } of tagged) {
+      const one = entryOf(entries, content, tags, dependencies, now)
+      prepared.set(content, one)
+      const until = now + content.lifetime + content.staleFor
+      for (const key of one.tagKeys) {
+        const version = states.get(key)
+        if (version?._tag !== "Version" || until <= (needs.get(key) ?? version).until) continue
+        needs.set(key, { key, version, until })
+      }
+    }
+    return needs.size === 0 ? Fibers.succeed(prepared) : Effect.as(Renewal.start(backend, needs.values()), prepared)
+  })
+}
 
-/** Some tags are known only from the values, so their versions are read after the load. */
-const startWith = (backend: Backend, { start }: LoadTime, tagKeys: ReadonlyArray<string>) =>
-  Effect.tap(start === undefined ? SeenVersions.given : Effect.succeed(start), (start) =>
-    SeenVersions.complete(backend, start, tagKeys)
-  )
+/** The tags of an entry. The versions of other stores are no tags to earlier releases, and so are kept apart. */
+interface Tags {
+  readonly tags: ReadonlyArray<string>
+  readonly ownKeys: ReadonlyArray<string>
+  readonly storeKeys: ReadonlyArray<string>
+}
+
+const tagsOf = <A, R>(entries: Entries<A, R>, own: ReadonlyArray<string>, gained: ReadonlySet<string>): Tags => {
+  if (gained.size === 0) return { tags: own, ownKeys: entries.tagKeys(own), storeKeys: [] }
+  const tags = [...new Set([...own, ...[...gained].flatMap((key) => ReservedKeys.tagOf(key) ?? [])])]
+  const [clearKey] = entries.tagKeys([])
+  const storeKeys = [...gained].filter((key) => ReservedKeys.tagOf(key) === undefined && key !== clearKey)
+  return { tags, ownKeys: entries.tagKeys(tags), storeKeys }
+}
+
+const untagged = { loadedAt: -Infinity, seen: [] }
+
+const entryOf = <A, R>(
+  { format }: Entries<A, R>,
+  { _tag, json, key, lifetime, staleFor, took }: Content,
+  { ownKeys, storeKeys, tags }: Tags,
+  dependencies: Dependencies,
+  now: number
+): Prepared => {
+  const tagKeys = ownKeys.concat(storeKeys)
+  const { loadedAt, seen } = tagKeys.length === 0 ? untagged : dependencies.recordOf(tagKeys, now)
+  const stores = storeKeys.map((key, at) => [ReservedKeys.prefixOf(key), seen[ownKeys.length + at] ?? ""] as const)
+  // Untyped code may cache a failure in any store, and as plain JSON it would pass for a value.
+  const { write } = _tag === "Value" || format.isExact ? format : EntryFormat.exact
+  const value = write({
+    _tag,
+    json,
+    expiresAt: Math.min(now + lifetime, dependencies.staleSince),
+    isKept: Number.isFinite(dependencies.staleSince),
+    loadedAt,
+    seen: seen.slice(0, ownKeys.length),
+    stores: stores.length === 0 ? undefined : Object.fromEntries(stores),
+    tags,
+    took
+  })
+  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, tagKeys, loadedAt, seen }
+}
 
 const contentOf = <A, R>(
   entries: Entries<A, R>,
   { id, key, value }: Keyed<A>,
   { jitter, lifetimeOf, staleFor, tagsOf }: Settings<A>,
   took: number
-): Effect.Effect<Exit.Exit<(Content & { readonly key: string }) | undefined, ParseError>, ParseError, R> => {
+): Effect.Effect<Exit.Exit<Content | undefined, ParseError>, ParseError, R> => {
   let lifetime: number
   let tags: ReadonlyArray<string>
   try {

@@ -12,6 +12,8 @@ import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
 import type { OnDecodeError } from "../options/StoreOptions.js"
+import type { Ingredient } from "../tags/Dependencies.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import type { Entries } from "./Entries.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 import * as Freshness from "./Freshness.js"
@@ -22,17 +24,25 @@ export interface Reader<A, F, R> {
   readonly entries: Entries<A, R>
   readonly settings: Settings<A, F, R>
   readonly clock: Clock.Clock
+  /** The call is part of these loads, whose entries depend on what it finds. */
+  readonly loads: Enclosing.Loads
 }
 
 /**
  * What an entry means to its reader. A hit or a stale value has `previous` if it should be reloaded in the background.
- * A miss has it if there is an old value that the user's load may look at.
+ * A miss has it if there is an old value that the user's load may look at. A value that `keepStale` has kept is a miss
+ * for a load, which would store it as part of a fresh one. It is `kept` for the case that its own reload fails.
  */
 export type Served<A, F> =
   | { readonly _tag: "Hit" | "Stale"; readonly value: A; readonly previous: StoredEntry | undefined }
   | { readonly _tag: "Failure"; readonly error: F }
   | { readonly _tag: "Absence" }
-  | { readonly _tag: "Miss"; readonly previous?: StoredEntry | undefined }
+  | { readonly _tag: "Miss"; readonly previous?: StoredEntry | undefined; readonly kept?: Kept<A> }
+
+export interface Kept<A> {
+  readonly value: A
+  readonly ingredient: Ingredient
+}
 
 const miss = Fibers.succeed({ _tag: "Miss" } as const)
 
@@ -49,6 +59,17 @@ const serveBy = <A, F, R>(
 ): Effect.Effect<Served<A, F>, ParseError, R> => {
   const { clock, settings } = reader
   const freshness = Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings, random)
+  if (reader.loads.length > 0 && freshness._tag !== "Broken" && freshness._tag !== "Expired") {
+    const { entry } = freshness
+    const isKept = entry.isKept === true || Number.isFinite(found.staleSince)
+    const ingredient = ingredientOf(reader.backend, found, isKept ? entry.expiresAt : Infinity)
+    if (isKept) {
+      return Eager.map(hit(reader, found, "Stale", entry, true), (served) =>
+        served._tag === "Stale" ? { _tag: "Miss", previous: entry, kept: { value: served.value, ingredient } } : served
+      )
+    }
+    Enclosing.use(reader.loads, ingredient)
+  }
   switch (freshness._tag) {
     case "Fresh":
       return hit(reader, found, "Hit", freshness.entry, freshness.isDue)
@@ -68,6 +89,14 @@ const serveBy = <A, F, R>(
       return Fibers.succeed({ _tag: "Miss", previous: freshness.entry })
   }
 }
+
+/** An entry, as the loads see it that use its value. */
+export const ingredientOf = (backend: Backend, { compared }: Found, staleSince: number): Ingredient => ({
+  backend,
+  staleSince,
+  states: compared?.states ?? new Map(),
+  tagKeys: () => compared?.entry?.tagKeys ?? []
+})
 
 /** Decodes the value of a hit. Every hit passes here, of `get` or `getOrElse`, and of one key or many. */
 const hit = <A, F, R>(

@@ -11,7 +11,7 @@ import type { Backend, Entry, FillKind, KeyResult, Located, WriteOptions } from 
 import * as Batch from "../../backend/Batch.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import type { Written } from "../../model/Answer.js"
-import type { Fence } from "../../model/Fence.js"
+import { type Fence, isBroken } from "../../model/Fence.js"
 import * as FlightState from "./FlightState.js"
 import * as SingleFlight from "./SingleFlight.js"
 
@@ -25,10 +25,10 @@ export interface Target extends Located {
 export const run = <A, E, R>(
   backend: Backend,
   targets: ReadonlyArray<Target>,
-  { isExact, kind }: { readonly kind: FillKind; readonly isExact: boolean },
+  { isExact, isExpiry, kind }: { readonly kind: FillKind; readonly isExact: boolean; readonly isExpiry?: boolean },
   compute: (fill: Fill) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
-  watching(backend, targets, (watched) =>
+  watching(backend, targets, isExpiry === true ? "expiry" : "load", (watched) =>
     Effect.flatMap(withFences(backend, watched, isExact), (fenced) =>
       new Fill(backend, kind, fenced).use((fill) => Effect.tap(compute(fill), () => fill.checkUnstored()))
     )
@@ -54,7 +54,8 @@ export const resume = <A, E, R>(
   targets: ReadonlyArray<Target>,
   kind: FillKind,
   compute: (fill: Fill) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => watching(backend, targets, (watched) => new Fill(backend, kind, watched).use(compute))
+): Effect.Effect<A, E, R> =>
+  watching(backend, targets, "load", (watched) => new Fill(backend, kind, watched).use(compute))
 
 /** Gives back the fences of keys that get no value. */
 export const release = (backend: Backend, targets: Iterable<Target>): Effect.Effect<void> => {
@@ -70,12 +71,13 @@ interface Watched extends Target {
 const watching = <A, E, R>(
   { context }: Backend,
   targets: ReadonlyArray<Target>,
+  kind: SingleFlight.Kind,
   use: (watched: ReadonlyArray<Watched>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
   if (targets.every((target): target is Watched => target.flight !== undefined)) return use(targets)
   const flights = SingleFlight.of(context)
   return Effect.acquireUseRelease(
-    Effect.sync(() => targets.map((target) => ({ ...target, flight: flights.watch(target.key) }))),
+    Effect.sync(() => targets.map((target) => ({ ...target, flight: flights.watch(target.key, kind) }))),
     use,
     (watched) => Effect.sync(() => watched.forEach(({ flight }) => flights.end(flight)))
   )
@@ -157,6 +159,12 @@ export class Fill {
   isWanted(key: string): boolean {
     const target = this.#targets.get(key)
     return target !== undefined && FlightState.isWanted(target.flight.state)
+  }
+
+  /** Whether a server has handed out a fence for the key, and so would notice another process's write. */
+  isFenced(key: string): boolean {
+    const fence = this.#targets.get(key)?.fence
+    return fence !== undefined && fence.text !== "" && !isBroken(fence)
   }
 
   /** Hands the rest of the fill to a background fiber, for a caller who should not wait for the server. */

@@ -14,10 +14,11 @@ import * as Option from "effect/Option"
 import { type Backend, type Located, version } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import type { TagState } from "../tags/TagState.js"
 import * as FlightState from "./FlightState.js"
 
-/** A flight reads an entry, loads a value that is missing, or loads one that replaces an old one. */
-export type Kind = "lookup" | "load" | "refresh"
+/** A flight reads an entry, loads a value that is missing, loads one that replaces an old one, or makes one stale. */
+export type Kind = "lookup" | "load" | "refresh" | "expiry"
 
 /** A caller, as far as sharing is concerned. */
 export interface Asker {
@@ -28,6 +29,8 @@ export interface Asker {
   readonly clock: Clock.Clock
   /** This is {@link SingleFlight.count} when the caller began. What any later flight finds is new enough for it. */
   readonly began: number
+  /** A caller who is part of loads must not share the lookup of one who may be answered by a near cache. */
+  readonly loads: ReadonlyArray<unknown>
 }
 
 let moments = 0
@@ -67,6 +70,8 @@ class OwnedFlight implements Flight {
   hasLateCallers = false
   /** A load says which tag versions its entry will record. */
   versions: Versions | undefined = undefined
+  /** A load is the work of its leader, and perhaps of a batch too. */
+  works: ReadonlyArray<Work> = noWorks
   /** The flights of one key form a list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
@@ -82,7 +87,7 @@ class OwnedFlight implements Flight {
 }
 
 /** Tag versions, by their keys. */
-type Versions = ReadonlyMap<string, unknown>
+type Versions = ReadonlyMap<string, TagState>
 
 /** The callers that wait for a flight. */
 interface Audience {
@@ -93,16 +98,24 @@ interface Audience {
   isKept: boolean
 }
 
-interface Waiter {
-  /** The waiter is part of the work of these flights, which therefore wait with it. */
-  readonly own: ReadonlySet<object>
+/** A caller waits for these flights. */
+type Waiter = ReadonlyArray<Flight>
+
+/** A run of the user's effect for some flights, perhaps inside another one. */
+interface Work {
+  readonly outer: Work | undefined
+  /** These callers are part of the work, which therefore waits with them. */
+  waiters: Set<Waiter> | undefined
 }
 
-/**
- * The flights whose work the fiber is part of. Joining one of these would deadlock, so the fiber loads separately.
- * Flights of other copies of the package are among them.
- */
-const ofFiber = /* @__PURE__ */ Fibers.inherited<ReadonlySet<object>>(`effect-ghostdb/${version}/within`, new Set())
+const noWorks: ReadonlyArray<Work> = []
+
+/** The work that the fiber is part of. Joining a flight that waits for it would deadlock, so the fiber loads separately. */
+const ofFiber = /* @__PURE__ */ Fibers.inherited<Work | undefined>(`effect-ghostdb/${version}/work`, undefined)
+
+function* outwards(innermost: Work | undefined): Iterable<Work> {
+  for (let work = innermost; work !== undefined; work = work.outer) yield work
+}
 
 /**
  * Names the entry that a key stands for. Through a user's wrapper, one key may stand for several, such as one for each
@@ -117,26 +130,28 @@ const originOf = ({ backend }: Asker, kind: Kind, { origin }: Omit<Located, "key
 const isSameBackend = (one: Backend, other: Backend): boolean =>
   (one.wrapper?.spreads ?? one) === (other.wrapper?.spreads ?? other)
 
-const isOpen = (flight: object): flight is OwnedFlight => flight instanceof OwnedFlight && flight.state._tag !== "ended"
+const isOpen = (flight: Flight): boolean => flight.state._tag !== "ended"
 
-/** Adds every flight whose work waits for one of these, perhaps by way of others. */
-const withWaiting = (flights: ReadonlySet<object>): ReadonlySet<object> => {
-  if (flights.size === 0) return flights
-  const all = new Set(flights)
+/** Whether a flight waits for the fiber that is part of this work, perhaps by way of other flights. */
+const waitsFor = (flight: Flight, own: Work | undefined): boolean => {
+  if (own === undefined || !isOpen(flight)) return false
+  const works = new Set(owned(flight).works)
   // The loop also visits what it adds.
-  for (const flight of all) {
-    if (isOpen(flight)) for (const { own } of flight.audience?.waiters ?? []) for (const other of own) all.add(other)
+  for (const { waiters } of works) {
+    for (const awaited of waiters ?? []) {
+      for (const other of awaited) if (isOpen(other)) for (const work of owned(other).works) works.add(work)
+    }
   }
-  return all
+  return [...outwards(own)].some((work) => works.has(work))
 }
 
 /** Runs work as part of these flights, so that it never waits for one of them. */
-export const within = <A, E, R>(flights: ReadonlyArray<Flight>, work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  ofFiber.locallyWith(work, (outer) => new Set([...outer, ...flights]))
-
-/** Whether a flight of the key runs in this fiber, or waits for it. A fiber may outlive the work that forked it. */
-export const isWithin = (key: string): Effect.Effect<boolean> =>
-  Effect.map(ofFiber.get, (own) => [...withWaiting(own)].some((flight) => isOpen(flight) && flight.key === key))
+export const within = <A, E, R>(flights: ReadonlyArray<Flight>, run: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  ofFiber.locallyWith(run, (outer) => {
+    const work: Work = { outer, waiters: undefined }
+    for (const flight of flights) owned(flight).works = [...owned(flight).works, work]
+    return work
+  })
 
 /** The options of a background flight. Times are in milliseconds. */
 export interface BackgroundOptions {
@@ -200,6 +215,16 @@ export class SingleFlight implements ClientContext.WriteListener {
     return !this.#flights.has(key)
   }
 
+  /** Whether a flight of the key runs in this fiber, or waits for it. A fiber may outlive the work that forked it. */
+  isWithin(key: string): Effect.Effect<boolean> {
+    return Effect.map(ofFiber.get, (own) => {
+      for (let flight = this.#flights.get(key); flight !== undefined; flight = flight.next) {
+        if (waitsFor(flight, own)) return true
+      }
+      return false
+    })
+  }
+
   /** Starts a lookup that this caller leads. {@link end} must follow. */
   look(key: string, asker: Asker): Flight {
     return this.#add(
@@ -208,8 +233,8 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /** Starts a flight that no caller joins, only to learn whether its key is written. {@link end} must follow. */
-  watch(key: string): Flight {
-    return this.#add(new OwnedFlight(key, "load", undefined, undefined, FlightState.alone))
+  watch(key: string, kind: Kind = "load"): Flight {
+    return this.#add(new OwnedFlight(key, kind, undefined, undefined, FlightState.alone))
   }
 
   /**
@@ -225,11 +250,10 @@ export class SingleFlight implements ClientContext.WriteListener {
     if (targets.length === 0) return Effect.succeed(nothing)
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(ofFiber.get, (own) => {
-        const waiting = withWaiting(own)
         const joined: Array<Joined> = []
         const led: Array<T & { readonly flight: Flight }> = []
         for (const target of targets) {
-          const other = this.#joinable(asker, target, kind, waiting)
+          const other = this.#joinable(asker, target, kind, own)
           if (other !== undefined) joined.push(other)
           else if (kind === "lookup") led.push({ ...target, flight: this.look(target.key, asker) })
           else led.push({ ...target, flight: this.#load(asker, target, kind, Infinity) })
@@ -261,7 +285,7 @@ export class SingleFlight implements ClientContext.WriteListener {
     work: (flight: Flight) => Effect.Effect<A, never, R>
   ): Effect.Effect<Joined, never, R> {
     return Effect.flatMap(ofFiber.get, (own) => {
-      const other = this.#joinable(asker, target, "load", withWaiting(own))
+      const other = this.#joinable(asker, target, "load", own)
       if (other !== undefined) {
         if (kind === "refresh") audienceOf(other.flight).isKept = true
         return Effect.succeed(other)
@@ -301,10 +325,13 @@ export class SingleFlight implements ClientContext.WriteListener {
     if (joined.length === 0) return Effect.void
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(ofFiber.get, (own) => {
-        const waiting = withWaiting(own)
-        const waiter: Waiter = { own }
         // The caller joins all at once, although it waits for one after the other: a flight that nobody needs is ended.
-        const wanted = joined.filter(({ flight }) => !waiting.has(flight))
+        const wanted = joined.filter(({ flight }) => !waitsFor(flight, own))
+        const waiter: Waiter = wanted.map(({ flight }) => flight)
+        for (const work of outwards(own)) {
+          work.waiters ??= new Set()
+          work.waiters.add(waiter)
+        }
         for (const { flight } of wanted) audienceOf(flight).waiters.add(waiter)
         const wait = (from: number): Effect.Effect<void> => {
           // Flights that ended together are passed without a step of the fiber for each.
@@ -314,13 +341,14 @@ export class SingleFlight implements ClientContext.WriteListener {
           }
           return Effect.void
         }
-        return Effect.onExit(restore(wait(0)), (exit) =>
-          Effect.forEach(
+        return Effect.onExit(restore(wait(0)), (exit) => {
+          for (const work of outwards(own)) work.waiters?.delete(waiter)
+          return Effect.forEach(
             wanted.filter(({ flight }) => flight.state._tag !== "ended"),
             ({ flight }) => this.#leave(flight, waiter, Exit.isSuccess(exit)),
             { discard: true }
           )
-        )
+        })
       })
     )
   }
@@ -366,14 +394,14 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /** A write detaches the flights of its keys. It waits for those that are storing, which could otherwise overtake it. */
-  beforeWrite(keys: ReadonlyArray<string>): Effect.Effect<void> | undefined {
-    const storing = this.#flights.size === 0 ? [] : keys.flatMap((key) => this.#detach(key))
+  beforeWrite(keys: ReadonlyArray<string>, spares?: ClientContext.Spares): Effect.Effect<void> | undefined {
+    const storing = this.#flights.size === 0 ? [] : keys.flatMap((key) => this.#detach(key, spares))
     if (storing.length === 0) return undefined
     const stored = Effect.forEach(storing, (flight) =>
       isOpen(flight) ? this.#await(audienceOf(flight).ended) : Effect.void
     )
     // Other loads may have begun to store while the write waited.
-    return Effect.flatMap(stored, () => this.beforeWrite(keys) ?? Effect.void)
+    return Effect.flatMap(stored, () => this.beforeWrite(keys, spares) ?? Effect.void)
   }
 
   beforeFlush(): void {
@@ -381,9 +409,10 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /** Detaches the flights of a key. Returns those whose older value is being stored at this moment. */
-  #detach(key: string): ReadonlyArray<Flight> {
+  #detach(key: string, spares?: ClientContext.Spares): ReadonlyArray<Flight> {
     const storing: Array<Flight> = []
     for (let flight = this.#flights.get(key); flight !== undefined; flight = flight.next) {
+      if (spares?.(flight) === true) continue
       flight.state = FlightState.detach(flight.state)
       if (FlightState.isStoring(flight.state)) storing.push(flight)
     }
@@ -391,15 +420,18 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /**
-   * Stops callers from joining the loads that have recorded one of these tag versions, since they would wait for a value
+   * Stops callers from joining the loads that have recorded an expired tag version, since they would wait for a value
    * that they may not have. If such a caller runs a load of its own, the older value is not stored.
    */
-  outdate(expired: Versions): void {
+  outdate(isExpired: (recorded: Versions) => boolean): void {
+    // The flights of a batch have the same versions, which may be thousands.
+    const verdicts = new Map<Versions, boolean>()
     for (const first of this.#flights.values()) {
       for (let flight: OwnedFlight | undefined = first; flight !== undefined; flight = flight.next) {
-        for (const key of flight.versions?.keys() ?? []) {
-          if (expired.has(key)) flight.state = FlightState.retire(flight.state)
-        }
+        const { versions } = flight
+        if (versions === undefined || versions.size === 0) continue
+        if (!verdicts.has(versions)) verdicts.set(versions, isExpired(versions))
+        if (verdicts.get(versions) === true) flight.state = FlightState.retire(flight.state)
       }
     }
   }
@@ -414,7 +446,7 @@ export class SingleFlight implements ClientContext.WriteListener {
    * Finds the flight that a caller joins: a load, or for a lookup also another lookup of this moment. A caller who comes
    * while a value is being stored waits for that, and reads again.
    */
-  #joinable(asker: Asker, target: Located, kind: "lookup" | "load", waiting: ReadonlySet<object>): Joined | undefined {
+  #joinable(asker: Asker, target: Located, kind: "lookup" | "load", own: Work | undefined): Joined | undefined {
     const { backend, began, clock, shape } = asker
     const origin = originOf(asker, kind, target)
     if (origin === undefined) return undefined
@@ -426,10 +458,11 @@ export class SingleFlight implements ClientContext.WriteListener {
     let lookup: OwnedFlight | undefined
     for (let flight = this.#flights.get(target.key); flight !== undefined; flight = flight.next) {
       const { state } = flight
-      if (flight.asker?.shape !== shape || flight.origin !== origin || waiting.has(flight)) continue
-      if (!isSameBackend(flight.asker.backend, backend)) continue
+      if (flight.asker?.shape !== shape || flight.origin !== origin) continue
+      if (!isSameBackend(flight.asker.backend, backend) || waitsFor(flight, own)) continue
       if (state._tag === "looking") {
-        if (kind === "lookup" && state.moment === moment()) lookup = flight
+        const mayBeLate = backend.isNear && asker.loads.length > 0 && flight.asker.loads.length === 0
+        if (kind === "lookup" && state.moment === moment() && !mayBeLate) lookup = flight
       } else if (state._tag === "loading") {
         if (state.joinableUntil === Infinity || Fibers.now(clock) < state.joinableUntil) {
           // A lookup does not wait for a refresh, because the old value can be served until that ends.

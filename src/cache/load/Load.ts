@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { KeyResult } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
 import * as Outage from "../../backend/Outage.js"
 import type { Written } from "../../model/Answer.js"
 import * as JsonValue from "../../model/JsonValue.js"
@@ -20,10 +21,13 @@ import * as Serve from "../entry/Serve.js"
 import * as Versions from "../entry/Versions.js"
 import * as Fill from "../flight/Fill.js"
 import * as Lock from "../flight/Lock.js"
-import * as SingleFlight from "../flight/SingleFlight.js"
+import type * as SingleFlight from "../flight/SingleFlight.js"
+import { Dependencies } from "../tags/Dependencies.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
 import * as LoadedEntries from "./LoadedEntries.js"
 import type { Loading, Lookup, LookupError, Missing, Outcome } from "./Lookup.js"
+import * as ReloadPauses from "./ReloadPauses.js"
 
 /** Background work is interrupted after this many milliseconds. */
 const backgroundLimit = 60_000
@@ -76,7 +80,7 @@ export const refresh = <A, E, R>(
       onSuccess: Option.getOrUndefined
     })
   }
-  return fork(lookup, old, { kind: "refresh", limit: backgroundLimit, joinableFor }, (one) => {
+  return fork(lookup, { ...old, isServed: true }, { kind: "refresh", limit: backgroundLimit, joinableFor }, (one) => {
     const compute = runOne(lookup, one)
     const refreshed: Effect.Effect<Outcome<A, E> | undefined, never, R> =
       settings.lock === undefined ? compute : underLock(settings.lock, compute)
@@ -143,7 +147,7 @@ const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<O
     onOutage: (error) => (onOutage === "fail" ? Effect.fail(error) : Outage.record(backend.context, error))
   })
   // A load that looks up its own key would wait for its own lock.
-  return Effect.flatMap(SingleFlight.isWithin(one.key), (isWithin) =>
+  return Effect.flatMap(lookup.flights.isWithin(one.key), (isWithin) =>
     isWithin ? runOne(lookup, one) : Effect.catchAll(locked, (error) => Effect.succeed(failed<A, E>(error)))
   )
 }
@@ -184,15 +188,17 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
     yield* Outage.record(backend.context, unreachable[0].outage, unreachable.length)
   }
   // The tag versions are read before the effect runs, so that an `expireTags` during the load invalidates the entry.
+  const holder = Entries.holderOf(entries, settings)
+  const dependencies = new Dependencies(backend, holder, clock.unsafeCurrentTimeMillis(), keys.length > 0)
   const lookups = keys.map(({ compared }) => compared)
-  const hasTags = entries.format.isExact && keys.length > 0
-  const start = hasTags ? yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags), lookups) : undefined
+  if (holder.holdsTags) yield* dependencies.begin(entries.tagKeys(settings.fixedTags), lookups)
 
   const own = led.map(({ flight }) => flight)
-  const isRefresh = own[0]?.kind === "refresh"
-  const isAlone = isRefresh || settings.lock !== undefined || Number.isFinite(settings.hard)
+  const isAlone = own[0]?.kind === "refresh" || settings.lock !== undefined || Number.isFinite(settings.hard)
+  const alone = isAlone && led[0] ? { key: led[0].key, flight: led[0].flight, dependencies } : undefined
   const startedAt = Fibers.now(clock)
-  const exit = yield* Effect.exit(flights.run(own, start?.states, () => source.load(led, isAlone ? led[0] : undefined)))
+  const effect = flights.run(own, dependencies.states, () => source.load(led, alone))
+  const exit = yield* Enclosing.run(dependencies, effect)
   const took = Fibers.now(clock) - startedAt
   // An interruption is not shared with the waiting callers. The flight ends without a result, and they read again.
   if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt
@@ -201,20 +207,45 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
   // No server can say whether these keys were written during the load.
   for (const { flight } of unreachable) flights.refuse(flight)
 
-  const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, start, took, isRefresh })
+  const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, dependencies, took })
   const stored = awaitsStore ? yield* storing(fill) : yield* Effect.as(fill.inBackground(storing), undefined)
-  const culprit = !source.isMany ? "effect" : source.isOwnFailure ? "loader" : "batch"
-  return led.map(({ key, outage }): Outcome<A, E> => {
-    if (Exit.isFailure(exit)) return { _tag: "Failed", cause: exit.cause, of: culprit }
-    if (!exit.value.has(key)) return { _tag: "Absent" }
-    const error = stored?.unencodable.get(key)
-    if (error !== undefined) return { _tag: "Failed", cause: Cause.die(error), of: "key" }
-    // The map has the key, so its value has the type `A`.
-    const value = exit.value.get(key) as A
-    const json = stored?.writes.get(key)?.json
-    return { _tag: "Loaded", value, json, outage: outage ?? outageOf(stored?.answers.get(key)) }
-  })
+  const outcomes: Array<Outcome<A, E>> = []
+  for (const one of led) {
+    const outcome = outcomeOf(lookup, one, exit, dependencies, stored)
+    outcomes.push(outcome)
+    if (one.isServed !== true) continue
+    // A value that was made from a stale one is stale again, and one that met an outage has replaced nothing.
+    const isUseless = Number.isFinite(dependencies.staleSince) || (outcome._tag === "Loaded" && outcome.outage)
+    if (outcome._tag === "Failed" || isUseless) yield* ReloadPauses.failed(lookup, one)
+    else ReloadPauses.succeeded(backend.context, one)
+  }
+  return outcomes
 })
+
+const outcomeOf = <A, E, R>(
+  { entries, settings, source }: Lookup<A, E, R>,
+  { key, outage }: Loading,
+  exit: Exit.Exit<ReadonlyMap<string, A>, E>,
+  dependencies: Dependencies,
+  stored: Stored | undefined
+): Outcome<A, E> => {
+  const write = stored?.writes.get(key)
+  // The map has the key, so its value has the type `A`.
+  const values = Exit.isSuccess(exit) && exit.value.has(key) ? [exit.value.get(key) as A] : []
+  // A value that has no entry still hands its tags to the loads that use it.
+  const ingredient = dependencies.ingredient(
+    () => write?.tagKeys ?? Entries.tagKeysOf(entries, settings, values, source.idOf(key))
+  )
+  if (Exit.isFailure(exit)) {
+    const of = !source.isMany ? "effect" : source.isOwnFailure ? "loader" : "batch"
+    return { _tag: "Failed", cause: exit.cause, of, ingredient }
+  }
+  if (values.length === 0) return { _tag: "Absent", ingredient }
+  const error = stored?.unencodable.get(key)
+  if (error !== undefined) return { _tag: "Failed", cause: Cause.die(error), of: "key" }
+  const value = values[0] as A
+  return { _tag: "Loaded", value, json: write?.json, outage: outage ?? outageOf(stored?.answers.get(key)), ingredient }
+}
 
 // Storing
 
@@ -231,13 +262,15 @@ const store = Effect.fnUntraced(function* <A, E, R>(
 ) {
   const { backend, entries, settings } = lookup
   const { unencodable, writes } = yield* LoadedEntries.prepare(lookup, load)
-  const invalid = yield* invalidated(lookup, load, writes)
+  const outdated = yield* outdatedKeys(lookup, load, writes)
   // An entry whose tags were expired is not stored, since it would take the place of a later load's. A partial one,
   // whose tags were not all known before the load, is stored anyway, because the next load learns the tags from it.
-  const useful = [...writes.values()].filter((write) => !invalid.has(write.key) || SeenVersions.isPartial(write))
+  const useful = [...writes.values()].filter(
+    (write) => outdated.get(write.key) !== "invalid" || SeenVersions.isPartial(write)
+  )
   const { staleFor } = settings
   const answers = yield* Versions.store(backend, fill, entries.format, useful, { staleFor, hasLooked: true })
-  for (const key of invalid) fill.refuse(key)
+  for (const key of outdated.keys()) fill.refuse(key)
 
   const outages = [...answers.values()].flatMap((answer) => outageOf(answer) ?? [])
   if (outages[0] !== undefined && settings.onOutage === "run") {
@@ -245,12 +278,12 @@ const store = Effect.fnUntraced(function* <A, E, R>(
   }
   const stored: Stored = { answers, unencodable, writes }
   const unreplaced = report(lookup, load, stored)
-  // After a refresh, an old value that nothing has replaced would go on being served.
-  if (load.isRefresh && unreplaced.length > 0) yield* fill.remove(unreplaced)
+  // After a reload, an old value that nothing has replaced would go on being served.
+  if (unreplaced.length > 0) yield* fill.remove(unreplaced)
   return stored
 })
 
-/** Reports what became of each value. It returns the keys that were loaded without an error, and got no new entry. */
+/** Reports what became of each value. It returns the keys that were reloaded without an error, and got no new entry. */
 const report = <A, E, R>(
   { clock, stats }: Lookup<A, E, R>,
   { exit, keys, took }: LoadedEntries.Loaded<A, E>,
@@ -261,7 +294,7 @@ const report = <A, E, R>(
   for (const one of keys) {
     const { key } = one
     const [write, answer] = [writes.get(key), answers.get(key)]
-    if (!exit.value.has(key) && write === undefined) unreplaced.push(key)
+    if (one.isServed === true && !exit.value.has(key) && write === undefined) unreplaced.push(key)
     if (!exit.value.has(key) || unencodable.has(key)) continue
     const isUnchanged = write && sameAsBefore(one, write.json)
     if (isUnchanged !== undefined) stats.reloaded(isUnchanged)
@@ -270,31 +303,34 @@ const report = <A, E, R>(
       stats.report("Stored", key, clock, { took, isUnchanged })
     } else {
       stats.report("NotStored", key, clock, { took })
-      unreplaced.push(key)
+      if (one.isServed === true) unreplaced.push(key)
     }
   }
   return unreplaced
 }
 
 /** Finds the keys whose tags were expired during the load. Only callers that joined late have to know of that. */
-const invalidated = <A, E, R>(
+const outdatedKeys = <A, E, R>(
   { backend, entries, settings }: Lookup<A, E, R>,
-  { keys, start }: LoadedEntries.Loaded<A, E>,
+  { dependencies, keys }: LoadedEntries.Loaded<A, E>,
   writes: Stored["writes"]
-): Effect.Effect<ReadonlySet<string>> => {
+): Effect.Effect<ReadonlyMap<string, "invalid" | "stale">> => {
   const shared = keys.filter(({ flight }) => flight.hasLateCallers)
-  if (shared.length === 0 || start === undefined) return Effect.succeed(new Set())
+  if (shared.length === 0 || !entries.format.isExact) return Effect.succeed(new Map())
   // A key that gets no entry, as after a failure, still has the tags that do not depend on a value.
-  const tagKeys = entries.tagKeys(settings.fixedTags)
-  const unwritten = { ...SeenVersions.of(start, tagKeys), tagKeys }
-  const records = shared.map(({ key }) => writes.get(key) ?? unwritten)
-  return Effect.map(
-    SeenVersions.check(backend, records),
-    (checked) =>
-      new Set(
-        shared.flatMap(({ key }, at) => (checked[at]?._tag !== "Right" || checked[at].right.isInvalidated ? key : []))
-      )
+  const tagKeys = [...entries.tagKeys(settings.fixedTags), ...dependencies.gained].filter((key) =>
+    dependencies.states.has(key)
   )
+  const unwritten = { ...dependencies.recordOf(tagKeys, 0), tagKeys }
+  const records = shared.map(({ key }) => writes.get(key) ?? unwritten)
+  return Effect.map(SeenVersions.check(backend, records, undefined, true), (checked) => {
+    const outdated = new Map<string, "invalid" | "stale">()
+    for (const [{ key }, validity] of Batch.zip(shared, checked)) {
+      if (Either.isLeft(validity) || validity.right.isInvalidated) outdated.set(key, "invalid")
+      else if (Number.isFinite(validity.right.staleSince)) outdated.set(key, "stale")
+    }
+    return outdated
+  })
 }
 
 const outageOf = (answer: KeyResult<Written> | undefined) =>

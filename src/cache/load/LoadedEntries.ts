@@ -10,11 +10,9 @@ import * as Prepare from "../entry/Prepare.js"
 import type { Loading, Lookup } from "./Lookup.js"
 
 /** A run of the source that has ended. */
-export interface Loaded<A, E> extends Prepare.LoadTime {
+export interface Loaded<A, E> extends Prepare.LoadRecord {
   readonly keys: ReadonlyArray<Loading>
   readonly exit: Exit.Exit<ReadonlyMap<string, A>, E>
-  /** True if the load replaces values that are still being served. */
-  readonly isRefresh: boolean
 }
 
 /** A key with its entry. */
@@ -60,7 +58,7 @@ const ofValues = Effect.fnUntraced(function* <A, E, R>(
   const keyed = present.map(({ key }) => ({ key, id: source.idOf(key), value: values.get(key) as A }))
   const writes: Array<Write> = []
   const unencodable = new Map<string, ParseError>()
-  for (const [one, exit] of Batch.zip(present, yield* Prepare.values(backend, entries, keyed, settings, load))) {
+  for (const [one, exit] of Batch.zip(present, yield* Prepare.values(entries, keyed, settings, load))) {
     if (Exit.isSuccess(exit)) {
       if (exit.value !== undefined) writes.push(writeOf(one, exit.value))
       continue
@@ -72,10 +70,9 @@ const ofValues = Effect.fnUntraced(function* <A, E, R>(
   const isAbsent = ({ key }: Loading) => !values.has(key) && source.isDoubtful?.(key) !== true
   const absent = settings.absenceLifetime === 0 ? [] : load.keys.filter(isAbsent)
   const absence = { _tag: "Absence", json: null, lifetime: settings.absenceLifetime } as const
-  return {
-    writes: byKey(writes.concat(absent.length === 0 ? [] : withoutValues(lookup, { ...load, keys: absent }, absence))),
-    unencodable
-  }
+  if (absent.length > 0)
+    for (const write of yield* withoutValues(lookup, { ...load, keys: absent }, absence)) writes.push(write)
+  return { writes: byKey(writes), unencodable }
 })
 
 /** A failure is cached only if the settings say so, and never in place of a value that may still be served. */
@@ -88,11 +85,11 @@ const ofFailure = <A, E, R>(
   const { failures } = settings
   const [error, [first]] = [Cause.failureOption(cause), load.keys]
   if (failures === undefined || Option.isNone(error) || first === undefined) return Effect.succeed([])
-  if (load.isRefresh || !source.isOwnFailure) return Effect.succeed([])
+  if (first.isServed === true || !source.isOwnFailure) return Effect.succeed([])
   return Effect.suspend(() => failures.encode(error.value)).pipe(
-    Effect.map((json) =>
+    Effect.flatMap((json) =>
       Option.isNone(json)
-        ? []
+        ? Effect.succeed([])
         : withoutValues(lookup, load, { _tag: "Failure", json: json.value, lifetime: failures.lifetime })
     ),
     Effect.catchAllCause((cause) =>
@@ -105,10 +102,15 @@ const ofFailure = <A, E, R>(
 
 /** Keys without a value get only the tags that do not depend on one. */
 const withoutValues = <A, E, R>(
-  { clock, entries, settings }: Lookup<A, E, R>,
-  { keys, start }: Loaded<A, E>,
+  { entries, settings }: Lookup<A, E, R>,
+  { dependencies, keys }: Loaded<A, E>,
   content: Pick<Prepare.Content, "_tag" | "json" | "lifetime">
-): ReadonlyArray<Write> => {
-  const whole = { ...content, tags: settings.fixedTags, staleFor: 0, took: 0 }
-  return keys.map((one) => writeOf(one, Prepare.wrap(entries, one.key, whole, start, clock.unsafeCurrentTimeMillis())))
+): Effect.Effect<ReadonlyArray<Write>> => {
+  const contents = keys.map(({ key }) => ({ ...content, key, tags: settings.fixedTags, staleFor: 0, took: 0 }))
+  return Effect.map(Prepare.wrap(entries, contents, dependencies), (prepared) =>
+    [...Batch.zip(keys, contents)].flatMap(([one, content]) => {
+      const entry = prepared.get(content)
+      return entry === undefined ? [] : writeOf(one, entry)
+    })
+  )
 }

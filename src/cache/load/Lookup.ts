@@ -11,11 +11,14 @@ import type { Found, StoredEntry } from "../entry/EntryFormat.js"
 import type { Reader } from "../entry/Serve.js"
 import type { Asker, Flight, SingleFlight } from "../flight/SingleFlight.js"
 import type { Recorder } from "../stats/StoreStats.js"
+import type { Dependencies, Ingredient } from "../tags/Dependencies.js"
+import type { Loads } from "../tags/Enclosing.js"
 import type { Compared } from "../tags/SeenVersions.js"
 import type { LoadTimeout } from "./LoadTimeout.js"
 
 /** One call of `getOrElse` or `getOrElseMany`. */
 export interface Lookup<A, E, R> extends Asker, Reader<A, E, R> {
+  readonly loads: Loads
   readonly flights: SingleFlight
   readonly stats: Recorder
   readonly source: Source<A, E, R>
@@ -32,7 +35,14 @@ export interface Source<A, E, R> {
   /** True if a loader has left the key out, but may have returned its row under a wrong id. */
   isDoubtful?(key: string): boolean
   /** Gives the values by key. `alone` is set if a lock, a timeout or a refresh has made this a load of one key. */
-  load(missing: ReadonlyArray<Missing>, alone?: Loading): Effect.Effect<ReadonlyMap<string, A>, E, R>
+  load(missing: ReadonlyArray<Missing>, alone?: Alone): Effect.Effect<ReadonlyMap<string, A>, E, R>
+}
+
+/** The load of one key, which a source may still run together with others. */
+export interface Alone {
+  readonly key: string
+  readonly flight: Flight
+  readonly dependencies: Dependencies
 }
 
 /** These errors can occur besides the effect's own. The options decide which of them do. */
@@ -56,10 +66,16 @@ export type Outcome<A, E> =
       readonly value: A
       readonly json?: Json | undefined
       readonly outage?: NoMoreServers | undefined
+      readonly ingredient: Ingredient
     }
-  | { readonly _tag: "Failed"; readonly cause: Cause.Cause<E | LookupError>; readonly of: Culprit }
+  | {
+      readonly _tag: "Failed"
+      readonly cause: Cause.Cause<E | LookupError>
+      readonly of: Culprit
+      readonly ingredient?: Ingredient
+    }
   /** The loader has no value for the key. */
-  | { readonly _tag: "Absent" }
+  | { readonly _tag: "Absent"; readonly ingredient?: Ingredient }
 
 /** A key that has to be loaded. */
 export interface Missing extends Located {
@@ -67,6 +83,8 @@ export interface Missing extends Located {
   readonly found?: Found | undefined
   /** That entry may hold an old value. */
   readonly previous?: StoredEntry | undefined
+  /** True if that value is still served, so that the load is a reload. */
+  readonly isServed?: boolean | undefined
   /** If the lookup failed in an outage, the loaded value is not stored. */
   readonly outage?: NoMoreServers | undefined
   /** The server may have handed out a fence with the miss. */

@@ -11,6 +11,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Backend, CommandError, KeyResult } from "../../backend/Backend.js"
+import { originOf } from "../../backend/Origins.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { Json } from "../../model/Json.js"
 import * as JsonValue from "../../model/JsonValue.js"
@@ -24,9 +25,11 @@ import * as Serve from "../entry/Serve.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
+import * as ReloadPauses from "./ReloadPauses.js"
 
 /**
  * One call of `getOrElse`, with the state that only its caller needs. It is a class because V8 would allocate an object
@@ -42,6 +45,8 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
    * closed or the effect interrupted itself. Another background load would end in the same way.
    */
   loadsItself = false
+  /** A caller inside a load reloads the values that `keepStale` has kept, and falls back on them if that fails. */
+  kept: Map<string, Serve.Kept<A>> | undefined = undefined
 
   constructor(
     readonly backend: Backend,
@@ -50,6 +55,7 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
     readonly source: Source<A, E, R>,
     readonly fiber: Fiber.RuntimeFiber<unknown, unknown>,
     readonly clock: Clock.Clock = Fibers.clockOf(fiber),
+    readonly loads = Enclosing.of(fiber),
     readonly flights = SingleFlight.of(backend.context),
     readonly began = flights.count,
     readonly shape = entries.shape(),
@@ -141,7 +147,7 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
     if (step._tag === "Read") unread.push(key)
     else if (step._tag === "Load") missing.push(step.missing)
     else if (step._tag === "Wait") awaited.push(step.awaited)
-    else if (step.exit !== undefined) answers.set(key, step.exit)
+    else if (step.exit !== undefined) answers.set(key, orKept(caller, key, step.exit))
   }
   for (const key of keys) take(key, first)
 
@@ -174,6 +180,14 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
   return answers
 })
 
+/** The loads around the caller get a value that is stale rather than none, and so their own become stale too. */
+const orKept = <A, E, R, F>(caller: Caller<A, E, R>, key: string, exit: Exit.Exit<A, F>): Exit.Exit<A, F> => {
+  const kept = caller.kept?.get(key)
+  if (kept === undefined || Exit.isSuccess(exit)) return exit
+  Enclosing.use(caller.loads, kept.ingredient)
+  return Exit.succeed(kept.value)
+}
+
 const findOne = <A, E, R>(caller: Caller<A, E, R>, key: string, first: Step<A, E>) =>
   first._tag === "Answer" && first.exit !== undefined
     ? first.exit
@@ -204,7 +218,7 @@ const read = <A, E, R>(
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
 const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> => {
   const { backend, entries, flights, settings } = caller
-  const held = backend.peek?.(key)
+  const held = backend.peek?.(key, caller.fiber)
   // An entry that a near cache holds needs no flight, since sharing its read would save nothing.
   if (held !== undefined) {
     const found = Entries.examine(backend, entries, key, held)
@@ -263,7 +277,10 @@ const after = <A, E, R>(
   outcome: Outcome<A, E>,
   isOwn: boolean
 ): Next<A, E, R> => {
-  const { entries, settings } = caller
+  const { entries, loads, settings } = caller
+  if (loads.length > 0 && "ingredient" in outcome) Enclosing.use(loads, outcome.ingredient)
+  // A new read may show that the kept value has been invalidated since.
+  if (outcome._tag === "Found" || outcome._tag === "Miss") caller.kept?.delete(key)
   switch (outcome._tag) {
     case "Found":
       return afterFound(caller, outcome, isOwn)
@@ -272,7 +289,8 @@ const after = <A, E, R>(
       return toLoad({ key, fence: outcome.fence, origin: outcome.origin, compared: outcome.compared })
     case "Outage":
       if (isOwn) caller.stats.looked(false)
-      return settings.onOutage === "fail" ? answer(Exit.fail(outcome.error)) : toLoad({ key, outage: outcome.error })
+      if (settings.onOutage === "fail") return answer(Exit.fail(outcome.error))
+      return toLoad({ key, outage: outcome.error, origin: originOf(outcome.error) })
     case "Loaded":
       if (outcome.outage !== undefined && settings.onOutage === "fail") return answer(Exit.fail(outcome.outage))
       if (isOwn) return answer(Exit.succeed(outcome.value))
@@ -285,10 +303,20 @@ const after = <A, E, R>(
 }
 
 const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boolean): Next<A, E, R> => {
-  const { clock, settings, source } = caller
+  const { backend, clock, settings, source } = caller
   if (!isOwn) JsonValue.freeze(found.json)
   const next = (served: Serve.Served<A, E>): Next<A, E, R> => {
     const { compared, key, origin } = found
+    if (served._tag === "Miss" && served.kept !== undefined) {
+      const old = { key, origin, compared, found, previous: served.previous, isServed: true }
+      if (isOwn) caller.report("Stale", key)
+      if (ReloadPauses.isPaused(backend.context, clock, old)) {
+        Enclosing.use(caller.loads, served.kept.ingredient)
+        return answer(Exit.succeed(served.kept.value))
+      }
+      caller.kept = (caller.kept ?? new Map()).set(key, served.kept)
+      return toLoad(old)
+    }
     // Only a loader of many keys may leave a key out. The effect of `getOrElse` has to give a value.
     if (served._tag === "Miss" || (served._tag === "Absence" && !source.isMany)) {
       if (isOwn) caller.report("Miss", key)
@@ -299,7 +327,9 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
     if (served._tag === "Failure") return answer(Exit.fail(served.error))
     const { previous, value } = served
     if (previous === undefined) return answer(Exit.succeed(value))
-    return Effect.flatMap(Load.refresh(caller, { key, origin, compared, found, previous }), (joined): Next<A, E, R> => {
+    const old = { key, origin, compared, found, previous }
+    if (ReloadPauses.isPaused(backend.context, clock, old)) return answer(Exit.succeed(value))
+    return Effect.flatMap(Load.refresh(caller, old), (joined): Next<A, E, R> => {
       if (served._tag === "Hit" || settings.soft === 0) return answer(Exit.succeed(value))
       return Fibers.succeed({
         _tag: "Wait",
@@ -370,6 +400,7 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
     const stale = answer<A, E>(Exit.succeed(one.stale.value))
     if (outcome?._tag !== "Loaded" || isOutdated(one)) return stale
     caller.outcome = "Refreshed"
+    Enclosing.use(caller.loads, outcome.ingredient)
     return Effect.matchEffect(copyOf(caller.entries, key, outcome), {
       onFailure: () => stale,
       onSuccess: (value) => answer<A, E>(Exit.succeed(value))
@@ -398,7 +429,7 @@ const isOutdated = ({ flight: { state }, since }: SingleFlight.Joined): boolean 
 /** Whether this caller cannot use a flight's outcome, and has to read again. */
 const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: SingleFlight.Joined, outcome: Outcome<A, E>): boolean => {
   if (one.since === "start") return false
-  if (one.since === "after" || outcome._tag === "Absent") return true
+  if (one.since === "after" || (outcome._tag === "Absent" && !caller.source.isMany)) return true
   if (outcome._tag === "Failed" && !canShare(caller.source, outcome.of)) return true
   // A load that waited for a lock may have read the other process's value before this caller joined.
   return one.flight.kind !== "lookup" && outcome._tag === "Found" ? one.since !== "earlier" : isOutdated(one)

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
+import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import type { Json } from "../../model/Json.js"
 import { named } from "../../model/misuse.js"
@@ -20,8 +21,10 @@ export interface Settings<A, F = unknown, R = unknown> {
   readonly lifetimeOf: (value: A, key: unknown) => number
   /** No value lives longer than this. It is `Infinity` if `ttl` is a function. */
   readonly longest: number
+  readonly isTtlByValue: boolean
   readonly jitter: number
   readonly staleFor: number
+  readonly reloadBackoff: Schedule.Schedule<unknown>
   /** This is the beta of XFetch, and 0 disables refreshing ahead. */
   readonly refreshAhead: number
   readonly soft: number
@@ -33,6 +36,7 @@ export interface Settings<A, F = unknown, R = unknown> {
   readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
   /** These tags do not depend on a value, so cached failures and absences have them too. */
   readonly fixedTags: ReadonlyArray<string>
+  readonly inheritsTags: boolean
   readonly onDecodeError: OnDecodeError
   readonly onOutage: OnOutage
 }
@@ -50,7 +54,14 @@ export interface AnyOptions<A, F, R>
   extends FreshnessOptions<A, OnDecodeError | undefined, OnOutage | undefined, DurationLike | undefined, unknown>,
     Omit<ExactFreshnessOptions<A, never, never, never, unknown>, "failure"> {
   readonly failure?: { readonly schema: Schema.Schema<F, Json, R>; readonly ttl: Ttl | ShortText } | undefined
+  readonly inheritTags?: boolean | undefined
 }
+
+/** The pauses stay short, so that a store is fresh again within seconds after its source has recovered. */
+const defaultReloadBackoff = /* @__PURE__ */ Schedule.union(
+  /* @__PURE__ */ Schedule.exponential("1 second"),
+  /* @__PURE__ */ Schedule.spaced("5 seconds")
+)
 
 /** A TTL, or 0 for "do not store". */
 const lifetime = (ttl: Ttl | ShortText): number => {
@@ -125,11 +136,17 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
   }
   const longest = typeof ttl === "function" ? Infinity : lifetime(ttl)
   const { fixedTags, tagsOf } = tagsIn<A>(noTags, options)
+  const { reloadBackoff = defaultReloadBackoff } = options
+  if (!Schedule.isSchedule(reloadBackoff)) {
+    throw illegal(`reloadBackoff is a Schedule, as Schedule.spaced("5 seconds"): not ${shown(reloadBackoff)}`)
+  }
   return {
     lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : () => longest,
     longest,
+    isTtlByValue: typeof ttl === "function",
     jitter,
     staleFor: millis("staleFor", options.staleFor, 0),
+    reloadBackoff,
     refreshAhead: beta,
     soft: millis("timeout.soft", timeout?.soft, 0),
     hard: millis("timeout.hard", timeout?.hard, Infinity),
@@ -138,6 +155,7 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
     lock: lock === undefined || lock === false ? undefined : Lock.resolve(lock === true ? {} : lock),
     tagsOf,
     fixedTags,
+    inheritsTags: options.inheritTags === true,
     onDecodeError: options.onDecodeError ?? "fail",
     onOutage: options.onOutage ?? "run"
   }
@@ -174,5 +192,5 @@ export const ofWrite = <A, F, R>(
 export const withTtl = <A>(settings: Settings<A>, ttl: Ttl | ShortText | undefined): Settings<A> => {
   if (ttl === undefined) return settings
   const longest = Ttl.toMillis(ttl)
-  return { ...settings, lifetimeOf: () => longest, longest }
+  return { ...settings, lifetimeOf: () => longest, longest, isTtlByValue: false }
 }

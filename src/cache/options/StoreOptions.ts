@@ -1,4 +1,5 @@
 import type { ParseError } from "effect/ParseResult"
+import type * as Schedule from "effect/Schedule"
 import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
@@ -129,6 +130,13 @@ export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
    * A number is its `beta`: more than 1 refreshes earlier. Default `false`.
    */
   readonly refreshAhead?: boolean | number | undefined
+  /**
+   * The pauses after failed reloads of a value that is still served, for each key and process. If the schedule ends, the
+   * value is not reloaded until it can no longer be served. Default: 1, 2 and 4 seconds, and then 5 seconds each.
+   *
+   * @since 0.3.0
+   */
+  readonly reloadBackoff?: Schedule.Schedule<unknown> | undefined
   /** Caches failures of the effect. A failure never replaces a value that may still be served. Default: none. */
   readonly failure?: FailureOptions<F, FI, FR> | undefined
   /**
@@ -277,6 +285,13 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
    * reads the store's tag version. Needs exact expiry and a prefix. Default `false`.
    */
   readonly clearable?: boolean | undefined
+  /**
+   * Whether an entry also gets the tags of every entry that its load reads, so that one `expireTags` ends all values
+   * that were made from a row. Only tags are inherited, not deletes or TTLs. Needs exact expiry. Default `false`.
+   *
+   * @since 0.3.0
+   */
+  readonly inheritTags?: IfExact<Types.NoInfer<X>, boolean> | undefined
   /**
    * Whether the values come from your database, so that the rule of `Transactions` applies: in a transaction the store
    * is empty, and each write becomes a removal. Set `false` for values that live only in the cache, such as sessions.
@@ -450,6 +465,8 @@ export type CachedOptions<
     readonly name?: string | undefined
     /** See {@link StoreKeyOptions.version}. */
     readonly version?: StoreKeyOptions<X>["version"] | undefined
+    /** See {@link StoreKeyOptions.inheritTags}. */
+    readonly inheritTags?: StoreKeyOptions<X>["inheritTags"] | undefined
     /** See {@link StoreKeyOptions.transactional}. */
     readonly transactional?: boolean | undefined
   }

@@ -16,6 +16,7 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   clearable: { ofCall: false, isExact: false },
   transactional: { ofCall: false, isExact: false },
   version: { ofCall: false, isExact: true },
+  inheritTags: { ofCall: false, isExact: true },
   ttl: { ofCall: true, isExact: false },
   jitter: { ofCall: true, isExact: false },
   timeout: { ofCall: true, isExact: false },
@@ -23,6 +24,7 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   onDecodeError: { ofCall: true, isExact: false },
   onOutage: { ofCall: true, isExact: false },
   staleFor: { ofCall: true, isExact: true },
+  reloadBackoff: { ofCall: true, isExact: true },
   refreshAhead: { ofCall: true, isExact: true },
   failure: { ofCall: true, isExact: true },
   absenceTtl: { ofCall: true, isExact: true },
@@ -49,6 +51,8 @@ const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>):
   if (!Array.isArray(tags) && typeof tags !== "function")
     return `tags must be an array or a function, not ${shown(tags)}`
   if (typeof transactional !== "boolean") return `transactional is true or false, not ${shown(transactional)}`
+  const { inheritTags = false } = options
+  if (typeof inheritTags !== "boolean") return `inheritTags is true or false, not ${shown(inheritTags)}`
   const inexact = given.filter((name) => expiry !== "exact" && known.get(name)?.isExact === true)
   if (inexact.length > 0) return needExact(inexact)
   const unknown = given.filter((name) => !known.has(name))

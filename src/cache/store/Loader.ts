@@ -11,7 +11,8 @@ import * as misuse from "../../model/misuse.js"
 import { illegal, kindOf } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
-import type { Source } from "../load/Lookup.js"
+import type { Alone, Source } from "../load/Lookup.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import type { Loader } from "./StoreOf.js"
 
 /** `ids` has the keys in the user's form, by their texts in the cluster. */
@@ -40,10 +41,11 @@ export const sourceOf = <K, A, E, R>(
       return Effect.as(Outage.recordUnmatchedRow(context, strays[0], missed[0]), values)
     })
   }
-  // Keys that are loaded alone at the same moment still share one run, which is part of all their flights.
-  const join = SharedBatch.make<SingleFlight.Flight, ReadonlyMap<string, A>, E, R>((asked, answer) => {
-    const [keys, flights] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
-    return Effect.map(SingleFlight.within(flights, load(keys)), (values) => {
+  // Keys that are loaded alone at the same moment still share one run, which is part of all their flights and loads.
+  const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
+    const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
+    const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
+    return Effect.map(SingleFlight.within(flights, Enclosing.within(loads, load(keys))), (values) => {
       for (const key of keys) answer(key, Exit.succeed(values))
     })
   }, Exit.succeed(new Map()))
@@ -55,7 +57,7 @@ export const sourceOf = <K, A, E, R>(
     idOf,
     isDoubtful: (key) => doubtful.has(key),
     load: (missing, alone) =>
-      alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone.flight))
+      alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone))
   }
 }
 

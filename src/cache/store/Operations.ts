@@ -1,7 +1,7 @@
 /** What a store does with keys once a method has checked its arguments. A transaction replaces some of these. */
-import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import type { Backend, CommandError, Results } from "../../backend/Backend.js"
 import type { DeleteResult } from "../../model/GhostDBService.js"
@@ -18,7 +18,7 @@ export interface Operations<A, R> {
   readonly getMany: (
     backend: Backend,
     keys: ReadonlyArray<string>,
-    clock: Clock.Clock
+    fiber: Fiber.RuntimeFiber<unknown, unknown>
   ) => Effect.Effect<ReadonlyArray<Either.Either<Option.Option<A>, Reads.ReadError>>, never, R>
   readonly getOrElse: typeof Read.getOrElse
   readonly getOrElseMany: typeof Read.getOrElseMany
@@ -38,7 +38,7 @@ export interface Operations<A, R> {
 type Get<A, R> = (
   backend: Backend,
   key: string,
-  clock: Clock.Clock
+  fiber: Fiber.RuntimeFiber<unknown, unknown>
 ) => Effect.Effect<Option.Option<A>, Reads.ReadError, R>
 
 /** These are the operations outside any transaction. */

@@ -26,6 +26,7 @@ import { checkOptions, ignoredIn, keepsStale, ofWrite } from "../options/checkOp
 import * as Settings from "../options/Settings.js"
 import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.js"
 import * as StoreStats from "../stats/StoreStats.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import * as Rule from "../transactions/Rule.js"
 import * as Internals from "./Internals.js"
 import { sourceOf } from "./Loader.js"
@@ -130,20 +131,27 @@ const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const getMany = (given: Iterable<K>) =>
     withBackend(parts, (backend, operations, fiber) => {
       const ids = Batch.distinctKeys(given)
-      const results = operations.getMany(backend, ids.map(keyOf), Fibers.clockOf(fiber))
+      const results = operations.getMany(backend, ids.map(keyOf), fiber)
       return Effect.map(results, (results) => Batch.zip(ids, results))
     })
-  const request = StoreRequests.make(tag, getMany)
-  const inBatch = client === undefined ? request : (id: K) => Effect.provideService(request(id), tag, client)
+  // Any fiber may run a batch, so each load has batches of its own, which run as part of it.
+  const requests = new WeakMap<Enclosing.Loads, ReturnType<typeof requestIn>>()
+  const requestIn = (loads: Enclosing.Loads) =>
+    StoreRequests.make(tag, (ids: Iterable<K>) => Enclosing.within(loads, getMany(ids)))
+  const inBatch = (id: K, loads: Enclosing.Loads) => {
+    const request = requests.get(loads) ?? requestIn(loads)
+    requests.set(loads, request)
+    return client === undefined ? request(id) : Effect.provideService(request(id), tag, client)
+  }
   return {
-    get: (id: K) =>
-      withBackend(parts, (backend, operations, fiber) => operations.get(backend, keyOf(id), Fibers.clockOf(fiber))),
+    get: (id: K) => withBackend(parts, (backend, operations, fiber) => operations.get(backend, keyOf(id), fiber)),
     getMany,
     getSomes: (ids: Iterable<K>) => Effect.flatMap(getMany(ids), (results) => fromEither(Batch.somes(results))),
     request: (id: K) =>
       withBackend(
         parts,
-        (backend, operations, fiber) => operations.request?.(backend, keyOf(id), Fibers.clockOf(fiber)) ?? inBatch(id)
+        (backend, operations, fiber) =>
+          operations.request?.(backend, keyOf(id), fiber) ?? inBatch(id, Enclosing.of(fiber))
       )
   }
 }

@@ -25,12 +25,16 @@ import * as Prepare from "../entry/Prepare.js"
 import * as Fill from "../flight/Fill.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
-import * as SeenVersions from "../tags/SeenVersions.js"
+import { Dependencies } from "../tags/Dependencies.js"
+import * as Enclosing from "../tags/Enclosing.js"
 
 type Result = Either.Either<StoreResult, CommandError | ParseError>
 
 /** These values were given by the user, not loaded. */
-const given = { start: undefined, took: 0 }
+const given = <A, R>(backend: Backend, entries: Entries.Entries<A, R>, settings: Settings<A>): Prepare.LoadRecord => ({
+  dependencies: new Dependencies(backend, Entries.holderOf(entries, settings), undefined),
+  took: 0
+})
 
 const write = <A, R>(
   command: "put" | "add",
@@ -39,7 +43,7 @@ const write = <A, R>(
   values: ReadonlyArray<Prepare.Keyed<A>>,
   settings: Settings<A>
 ): Effect.Effect<Array<Result>, never, R> =>
-  Effect.flatMap(Prepare.values(backend, entries, values, settings, given), (prepared) => {
+  Effect.flatMap(Prepare.values(entries, values, settings, given(backend, entries, settings)), (prepared) => {
     const results: Array<Result> = []
     const writes = new Map<number, Entry>()
     const unstored: Array<number> = []
@@ -152,12 +156,15 @@ export const refresh = <A, E, R>(
   if (typeof key !== "string") return Effect.fail(new KeyError({ key, reason: "NotAString" }))
   const load = Effect.gen(function* () {
     const clock = yield* Effect.clock
-    const start = yield* SeenVersions.begin(backend, entries.tagKeys(settings.fixedTags))
+    const dependencies = new Dependencies(backend, Entries.holderOf(entries, settings), clock.unsafeCurrentTimeMillis())
+    yield* dependencies.begin(entries.tagKeys(settings.fixedTags))
     const startedAt = Fibers.now(clock)
-    const value = yield* misuse.effect("refresh takes an effect", effect)
+    const value = yield* Effect.flatten(Enclosing.run(dependencies, misuse.effect("refresh takes an effect", effect)))
     const took = Fibers.now(clock) - startedAt
     StoreStats.of(backend.context, entries.name).loaded(1, took)
-    const [prepared] = yield* Prepare.values(backend, entries, [{ key, id, value }], settings, { start, took })
+    const [prepared] = yield* Prepare.values(entries, [{ key, id, value }], settings, { dependencies, took })
+    const ingredient = dependencies.ingredient(() => Entries.tagKeysOf(entries, settings, [value], id))
+    Enclosing.use(yield* Enclosing.current, ingredient)
     const own = prepared && (yield* Effect.orDie(prepared))
     return { value, json: own?.json, entry: own?.entry }
   })
@@ -182,7 +189,10 @@ export const refresh = <A, E, R>(
 /** An entry is read and rewritten this often while others write its key. After that it is removed instead. */
 const attempts = 3
 
-/** Ends the TTL of a value at once, so that it is served as a stale one. Any other entry is removed. */
+/**
+ * Ends the TTL of a value at once, so that it is served as a stale one. Any other entry is removed. Of several calls at
+ * once, one rewrites the entry, and the others find their work done.
+ */
 export const makeStale = <A, R>(
   backend: Backend,
   { format, settings }: Entries.Entries<A, R>,
@@ -190,17 +200,28 @@ export const makeStale = <A, R>(
 ): Effect.Effect<void, CommandError> =>
   Effect.gen(function* () {
     if (!format.isExact) throw illegal('keepStale: only a store with expiry: "exact" has this')
-    const expired = Effect.zipWith(backend.get(key, { fresh: true }), Clock.currentTimeMillis, (read, now) => {
+    /** True once the server has said that somebody wrote the key during this call, which has ended all earlier loads. */
+    let wasWritten = false
+    const rewrite = Effect.fnUntraced(function* (fill: Fill.Fill) {
+      const read = yield* backend.get(key, { fresh: true })
       const old = read._tag === "Hit" ? Either.getOrUndefined(format.read(read.value)) : undefined
-      if (old?._tag !== "Value") return { entry: undefined }
+      if (old?._tag !== "Value") return "has no value"
+      if (wasWritten && old.isKept === true) return "is stale"
+      const now = yield* Clock.currentTimeMillis
+      const expiresAt = Math.min(old.expiresAt, now) - 1
       // The value was read as JSON. Even an expired entry must change, since that is how a load on Redis sees a write.
-      const value = format.write({ ...old, json: old.json as Json, expiresAt: Math.min(old.expiresAt, now) - 1 })
-      return { entry: { key, value, ttl: format.ttl(Math.max(old.expiresAt - now, 1), settings.staleFor) } }
+      const value = format.write({ ...old, json: old.json as Json, expiresAt, isKept: true })
+      const ttl = format.ttl(Math.max(old.expiresAt - now, 1), settings.staleFor)
+      const isAsked = fill.isWanted(key) && fill.isFenced(key)
+      const answer = yield* fromEither((yield* fill.store([{ key, value, ttl }])).get(key) ?? Either.right("REFUSED"))
+      wasWritten ||= isAsked && answer === "REFUSED"
+      return answer === "STORED" ? "is stale" : "is unchanged"
     })
+    const fill = () => Fill.run(backend, [{ key }], { kind: "replace", isExact: true, isExpiry: true }, rewrite)
     for (let attempt = 0; attempt < attempts && typeof key === "string"; attempt++) {
-      const { entry, isStored } = yield* replace(backend, key, true, expired)
-      if (isStored) return
-      if (entry === undefined) break
+      const entry = yield* announce(backend.context, [key], undefined, fill, ({ kind }) => kind === "expiry")
+      if (entry === "is stale") return
+      if (entry === "has no value") break
     }
     yield* remove(backend, key)
   })

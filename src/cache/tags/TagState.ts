@@ -1,103 +1,180 @@
 /**
- * What is known of a tag's version. Servers and entries hold it as an `id`, whose punctuation is part of the stored
- * format. Only this module reads and writes that punctuation.
+ * What is known of a tag's version, and what an entry records of it. The punctuation of ids and records is part of the
+ * stored format, and only this module reads and writes it.
+ *
+ * Up to release 0.2.0, a tag without a version counted as never expired, and entries recorded that absence by an id
+ * that begins with `?`. Those releases share servers with this one. So a version that a load makes keeps such an id,
+ * under which their entries stay valid, and is told from all others by a `token`, which they ignore.
  */
+import type { CommandError } from "../../backend/Backend.js"
 import { epochOf, type Fence } from "../../model/Fence.js"
 import type { Json } from "../../model/Json.js"
 import { isRecord } from "../../model/JsonCodec.js"
 
-/** Two states are the same if their ids are. `at` orders them, in milliseconds since 1970. */
-export type TagState = { readonly id: string; readonly at: number } & (
-  | /** The version could not be read, or may have been written during the load. It equals no other. */
-  { readonly _tag: "Unknown" }
-  /**
-   * The server has no version, and may have lost any from up to `at`. A node of this package names its epoch, which
-   * changes whenever it may have lost one. `isOnFallback` is true if a fallback node answered in the owner's place.
-   */
-  | { readonly _tag: "Missing"; readonly hasEpoch: boolean; readonly isOnFallback: boolean }
-  /** The tag was expired at `at`. */
-  | { readonly _tag: "Expired" }
-  /** The tag was expired with `keepStale`. Entries that were valid under the id `base` are stale, not invalid. */
-  | { readonly _tag: "KeptStale"; readonly base: string; readonly ends: Ends | undefined }
-)
+/** Times are in milliseconds since 1970. */
+export interface Version {
+  readonly _tag: "Version"
+  /** After a `keepStale` this is `<base>~<random>`: entries that were valid under the base are stale, not invalid. */
+  readonly id: string
+  /** This is when the tag was expired. It orders the versions of a tag. */
+  readonly at: number
+  /** The server keeps the version at least until then. */
+  readonly until: number
+  readonly token: string | undefined
+  readonly ends: Ends | undefined
+}
+
+/** The server has no version. A node of this package says that it has lost none since `at`. */
+export interface Missing {
+  readonly _tag: "Missing"
+  readonly id: string
+  readonly at: number
+  readonly fence: Fence | undefined
+}
+
+/** The version could not be read, or may have changed during the load. No entry that records this is valid. */
+export interface Unknown {
+  readonly _tag: "Unknown"
+  readonly error?: CommandError
+}
+
+export type TagState = Version | Missing | Unknown
 
 /**
- * An entry is stale from the end of the state that it has seen, however many states followed. So a `KeptStale` state
- * lists when the first and the latest states before it ended, each by the last characters of its id.
+ * An entry is stale from the end of the version that it has recorded, however many followed. So a `keepStale` lists when
+ * the first and the latest versions before it ended, each by the last characters of its id.
  */
-export type Ends = ReadonlyArray<readonly [id: string, at: number]>
+type Ends = ReadonlyArray<readonly [id: string, at: number]>
 
 const maxEnds = 8
 
 const shortened = (id: string) => id.slice(-8)
 
-export const unknown: TagState = { _tag: "Unknown", id: "", at: -Infinity }
+const baseOf = (id: string): string => id.split("~", 1)[0] ?? ""
 
-export const parse = (id: string, at = -Infinity, ends?: Ends): TagState => {
-  if (id === unknown.id) return unknown
-  const [base = "", own] = id.split("~", 2)
-  if (own !== undefined) return { _tag: "KeptStale", id, at, base, ends }
-  if (!id.startsWith("?")) return { _tag: "Expired", id, at }
-  return { _tag: "Missing", id, at, hasEpoch: id !== "?", isOnFallback: id.includes(".") }
+const isAbsence = (id: string) => id.startsWith("?") && !id.includes("~")
+
+/** Entries hold up to three ids for each tag, so these are short: 64 random bits. */
+const random = () => {
+  const uuid = crypto.randomUUID()
+  return uuid.slice(0, 8) + uuid.slice(-8)
 }
+
+// States
+
+export const unknown: Unknown = { _tag: "Unknown" }
 
 /** The state of a tag whose read was a miss with this fence. */
-export const missing = (fence?: Fence): TagState => {
-  const known = epochOf(fence)
-  return known === undefined ? parse("?") : parse(`?${known.epoch}`, known.since - 1)
+export const missing = (fence?: Fence): Missing => {
+  const node = epochOf(fence)
+  return { _tag: "Missing", id: `?${node?.epoch ?? ""}`, at: node === undefined ? -Infinity : node.since - 1, fence }
 }
 
-/** The id of the last state that kept no stale values. */
-export const baseOf = (state: TagState): string => (state._tag === "KeptStale" ? state.base : state.id)
-
-/** A new version. With `kept`, it makes the entries stale that are valid in that state. */
-export const make = (at: number, kept?: TagState): TagState => {
-  if (kept === undefined) return parse(crypto.randomUUID(), at)
-  const ends: Ends = [...(kept._tag === "KeptStale" ? (kept.ends ?? []) : []), [shortened(kept.id), at]]
-  return parse(`${baseOf(kept)}~${crypto.randomUUID()}`, at, ends.length > maxEnds ? ends.toSpliced(1, 1) : ends)
+/** The version that a load makes for a tag without one. */
+export const first = ({ at, id }: Missing, until: number): Version => {
+  const token = random()
+  return { _tag: "Version", id: id === "?" ? `?${token}` : id, at: Math.max(at, -1), until, token, ends: undefined }
 }
 
-/**
- * Since when an entry is stale that has seen an earlier state with the same base. If that state's end is forgotten, the
- * entry's load is the earliest time that it can have been. Release 0.1.0 records no ends.
- */
-export const staleSince = (now: TagState, seen: TagState, loadedAt: number): number => {
-  if (now._tag !== "KeptStale" || now.ends === undefined) return now.at
-  return now.ends.find(([id]) => id === shortened(seen.id))?.[1] ?? Math.min(loadedAt, now.at)
+/** The version that invalidates all entries. It is later than the one before, even if clocks differ. */
+export const expired = (before: TagState, now: number, until: number): Version => {
+  const at = before._tag === "Version" ? Math.max(now, before.at + 1) : now
+  return { _tag: "Version", id: random(), at, until, token: undefined, ends: undefined }
 }
+
+/** The version that makes the entries stale which were valid before. */
+export const keptStale = (before: Version | Missing, now: number, until: number): Version => {
+  const { at, id } = expired(before, now, until)
+  const { ends: earlier = [], token } = before._tag === "Version" ? before : { token: random() }
+  const ends: Ends = [...earlier, [shortened(before.id), at]]
+  const latest = ends.length > maxEnds ? ends.toSpliced(1, 1) : ends
+  return { _tag: "Version", id: `${baseOf(before.id)}~${id}`, at, until, token, ends: latest }
+}
+
+/** Whether an `expireTags` has written the version, and not a load. */
+export const isExpiry = ({ id }: Version): boolean => !isAbsence(id)
+
+/** Whether a load has made the version on a fallback node, which has it only until the owner returns. */
+export const isOnFallback = ({ id }: Version): boolean => isAbsence(id) && id.includes(".")
+
+/** Whether two versions differ by `keepStale` at most. */
+export const isSameBase = (one: Version, other: Version): boolean =>
+  one.token === other.token && baseOf(one.id) === baseOf(other.id)
+
+/** No two versions have the same name, whatever their keys and servers. */
+export const nameOf = ({ id, token }: Version): string => (token === undefined ? id : `${baseOf(id)}~${token}~${id}`)
 
 /** A version as servers hold it. */
-export const toJson = (state: TagState): Json =>
-  state._tag === "KeptStale" && state.ends !== undefined
-    ? { at: state.at, id: state.id, ends: state.ends }
-    : { at: state.at, id: state.id }
+export const toJson = ({ at, ends, id, token, until }: Version): Json => ({
+  at,
+  id,
+  ...(Number.isFinite(until) ? { until } : {}),
+  ...(token === undefined ? {} : { token }),
+  ...(ends === undefined ? {} : { ends })
+})
 
 /** Anything but a version counts as a missing one. */
-export const fromJson = (json: Json): TagState => {
-  const { at, ends, id } = isRecord(json) ? json : {}
-  if (typeof at !== "number" || typeof id !== "string") return missing()
-  return parse(id, at, isEnds(ends) ? ends : undefined)
+export const fromJson = (json: Json): Version | Missing => {
+  const { at, ends, id, token, until } = isRecord(json) ? json : {}
+  if (typeof at !== "number" || typeof id !== "string" || id === "") return missing()
+  return {
+    _tag: "Version",
+    id,
+    at,
+    until: typeof until === "number" ? until : Infinity,
+    token: typeof token === "string" ? token : undefined,
+    ends: isEnds(ends) ? ends : undefined
+  }
 }
 
 const isEnds = (ends: unknown): ends is Ends =>
   Array.isArray(ends) && ends.every((end) => typeof end?.[0] === "string" && typeof end[1] === "number")
 
-export const isLater = (one: TagState, other: TagState): boolean =>
-  one.at > other.at || (one.at === other.at && one.id > other.id)
+// Records
 
-/** What an entry has recorded of one tag. */
-export interface Seen {
-  readonly state: TagState
-  /** While the tag's node was away, this was the id before. If the node returns with it, nothing was expired. */
-  readonly onOwner: string | undefined
+/** An entry has this record of a tag whose version was not known before its load. */
+export const noRecord = ""
+
+/**
+ * What an entry records of a version: its name, and for one with a token also the id, by which earlier releases know it.
+ * Such a version may only stand in for one whose node is away. So the name from the `replaced` entry's record is added,
+ * and the entry stays valid if the node returns with that version.
+ */
+export const recordOf = (state: TagState | undefined, replaced?: string): string => {
+  if (state?._tag !== "Version") return noRecord
+  if (state.token === undefined) return state.id
+  const own = nameOf(state)
+  if (replaced === undefined) return `${own} ${state.id}`
+  const [name = "", , earlier = name] = replaced.split(" ")
+  const isOfUse = earlier !== own && earlier !== noRecord && !isAbsence(earlier)
+  return isOfUse ? `${own} ${state.id} ${earlier}` : `${own} ${state.id}`
 }
 
-export const parseSeen = (text: string): Seen => {
-  const [id = "", onOwner] = text.split(" ")
-  return { state: parse(id), onOwner }
+/** Whether an earlier release has written the record, for a tag that had no version. */
+export const isOfAbsence = (record: string | undefined): boolean => record === undefined || isAbsence(record)
+
+/** A number is the time since which an entry is stale. */
+export type Verdict = "valid" | "invalid" | number
+
+/** Compares what an entry has recorded of one tag with the tag's state now. */
+export const compare = (record: string | undefined, loadedAt: number, now: Version | Missing): Verdict => {
+  if (now._tag === "Version" && record === recordOf(now)) return "valid"
+  if (record === undefined) return byTime(loadedAt, now)
+  const [name = "", second, earlier] = record.split(" ")
+  const [base, token, id] = name.split("~")
+  if (id !== undefined) {
+    if (now._tag === "Missing") return "invalid"
+    if (name === nameOf(now) || earlier === nameOf(now)) return "valid"
+    // A `keepStale` of an earlier release drops the token.
+    if ((now.token ?? token) !== token) return "invalid"
+  } else if (name === now.id || second === now.id) return "valid"
+  else if (isAbsence(name) && isAbsence(now.id) && (name === "?" || now.id === "?")) return byTime(loadedAt, now)
+  if (now._tag === "Missing" || !now.id.startsWith(`${base}~`)) return "invalid"
+  // If the end of the recorded version is forgotten, the entry's load is the earliest time that it can have been.
+  if (now.ends === undefined) return now.at
+  return now.ends.find(([end]) => end === shortened(name))?.[1] ?? Math.min(loadedAt, now.at)
 }
 
-export const formatSeen = ({ onOwner, state }: Seen): string =>
-  state._tag === "Missing" && state.isOnFallback && onOwner !== undefined && onOwner !== state.id
-    ? `${state.id} ${onOwner}`
-    : state.id
+/** An entry without a time has one that is earlier than all, but only an expiry invalidates it. */
+const byTime = (loadedAt: number, { at, id }: Version | Missing): Verdict =>
+  at >= loadedAt && (Number.isFinite(loadedAt) || !isAbsence(id)) ? "invalid" : "valid"

@@ -14,6 +14,7 @@ import * as Serve from "../entry/Serve.js"
 import { LoadTimeout } from "../load/LoadTimeout.js"
 import type { LookupError, Missing } from "../load/Lookup.js"
 import type { Caller } from "../load/Read.js"
+import * as Enclosing from "../tags/Enclosing.js"
 
 /** Finds the values of distinct keys. It leaves out those that have none. */
 export type Find = <A, E, R>(
@@ -23,18 +24,33 @@ export type Find = <A, E, R>(
 
 /** Runs the caller's effect or loader in its own fiber, and interrupts it at the store's `timeout`. */
 export const load = <A, E, R>(
-  { settings: { hard }, source }: Caller<A, E, R>,
+  caller: Caller<A, E, R>,
   missing: ReadonlyArray<Missing>
 ): Effect.Effect<ReadonlyMap<string, A>, E | LoadTimeout, R> => {
+  const { hard } = caller.settings
   const [first] = missing
   if (first === undefined) return Effect.succeed(new Map())
-  const values = source.load(missing)
+  const values = caller.loads.length === 0 ? caller.source.load(missing) : handingTagsOn(caller, missing)
   if (!Number.isFinite(hard)) return values
   return Effect.flatMap(Fibers.timeoutOption(values, hard), (loaded) =>
     Option.isSome(loaded)
       ? Effect.succeed(loaded.value)
       : Effect.fail(new LoadTimeout({ key: first.key, waited: hard }))
   )
+}
+
+/** The values get no entries, but a load around the transaction still inherits the tags that those would have had. */
+const handingTagsOn = <A, E, R>(
+  { backend, entries, loads, settings, source }: Caller<A, E, R>,
+  missing: ReadonlyArray<Missing>
+): Effect.Effect<ReadonlyMap<string, A>, E, R> => {
+  const use = (tagKeys: () => ReadonlyArray<string>) =>
+    Enclosing.use(loads, { backend, tagKeys, states: new Map(), staleSince: Infinity })
+  use(() => entries.tagKeys(settings.fixedTags))
+  return Effect.map(source.load(missing), (values) => {
+    for (const [key, value] of values) use(() => Entries.tagKeysOf(entries, settings, [value], source.idOf(key)))
+    return values
+  })
 }
 
 /** Reads keys from the cache, and says which need a load. A stale value is an answer, and is not refreshed. */

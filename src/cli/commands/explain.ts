@@ -52,9 +52,7 @@ const causeOf = (cause: Explain.EndedBy, now: number, isGuess: boolean): Line =>
   const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
   const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
   const when =
-    cause.at === null
-      ? `which may have been ${done}: a node has lost track of it`
-      : `${done} ${span(now - cause.at)} ago`
+    cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
   const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --prefix)" : ""
   return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
 }

@@ -172,12 +172,7 @@ export const bugs: ReadonlyArray<Bug> = [
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
-  switchedOff(
-    "tags go by the clocks",
-    "src/cache/tags/SeenVersions.ts",
-    "compare(entry.seen[at],",
-    "compare(undefined,"
-  ),
+  switchedOff("tags go by the clocks", "src/cache/tags/SeenVersions.ts", "compare(record,", "compare(undefined,"),
   switchedOff(
     "a node drops its entries if another one cannot be asked",
     "src/server/node/Handover.ts",
@@ -217,7 +212,7 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff(
     "callers share a load whose tag has expired",
     "src/cache/load/Load.ts",
-    " || checked[at].right.isInvalidated",
+    " || validity.right.isInvalidated",
     ""
   ),
   switchedOff("callers share a value that was refused", "src/cache/load/Read.ts", "state.isOutdated && ", "false && "),
@@ -230,8 +225,8 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff(
     "a resolver looks at the stamps after its load",
     "src/adapters/ResolverBatch.ts",
-    "{ start, took: 0 }",
-    "{ start: undefined, took: 0 }"
+    "{ dependencies, took: 0 }",
+    "{ dependencies: new Dependencies(backend, dependencies.holder, undefined), took: 0 }"
   ),
   switchedOff(
     "a persisted cache stores without a fence",

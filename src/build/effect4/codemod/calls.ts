@@ -299,6 +299,7 @@ export const calls: Readonly<Record<string, Rule>> = {
     2,
     (self, [other], cx) => `${member("effect/Schedule#max", cx)}([${self}, ${other}])`
   ),
+  "effect/Schedule#union": dual(2, (self, [other], cx) => `${member("effect/Schedule#min", cx)}([${self}, ${other}])`),
   "effect/Schedule#whileOutput": call("effect/Schedule#while", ([predicate]) => [
     `({ output }) => (${predicate})(output)`
   ]),

@@ -15,6 +15,7 @@ import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
+import * as Enclosing from "../cache/tags/Enclosing.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -65,16 +66,18 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const batches = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
+    const usual = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
+    const ofLoads = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
     // One resolver for all requests of a traversal, so that they form a batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
     const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
 
-    /** The requests of a transaction share no batch with others. */
-    const batchIn = (context: Context.Context<GhostDB>) => {
+    /** The requests of a transaction share no batch with others, and those of loads only with each other. */
+    const batchIn = (context: Context.Context<GhostDB>, isInLoad: boolean) => {
+      const batches = isInLoad ? ofLoads : usual
       const db = Context.get(context, GhostDB)
-      if (transactionOf(context) !== undefined) return batched(db, self, options)
-      const join = batches.get(db) ?? batched(db, self, options)
+      if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
+      const join = batches.get(db) ?? batched(db, self, options, isInLoad)
       batches.set(db, join)
       return join
     }
@@ -82,12 +85,17 @@ export const cached: {
     const make = (context: Context.Context<GhostDB | R>) => {
       const resolver = RequestResolver.makeGrouped<Req, object>({
         // Each transaction has a group of its own, and all other requests form one.
-        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? batches),
+        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? usual),
         resolver: (entries) => {
           const own = Context.merge(entries[0].context as Context.Context<never>, context)
-          return batchIn(own)((ask) => complete(entries, (entry) => ask(options.key(entry.request), entry))).pipe(
-            Effect.provideContext(own)
+          const loadsOf = (entry: Request.Entry<Req>) => Effect.runSyncWith(entry.context)(Enclosing.current)
+          const join = batchIn(
+            own,
+            entries.some((entry) => loadsOf(entry).length > 0)
           )
+          return join((ask) =>
+            complete(entries, (entry) => ResolverBatch.received(ask(options.key(entry.request), entry), loadsOf(entry)))
+          ).pipe(Effect.provideContext(own))
         }
       })
       resolvers.set(context, resolver)
@@ -99,13 +107,9 @@ export const cached: {
 
 type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>
 
-type JoinEntries<Req extends Request.Any, R, K> = SharedBatch.Join<
-  Request.Entry<Req>,
-  Request.Success<Req>,
-  Request.Error<Req>,
-  R,
-  K
->
+type Resolved<Req extends Request.Any> = ResolverBatch.Resolved<Request.Success<Req>, Request.Error<Req>>
+
+type JoinEntries<Req extends Request.Any, R, K> = SharedBatch.Join<Request.Entry<Req>, Resolved<Req>, never, R, K>
 
 /** Completes entries with their results. If `ask` throws, that request dies. */
 const complete = <Req extends Request.Any>(
@@ -130,24 +134,28 @@ const complete = <Req extends Request.Any>(
 const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
   db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
-  { store, ttl }: CachedOptions<Req, E, R, X, G, K>
+  { store, ttl }: CachedOptions<Req, E, R, X, G, K>,
+  isInLoad: boolean
 ): JoinEntries<Req, GhostDB | R, K> =>
-  SharedBatch.make<Request.Entry<Req>, Request.Success<Req>, Request.Error<Req>, GhostDB | R, K>(
+  SharedBatch.make<Request.Entry<Req>, Resolved<Req>, never, GhostDB | R, K>(
     (entries, answer) =>
       ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G, K>({
         db,
         store,
         ttl: Ttl.known(ttl),
         keys: [...entries.keys()],
-        ask: (missing) =>
+        isInLoad,
+        ask: (missing, loads) =>
           Effect.forEach(
             missing.flatMap((key) => entries.get(key)?.item ?? []),
             // An entry has the services of its request, but the compiler cannot see that for a generic one.
             ({ context, request }) =>
-              Effect.exit(Effect.provideContext(Effect.request(request, self), context) as Answer<Req>),
+              Effect.exit(
+                Effect.provideContext(Enclosing.within(loads, Effect.request(request, self)), context) as Answer<Req>
+              ),
             { concurrency: "unbounded" }
           ).pipe(Effect.map((results) => Arr.zip(missing, results))),
-        finish: answer
+        finish: (key, result) => answer(key, Exit.succeed(result))
       }),
     Exit.interrupt(),
     Internals.identityOf(store)

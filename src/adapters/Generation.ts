@@ -1,0 +1,46 @@
+/** The generation of an adapter's store is a version like a tag's. There is one for each store, so it has no TTL. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Backend, CommandError, Read } from "../backend/Backend.js"
+import * as Batch from "../backend/Batch.js"
+import * as ClientContext from "../backend/ClientContext.js"
+import * as TagState from "../cache/tags/TagState.js"
+import * as TagVersions from "../cache/tags/TagVersions.js"
+
+/** The generation that a read has found, if any. */
+export const of = (read: Read): string | undefined => {
+  const state = read._tag === "Hit" ? TagState.fromJson(read.value) : undefined
+  return state?._tag === "Version" ? state.id : undefined
+}
+
+/** The current generation, or a new one if there is none. Of several that are made at once, one wins. */
+export const readOrMake = (backend: Backend, key: string): Effect.Effect<string, CommandError> =>
+  Effect.gen(function* () {
+    const read = yield* backend.get(key)
+    const current = of(read)
+    if (current !== undefined) return current
+    const now = yield* Clock.currentTimeMillis
+    const version = TagState.expired(TagState.unknown, now, Infinity)
+    const entry = TagVersions.entryOf(key, version, now)
+    if ((yield* Batch.only(backend.add([entry]))) === "STORED") return version.id
+    // Another process has just made one, or the reply was lost. Otherwise the stored value is not a version.
+    const other = of(yield* backend.get(key, { fresh: true }))
+    return other ?? (yield* Effect.as(Batch.only(backend.put([entry])), version.id))
+  })
+
+/** The keys of the generations whose `clear` has reached no server. */
+const owed = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+
+/** Begins a new generation, which ends all entries. Behind a wrapper a key may stand for others, so none is owed. */
+export const replace = (backend: Backend, key: string): Effect.Effect<void, CommandError> =>
+  Effect.tapError(TagVersions.replaceForever(backend, key), () =>
+    Effect.sync(() => backend.wrapper === undefined && owed(backend.context).add(key))
+  )
+
+/** Makes up for a `clear` that has failed, so that this process does not get what it has cleared. */
+export const catchUp = (backend: Backend, key: string): Effect.Effect<void, CommandError> =>
+  Effect.suspend(() => {
+    const keys = owed(backend.context)
+    if (backend.wrapper !== undefined || !keys.has(key)) return Effect.void
+    return Effect.map(TagVersions.replaceForever(backend, key), () => void keys.delete(key))
+  })

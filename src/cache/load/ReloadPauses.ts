@@ -1,0 +1,47 @@
+/** After a reload has failed, the next one waits, so that stale reads do not press on a source that is in trouble. */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as ClientContext from "../../backend/ClientContext.js"
+import * as Backoff from "../../runtime/Backoff.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import { Lru } from "../../runtime/Lru.js"
+import type { Lookup, Missing } from "./Lookup.js"
+
+interface Pause {
+  /** A pause belongs to one entry, and ends when anybody replaces that. */
+  readonly entry: string
+  readonly backoff: Backoff.Backoff<unknown>
+  /** This is a time of the monotonic clock. */
+  readonly until: number
+}
+
+const pausesOf = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, Pause>(10_000))
+
+const placeOf = ({ key, origin }: Missing): string => `${origin?.name ?? ""}${key}`
+
+const entryOf = ({ found }: Missing): string =>
+  found === undefined || Either.isLeft(found.entry) ? "" : `${found.entry.right.expiresAt}`
+
+const pauseOf = (context: ClientContext.ClientContext, old: Missing): Pause | undefined => {
+  const pause = pausesOf(context).get(placeOf(old))
+  return pause?.entry === entryOf(old) ? pause : undefined
+}
+
+export const isPaused = (context: ClientContext.ClientContext, clock: Clock.Clock, old: Missing): boolean =>
+  Fibers.now(clock) < (pauseOf(context, old)?.until ?? -Infinity)
+
+/** Begins the next pause. Once the schedule has ended, the entry is not reloaded while it can be served. */
+export const failed = <A, E, R>(
+  { backend: { context }, clock, settings }: Lookup<A, E, R>,
+  old: Missing
+): Effect.Effect<void> => {
+  const backoff = pauseOf(context, old)?.backoff ?? Backoff.make(settings.reloadBackoff, clock)
+  return Effect.map(backoff.nextAt(undefined), (until = Infinity) => {
+    pausesOf(context).set(placeOf(old), { entry: entryOf(old), backoff, until })
+  })
+}
+
+export const succeeded = (context: ClientContext.ClientContext, old: Missing): void => {
+  pausesOf(context).delete(placeOf(old))
+}

@@ -1,0 +1,181 @@
+/**
+ * What the entries of one load depend on: the versions that their tags had before the data was read, the tags that the
+ * load gains while it runs, and whether it has used a stale value.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Backend } from "../../backend/Backend.js"
+import * as Outage from "../../backend/Outage.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import * as Renewal from "./Renewal.js"
+import type { Compared } from "./SeenVersions.js"
+import * as TagState from "./TagState.js"
+import * as TagVersions from "./TagVersions.js"
+
+/** What a load needs to know of its store. */
+export interface Holder {
+  readonly name: string
+  /** Only entries with exact expiry have a place for tags. */
+  readonly holdsTags: boolean
+  readonly inheritsTags: boolean
+  /** An entry is expected to be used for this many milliseconds. */
+  readonly lifetime: number
+}
+
+/** What a value that a load has read depends on. */
+export interface Ingredient {
+  readonly backend: Backend
+  readonly tagKeys: () => ReadonlyArray<string>
+  readonly states: TagVersions.States
+  /** The value was invalidated with `keepStale` at this time. Otherwise this is `Infinity`. */
+  readonly staleSince: number
+}
+
+export class Dependencies {
+  /** The states of tags by their keys, each from before the data that it guards was read. */
+  readonly states = new Map<string, TagState.TagState>()
+  /** The keys of the tags that the load has inherited or declared. */
+  readonly gained = new Set<string>()
+  /** The load has used a value that was invalidated at this time, so its own is stale too. */
+  staleSince = Infinity
+  /** A fiber may outlive the load that forked it, and is then no part of it. */
+  isRunning = false
+  /** The records of the entries that the load replaces. */
+  readonly #replaced = new Map<string, string>()
+  readonly #expiries: number
+
+  /**
+   * `startedAt` is in milliseconds since 1970. A value that is given, not loaded, has no start: it is as new as any
+   * version that is read for it. A load that `isStored` nowhere reads no versions.
+   */
+  constructor(
+    readonly backend: Backend,
+    readonly holder: Holder,
+    readonly startedAt: number | undefined,
+    private readonly isStored = true
+  ) {
+    this.#expiries = holder.holdsTags ? TagVersions.knownOf(backend.context).count : 0
+  }
+
+  /**
+   * Runs before the data is read, and gets the versions with these keys, unless the lookups have. The tags of the
+   * entries that they found come too, since the new ones will probably have them.
+   */
+  begin(keys: ReadonlyArray<string>, lookups: ReadonlyArray<Compared | undefined> = []): Effect.Effect<void> {
+    if (!this.holder.holdsTags || !this.isStored) return Effect.void
+    const wanted = new Set(keys)
+    const read = new Map<string, TagState.TagState>()
+    for (const lookup of lookups) {
+      const { seen = [], tagKeys = [] } = lookup?.entry ?? {}
+      for (const [at, key] of tagKeys.entries()) {
+        wanted.add(key)
+        this.#replaced.set(key, seen[at] ?? TagState.noRecord)
+      }
+      // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
+      if (lookup === undefined || this.backend.isNear) continue
+      for (const key of [...keys, ...tagKeys]) {
+        const state = lookup.states.get(key)
+        if (state !== undefined && state._tag !== "Unknown") read.set(key, state)
+      }
+    }
+    return Effect.map(this.#versions([...wanted], read), (states) => this.#addAll(states))
+  }
+
+  /** Gives the entries more tags, before the data that they guard is read. */
+  declare(keys: ReadonlyArray<string>, others: ReadonlyArray<Dependencies>): Effect.Effect<void> {
+    const { backend, holder } = this
+    if (!holder.holdsTags) return Outage.recordUnheldTags(backend.context, holder.name)
+    const all = [this, ...others]
+    for (const load of all) for (const key of keys) load.gained.add(key)
+    const stored = all.filter((load) => load.isStored)
+    const unread = keys.filter((key) => stored.some(({ states }) => !states.has(key)))
+    return Effect.map(this.#versions(unread), (states) => stored.forEach((load) => load.#addAll(states)))
+  }
+
+  /** The load has used a cached value, or one that another load gave. */
+  use({ backend, staleSince, states, tagKeys }: Ingredient): void {
+    if (!this.isRunning) return
+    this.staleSince = Math.min(this.staleSince, staleSince)
+    if (!this.holder.inheritsTags) return
+    // Through another client or wrapper, the same key may stand for another version. Those are read after the load.
+    const own = this.backend
+    const isSamePlace = backend === own || (backend.context === own.context && !backend.wrapper && !own.wrapper)
+    for (const key of tagKeys()) {
+      this.gained.add(key)
+      const state = states.get(key)
+      if (isSamePlace && state !== undefined && state._tag !== "Missing") this.#add(key, state)
+    }
+  }
+
+  /**
+   * Runs after the load, and gets the versions of tags that were not known before. Only times can tell whether one of
+   * those was written during the load.
+   */
+  complete(keys: Iterable<string>, lifetime: number): Effect.Effect<void> {
+    const unread = [...new Set(keys)].filter((key) => !this.states.has(key))
+    if (unread.length === 0) return Fibers.succeed(undefined)
+    return Effect.zipWith(this.#versions(unread, undefined, lifetime), Clock.currentTimeMillis, (states, now) => {
+      for (const [key, state] of states) {
+        this.#add(key, state._tag === "Version" && this.#isEarlier(state, now) ? state : TagState.unknown)
+      }
+    })
+  }
+
+  /** The record of an entry whose tags have these keys. */
+  recordOf(
+    keys: ReadonlyArray<string>,
+    now: number
+  ): { readonly loadedAt: number; readonly seen: ReadonlyArray<string> } {
+    let loadedAt = this.startedAt ?? now
+    const seen = keys.map((key) => {
+      const state = this.states.get(key)
+      if (state?._tag === "Version") loadedAt = Math.max(loadedAt, state.at + 1)
+      return TagState.recordOf(state, this.#replaced.get(key))
+    })
+    return { loadedAt, seen }
+  }
+
+  /** A value of this load, for the loads that use it. `ownKeys` gives the keys of the tags from its store's options. */
+  ingredient(ownKeys: () => ReadonlyArray<string>): Ingredient {
+    const { backend, gained, staleSince, states } = this
+    return { backend, states, staleSince, tagKeys: () => [...ownKeys(), ...gained] }
+  }
+
+  #isEarlier(version: TagState.Version, now: number): boolean {
+    const { startedAt } = this
+    if (startedAt === undefined) return true
+    // After so long a load, the version of an expiry may have ended, and another load may have made a new one.
+    if (!TagState.isExpiry(version) && now - startedAt > TagVersions.shortestLife) return false
+    const number = TagVersions.knownOf(this.backend.context).expiries.get(version.id)
+    return number === undefined ? version.at < startedAt : number < this.#expiries
+  }
+
+  /** Reads the versions that have not been `read`, and makes those that are missing. */
+  #versions(
+    keys: ReadonlyArray<string>,
+    read: TagVersions.States = new Map(),
+    lifetime = this.holder.lifetime
+  ): Effect.Effect<TagVersions.States> {
+    const { backend } = this
+    const made = (states: TagVersions.States) =>
+      [...states.values()].some(({ _tag }) => _tag === "Missing")
+        ? TagVersions.makeMissing(backend, states, Renewal.lifetimeFor(lifetime))
+        : Fibers.succeed(states)
+    const unread = keys.filter((key) => !read.has(key))
+    if (unread.length === 0) return made(read)
+    return Effect.flatMap(TagVersions.read(backend, unread, true), (states) => made(new Map([...read, ...states])))
+  }
+
+  #addAll(states: TagVersions.States): void {
+    for (const [key, state] of states) this.#add(key, state)
+  }
+
+  /** If the load has met two versions of a tag, part of its value is from before the later one. */
+  #add(key: string, state: TagState.TagState): void {
+    const other = this.states.get(key)
+    if (other === undefined) this.states.set(key, state)
+    else if (state._tag !== "Version" || other._tag !== "Version" || !TagState.isSameBase(state, other)) {
+      this.states.set(key, TagState.unknown)
+    } else if (state.at < other.at) this.states.set(key, state)
+  }
+}

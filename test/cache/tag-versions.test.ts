@@ -1,0 +1,167 @@
+/** An entry is valid only while the tag versions that it has recorded are there, and those have a TTL. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Fiber, Option, Schema, type Scope, TestClock } from "effect"
+import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import { all, counter, settle } from "../support/cache.js"
+import { inProcess } from "../support/clusters.js"
+import { ofTenant } from "../support/wrappers.js"
+
+const storeOf = (ttl: number, prefix = "page:") =>
+  GhostDB.forSchema(Schema.Number, { prefix, expiry: "exact", ttl, staleFor: "1 minute", tags: ["products"] })
+const pages = storeOf(3600)
+const version = ReservedKeys.tag("products")
+
+const size = Effect.gen(function* () {
+  const sizes = yield* Effect.forEach((yield* TestCluster).nodes, GhostDB.nodeSize)
+  return sizes.reduce((sum, size) => sum + Option.getOrThrow(size), 0)
+})
+
+const pass = (seconds: number) => Effect.zipRight(settle, TestClock.adjust(seconds * 1000))
+
+for (const [name, wrap] of [
+  ["a client", (db: GhostDBService) => db],
+  ["a wrapper that renames keys", (db: GhostDBService) => ofTenant(db, "a")]
+] as const) {
+  const scenario = <E>(title: string, test: Effect.Effect<void, E, GhostDB | TestCluster | Scope.Scope>) =>
+    it.scoped(title, () =>
+      Effect.flatMap(GhostDB, (db) => inProcess(wrap(db))(test)).pipe(Effect.provide(TestCluster.layer({ nodes: 3 })))
+    )
+
+  describe(`tag versions through ${name}`, () => {
+    scenario(
+      "a lost version costs a load, and neither its loss nor a new one brings an entry back",
+      Effect.gen(function* () {
+        const db = yield* GhostDB
+        for (const keepStale of [false, true]) {
+          yield* pages.put("old", 1)
+          yield* GhostDB.expireTags(["products"])
+          yield* db.delete(version)
+          expect(yield* pages.get("old")).toEqual(Option.none())
+          yield* keepStale ? GhostDB.expireTags(["products"], { keepStale }) : pages.put("other", 1)
+          expect(yield* pages.getOrElse("old", Effect.succeed(2))).toBe(2)
+          expect(yield* pages.get("old")).toEqual(Option.some(2))
+          yield* db.delete(version)
+        }
+      })
+    )
+
+    scenario(
+      "something else under a version's key is replaced",
+      Effect.gen(function* () {
+        yield* (yield* GhostDB).put(version, "no version")
+        yield* pages.getOrElse("a", Effect.succeed(1))
+        expect(yield* pages.get("a")).toEqual(Option.some(1))
+      })
+    )
+
+    scenario(
+      "no entry ends early, however short the version was that it found",
+      Effect.gen(function* () {
+        const [brief, lasting, endless] = [storeOf(1, "brief:"), storeOf(864_000, "lasting:"), storeOf(-1, "endless:")]
+        yield* brief.getOrElse("a", Effect.succeed(1))
+        yield* lasting.getOrElse("a", Effect.succeed(1))
+        yield* pass(863_999)
+        expect(yield* lasting.get("a")).toEqual(Option.some(1))
+        yield* GhostDB.expireTags(["products"])
+        yield* endless.put("a", 1)
+        yield* pass(1000 * 86_400)
+        expect(yield* endless.get("a")).toEqual(Option.some(1))
+      })
+    )
+
+    scenario(
+      "versions end after their entries, and soon if they have none",
+      Effect.gen(function* () {
+        yield* GhostDB.expireTags(Array.from({ length: 50 }, (_, i) => `order:${i}`))
+        yield* pages.getOrElse("a", Effect.succeed(1))
+        expect(yield* size).toBe(52)
+        yield* pass(12 * 60)
+        expect(yield* size).toBe(2)
+        yield* pass(3 * 3600)
+        expect(yield* size).toBe(0)
+      })
+    )
+
+    scenario(
+      "a node's absence ends no entry for good, whether it was reloaded meanwhile or not",
+      Effect.gen(function* () {
+        const { nodes, start, stop } = yield* TestCluster
+        const keys = Array.from({ length: 12 }, (_, i) => `${i}`)
+        const valid = Effect.map(pages.getSomes(keys), (found) => [...found.keys()])
+        for (const node of nodes) {
+          for (const key of keys) yield* pages.getOrElse(key, Effect.succeed(1))
+          yield* stop(node)
+          for (const key of keys.slice(6)) yield* pages.getOrElse(key, Effect.succeed(1))
+          yield* start(node, { keep: true })
+          yield* pass(10)
+          yield* settle
+          expect(yield* valid).toEqual(keys)
+        }
+      })
+    )
+
+    scenario(
+      "many calls with keepStale at once keep the stale value",
+      Effect.gen(function* () {
+        const keepStale = { keepStale: true }
+        const other = wrap(yield* (yield* TestCluster).client())
+        for (const expire of [pages.expire("a", keepStale), GhostDB.expireTags(["products"], keepStale)]) {
+          yield* pages.put("a", 1)
+          yield* Effect.all(
+            Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? expire : inProcess(other)(expire))),
+            all
+          )
+          expect(yield* pages.get("a")).toEqual(Option.none())
+          expect(yield* pages.getOrElse("a", Effect.fail("down"))).toBe(1)
+          yield* settle
+        }
+      })
+    )
+  })
+}
+
+it.scoped("a renewal does not undo an expireTags that comes between its read and its write", () =>
+  Effect.gen(function* () {
+    const [db, writer] = [yield* GhostDB, yield* (yield* TestCluster).client()]
+    yield* storeOf(1, "brief:").put("a", 1)
+    let renewals = 0
+    const expire = inProcess(writer)(GhostDB.expireTags(["products"]))
+    const slow: GhostDBService = {
+      ...db,
+      put: (key, value, ttl) =>
+        key === version && renewals++ === 0
+          ? Effect.zipRight(
+              Effect.promise(() => Effect.runPromise(expire)),
+              db.put(key, value, ttl)
+            )
+          : db.put(key, value, ttl)
+    }
+    yield* inProcess(slow)(pages.put("a", 1))
+    yield* settle
+    expect(renewals).toBe(1)
+    expect(yield* pages.get("a")).toEqual(Option.none())
+  }).pipe(Effect.provide(TestCluster.layer()))
+)
+
+it.effect("one tenant's invalidations leave another's entries and loads alone", () =>
+  Effect.gen(function* () {
+    const db = yield* GhostDB
+    const [a, b] = [inProcess(ofTenant(db, "a")), inProcess(ofTenant(db, "b"))]
+    const { close, effect, open, state } = yield* counter
+    yield* a(pages.put("home", 0))
+    yield* close
+    const readers = []
+    for (const end of [GhostDB.expireTags(["products"]), pages.delete("home"), pages.put("home", 0)]) {
+      readers.push(yield* Effect.fork(b(pages.getOrElse("home", effect))))
+      yield* settle
+      yield* a(Effect.asVoid(end))
+    }
+    yield* open
+    expect(yield* Effect.forEach(readers, Fiber.join)).toEqual([1, 1, 1])
+    for (let round = 0; round < 3; round++) {
+      expect([yield* a(pages.getOrElse("home", effect)), yield* b(pages.getOrElse("home", effect))]).toEqual([0, 1])
+    }
+    expect(state.runs).toBe(1)
+  }).pipe(Effect.provide(TestCluster.layer()))
+)

@@ -1,0 +1,106 @@
+/** Release 0.2.0 takes a missing tag version for one that was never expired. It shares servers with this one. */
+import { describe, expect, it } from "@effect/vitest"
+import { Context, Effect, Layer, Option, Schema, type Scope } from "effect"
+import * as Current from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import { ownPrefix } from "../redis/observed.js"
+import { isInstalled } from "../redis/programs.js"
+import { shared } from "../redis/shared.js"
+import { load } from "./releases.js"
+
+type Package = Pick<typeof Current, "Client" | "GhostDB" | "SocketTransport"> & { Redis: typeof Redis }
+type Connect = (release: Package) => Effect.Effect<Current.GhostDBService, unknown, Scope.Scope>
+
+const earlier = (await load("0.2.0-8f2ed6e")) as unknown as Package
+const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+
+const onNode = Effect.map(
+  Current.NodeServer.make({ port: 0 }),
+  ({ address }): Connect =>
+    ({ Client, GhostDB, SocketTransport }) =>
+      Effect.map(
+        Layer.build(Layer.provide(Client.layer({ nodes: [address], ...patient }), SocketTransport.layer)),
+        (context) => Context.get(context, GhostDB)
+      )
+)
+
+const onRedis = Effect.map(shared("server"), ([port]): Connect => {
+  const prefix = ownPrefix()
+  return (release) => release.Redis.make({ url: `redis://127.0.0.1:${port}`, prefix, ...patient })
+})
+
+const processOf = ({ GhostDB }: Package, db: Current.GhostDBService) => {
+  const options = { prefix: "page:", expiry: "exact", ttl: "1 hour", staleFor: "1 hour", tags: ["a"] } as const
+  const run = <A, E>(effect: Effect.Effect<A, E, Current.GhostDB>) => Effect.provideService(effect, GhostDB, db)
+  const store = GhostDB.forSchema(Schema.String, options)
+  return {
+    db,
+    run,
+    load: (key: string) => run(store.getOrElse(key, Effect.succeed(key))),
+    expire: (keepStale = false) => run(GhostDB.expireTags(["a"], { keepStale })),
+    valid: (...keys: Array<string>) => Effect.map(run(store.getSomes(keys)), (found) => [...found.keys()]),
+    served: (key: string) => Effect.isSuccess(run(store.getOrElse(key, Effect.fail("down"))))
+  }
+}
+
+for (const [name, server, isSkipped] of [
+  ["a node", onNode, false],
+  ["Redis", onRedis, !isInstalled]
+] as const) {
+  const both = Effect.gen(function* () {
+    const connect = yield* server as Effect.Effect<Connect, unknown, Scope.Scope>
+    const current = { ...Current, Redis }
+    return [processOf(earlier, yield* connect(earlier)), processOf(current, yield* connect(current))] as const
+  })
+
+  describe.skipIf(isSkipped)(`tags beside 0.2.0 on ${name}`, () => {
+    for (const writer of [0, 1] as const) {
+      const who = writer === 0 ? "0.2.0" : "this release"
+      it.scopedLive(`entries of both are hits for both, until ${who} expires their tag`, () =>
+        Effect.gen(function* () {
+          const sides = yield* both
+          const valid = Effect.forEach(sides, (side) => side.valid("old", "new", "later"))
+          for (let round = 0; round < 2; round++) {
+            yield* Effect.all([sides[0].load("old"), sides[1].load("new"), sides[0].load("later")])
+            expect(yield* valid).toEqual(Array(2).fill(["old", "new", "later"]))
+            yield* sides[writer].expire()
+            expect(yield* valid).toEqual([[], []])
+          }
+        })
+      )
+
+      it.scopedLive(`keepStale by ${who} leaves this release's entry stale for both`, () =>
+        Effect.gen(function* () {
+          const sides = yield* both
+          yield* sides[1].load("new")
+          yield* sides[writer].expire(true)
+          for (const side of sides) expect([yield* side.valid("new"), yield* side.served("new")]).toEqual([[], true])
+        })
+      )
+    }
+
+    it.scopedLive("a lost version brings no entry of this release back for either", () =>
+      Effect.gen(function* () {
+        const [old, current] = yield* both
+        yield* current.load("new")
+        yield* current.expire()
+        yield* current.db.delete(ReservedKeys.tag("a"))
+        expect([yield* old.valid("new"), yield* current.valid("new")]).toEqual([[], []])
+      })
+    )
+
+    it.scopedLive("inherited tags are ordinary ones to 0.2.0", () =>
+      Effect.gen(function* () {
+        const [old, current] = yield* both
+        const options = { prefix: "outer:", expiry: "exact" } as const
+        const outer = Current.GhostDB.forSchema(Schema.String, { ...options, inheritTags: true })
+        yield* current.run(outer.getOrElse("home", current.load("new")))
+        const read = old.run(earlier.GhostDB.forSchema(Schema.String, options).get("home"))
+        expect(yield* read).toEqual(Option.some("new"))
+        yield* old.expire()
+        expect([yield* read, yield* current.run(outer.get("home"))]).toEqual([Option.none(), Option.none()])
+      })
+    )
+  })
+}
