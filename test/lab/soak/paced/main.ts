@@ -150,7 +150,7 @@ const side = Effect.fnUntraced(function* (name: string, program: string, place: 
   const reads = all.reduce((sum, { whole }) => sum + whole.reads, 0)
   const growth = growthOf(all).map((one) => one.toFixed(3))
   yield* Console.log(
-    `${name}: ${old.length} of ${reads} reads were old; objects grew by ${growth.join(" and ")} MB a minute in the last third`
+    `${name}: ${old.length} of ${reads} reads were old; objects grew by ${growth.join(" and ")} MB a minute in the second half`
   )
   for (const [reason, count] of [...reasons].sort(([, a], [, b]) => b - a).slice(0, 10)) {
     yield* Console.log(`  ${count} failed: ${reason}`)

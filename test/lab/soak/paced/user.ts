@@ -1,5 +1,5 @@
 /** A program that reads and writes at a steady pace, and reports every second. Its argument is a {@link Work}. */
-import { getHeapSpaceStatistics } from "node:v8"
+import { getHeapCodeStatistics, getHeapStatistics } from "node:v8"
 import { Effect, Layer, Logger, LogLevel, Option, Schema } from "effect"
 import { GhostDB, GhostDBLive, Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
@@ -19,7 +19,7 @@ export interface Work {
 /** Megabytes in use after a garbage collection. */
 export interface Heap {
   readonly objects: number
-  /** V8 compiles a function once it has run often enough, which takes long at a slow pace. */
+  /** This is compiled code with its metadata. V8 optimizes a function once it has run often, which may take an hour. */
   readonly code: number
 }
 
@@ -50,11 +50,9 @@ const heap = (): Heap => {
   // The second collection takes what the finalizers of the first one have released.
   globalThis.gc?.()
   globalThis.gc?.()
-  const sizes = { objects: 0, code: 0 }
-  for (const { space_name, space_used_size } of getHeapSpaceStatistics()) {
-    sizes[space_name.startsWith("code") ? "code" : "objects"] += space_used_size / 1e6
-  }
-  return sizes
+  const { bytecode_and_metadata_size, code_and_metadata_size } = getHeapCodeStatistics()
+  const code = (bytecode_and_metadata_size + code_and_metadata_size) / 1e6
+  return { objects: getHeapStatistics().used_heap_size / 1e6 - code, code }
 }
 
 const asked = new Map<number, (version: number) => void>()

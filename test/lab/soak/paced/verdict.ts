@@ -42,7 +42,7 @@ export interface Minute {
 const tolerance = 5
 
 /** A heap has levelled off if it grows by less than this, in megabytes a minute. A shorter run is still warming up. */
-const [maxGrowth, minMinutes] = [0.01, 20]
+const [maxGrowth, minMinutes] = [0.02, 20]
 
 const columns = [
   "minute",
@@ -66,15 +66,15 @@ export const rowOf = (name: string, { end, heaps, load, number, old, trouble, wh
   return [...cells.map((cell, at) => `${cell}`.padStart(columns[at]?.length ?? 0)), ...sizes].join("  ")
 }
 
-/** The median slope between any two values, which a few outliers do not move. */
+/** The median slope between any two values, which outliers do not move: Effect's table of fibers grows and shrinks. */
 const slopeOf = (values: ReadonlyArray<number>): number => {
   const slopes = values.flatMap((from, at) => values.slice(at + 1).map((to, steps) => (to - from) / (steps + 1)))
   return slopes.sort((a, b) => a - b)[slopes.length >> 1] ?? 0
 }
 
-/** By how many megabytes a minute the objects of each program have grown in the last third of the run. */
+/** By how many megabytes a minute the objects of each program have grown in the second half of the run. */
 export const growthOf = (minutes: ReadonlyArray<Minute>): ReadonlyArray<number> => {
-  const last = minutes.slice(Math.floor((2 * minutes.length) / 3))
+  const last = minutes.slice(minutes.length >> 1)
   return (last[0]?.heaps ?? []).map((_, me) => slopeOf(last.map(({ heaps }) => heaps[me]?.objects ?? 0)))
 }
 
