@@ -6,8 +6,8 @@ const margin = 1.5
 
 /**
  * Estimates the time that a node takes for each request of a connection, which limits the requests in flight. A narrow
- * pipeline gives few measurements, so the estimate also falls without them: by half at each quick round trip, and to
- * nothing when the connection has been idle for an attempt's time. Times are milliseconds in which this process ran.
+ * pipeline gives few measurements, so the estimate also falls without them: by half at each quick round trip, and for
+ * each attempt's time in which the connection is idle. Times are milliseconds in which this process ran.
  */
 export class Pace {
   /** The average time between replies; 0 if it is not known. */
@@ -31,7 +31,7 @@ export class Pace {
 
   /** Requests are written while none is in flight. Their first reply includes the network's round trip. */
   resume(now: number): void {
-    if (now - this.since > this.attemptTimeout) this.interval = 0
+    this.interval /= 2 ** ((now - this.since) / this.attemptTimeout)
     this.since = now
     this.isBound = true
   }

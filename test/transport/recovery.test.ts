@@ -88,14 +88,19 @@ describe("the requests in flight on a connection", () => {
     })
   )
 
-  it.scoped("are as many as ever after an attempt's time without any request", () =>
-    Effect.gen(function* () {
-      const { inFlight, post } = yield* narrowed
-      yield* TestClock.adjust(attemptTimeout + 1)
-      yield* post(1000)
-      expect(yield* inFlight).toBe(pipelining)
-    })
-  )
+  for (const [seconds, expected] of [
+    [2, 3],
+    [9, pipelining]
+  ] as const) {
+    it.scoped(`are ${expected} after ${seconds} seconds without any request`, () =>
+      Effect.gen(function* () {
+        const { inFlight, post } = yield* narrowed
+        yield* TestClock.adjust(seconds * 1000)
+        yield* post(1000)
+        expect(yield* inFlight).toBe(expected)
+      })
+    )
+  }
 
   for (const first of ["replies", "timers"]) {
     it.scoped(`are not fewer after a pause of this process, if ${first} come first`, () =>
