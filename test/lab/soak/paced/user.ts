@@ -19,7 +19,7 @@ export interface Work {
 /** Megabytes in use after a garbage collection. */
 export interface Heap {
   readonly objects: number
-  /** This is compiled code with its metadata. V8 optimizes a function once it has run often, which may take an hour. */
+  /** This is compiled code with its metadata. V8 optimizes a function once it has run often, which takes long at this pace. */
   readonly code: number
 }
 
