@@ -9,6 +9,22 @@ const caching = { ttl: "10 minutes", expiry: "exact", version: "auto", onDecodeE
 
 const store = GhostDB.forSchema(Product, { ...caching, prefix: "product:", key: Schema.Number, absenceTtl: "1 minute" })
 
+/** This is all the invalidation that the service has. It also covers other programs, and a process that dies. */
+const rules = [
+  Outbox.rule({
+    name: "products",
+    table: "products",
+    columns: { id: Schema.NumberFromString },
+    store,
+    keys: ({ id }) => [id],
+    tags: () => ["lists"]
+  })
+]
+
+const migrate = Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe(Outbox.migration(rules)))
+
+export const ProductsOutbox = Outbox.layer(rules).pipe(Layer.provide(Layer.effectDiscard(migrate)))
+
 export class Products extends Effect.Service<Products>()("Products", {
   effect: Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
@@ -23,49 +39,20 @@ export class Products extends Effect.Service<Products>()("Products", {
       tags: ["lists"]
     }).bound
 
-    /** In a transaction, these wait for its end, and an outage of the cache does not fail them. */
-    const invalidate = (id: number) => Effect.orDie(Effect.all([products.delete(id), products.expireTags(["lists"])]))
-
     return {
       inCategory,
       byId: (id: number) => products.getOrElse(id, db.findById(id)),
       byIds: (ids: ReadonlyArray<number>) => products.getOrElseMany(ids, { rows: db.findByIds, key: ({ id }) => id }),
-      save: (product: Product) =>
-        db
-          .save(product)
-          .pipe(Effect.zipRight(invalidate(product.id)), sql.withTransaction, Effect.orDie, Effect.asVoid),
+      /** A transaction applies the rule before it returns, and an outage of the cache does not fail it. */
+      save: (product: Product) => db.save(product).pipe(sql.withTransaction, Effect.orDie, Effect.asVoid),
       /** Changes all of the prices or, if one product does not exist, none. */
       setPrices: (prices: ReadonlyArray<{ readonly id: number; readonly price: number }>) =>
         Effect.forEach(
           // Two requests that lock their rows in the same order cannot deadlock.
           prices.toSorted((one, other) => one.id - other.id),
-          ({ id, price }) => Effect.zipRight(db.setPrice(id, price), invalidate(id)),
+          ({ id, price }) => db.setPrice(id, price),
           { discard: true }
         ).pipe(sql.withTransaction, Effect.catchTag("SqlError", Effect.die))
     }
   })
 }) {}
-
-const rules = [
-  Outbox.rule({
-    name: "products",
-    table: "products",
-    columns: { id: Schema.NumberFromString },
-    store,
-    keys: ({ id }) => [id],
-    tags: () => ["lists"]
-  })
-]
-
-/**
- * The outbox invalidates for writers that cannot: other programs, and a process that dies right after its commit. It
- * only polls, because the embedded database has no second session that could listen.
- */
-export const ProductsOutbox = Layer.unwrapEffect(
-  Effect.gen(function* () {
-    const sql = yield* SqlClient.SqlClient
-    const options = { listen: false }
-    yield* sql.unsafe(Outbox.migration(rules, options))
-    return Outbox.layer(rules, options)
-  })
-)

@@ -6,7 +6,7 @@ import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
 import { Config, Effect, Layer, Option, Redacted } from "effect"
 import { Transactions } from "effect-ghostdb"
 
-/** With `track`, the stores follow each `withTransaction`: they invalidate when it has ended, and cache nothing of it. */
+/** With `track`, each `withTransaction` applies the outbox's rules when it has ended, and nothing of it is cached. */
 const connect = (url: Redacted.Redacted, maxConnections: number) =>
   PgClient.layer({ url, maxConnections }).pipe(Transactions.track(SqlClient.SqlClient))
 

@@ -10,9 +10,9 @@ import { Database } from "./Database.js"
 import { Products, ProductsOutbox } from "./Products.js"
 import { Embedded } from "./Sql.js"
 
-/** Each test has a server and a cache of its own. They have no outbox, so that the repository has to invalidate. */
+/** Each test has a server and a cache of its own. */
 const Shop = Server.pipe(
-  Layer.provide(Products.Default),
+  Layer.provide([Products.Default, ProductsOutbox]),
   Layer.provideMerge(Layer.merge(Database.Default, TestCluster.layer({ nodes: 2 }))),
   Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
 )
@@ -31,15 +31,19 @@ const put = (path: string, body: object) =>
 
 const matcha = { id: 4, name: "Matcha", category: "tea", price: 20 }
 
-// The embedded database takes seconds to start, so the tests share it. Each ends by dropping the table.
+// The embedded database takes seconds to start, so the tests share it. Each ends by dropping its tables.
 layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
-  const dropTable = Effect.flatMap(SqlClient.SqlClient, (sql) => Effect.orDie(sql`drop table products`))
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTable)
+  const dropTables = Effect.flatMap(SqlClient.SqlClient, (sql) =>
+    Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb cascade`]))
+  )
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
       const sql = yield* SqlClient.SqlClient
       expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
+      // Without its triggers, the table changes behind the cache's back.
+      yield* sql`alter table products disable trigger user`
       yield* sql`update products set id = 4 where id = 1`
       expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
       expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
@@ -87,9 +91,9 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
       expect(yield* request("/products/3")).toMatchObject({ price: 12 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 12 }])
       yield* sql`update products set price = 13 where id = 3`
-      while ((yield* sql`select id::text from ghostdb_outbox`).length > 0) yield* Effect.sleep("20 millis")
+      while ((yield* sql`select id::text from ghostdb.ghostdb_outbox`).length > 0) yield* Effect.sleep("20 millis")
       expect(yield* request("/products/3")).toMatchObject({ price: 13 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 13 }])
-    }).pipe(Effect.provide(ProductsOutbox), inShop)
+    }).pipe(inShop)
   )
 })

@@ -1,127 +1,109 @@
-/** The loop that empties the outbox: it takes notes, applies them, and removes those that the cache has confirmed. */
-import * as Cause from "effect/Cause"
+/** The loop that empties the outbox. One query polls all queues, and each queue that has notes gets a fiber of its own. */
 import * as Effect from "effect/Effect"
-import * as Metric from "effect/Metric"
-import * as FailOpen from "../backend/FailOpen.js"
-import * as Service from "../backend/Service.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
-import { quoted } from "../model/shown.js"
+import type * as Scope from "effect/Scope"
 import * as Fibers from "../runtime/Fibers.js"
-import * as Instrument from "../runtime/Instrument.js"
-import { apply } from "./Apply.js"
+import type { Target } from "./Apply.js"
+import * as Cursor from "./Cursor.js"
+import type { Health } from "./Health.js"
 import * as Notes from "./Notes.js"
-import type { Rule } from "./Rule.js"
+import type * as Replicas from "./Replicas.js"
+import { settle } from "./Settle.js"
 
-/** The pause after a round in which nothing could be applied, in milliseconds. No notification cuts it short. */
+/** The pause after a failure or a batch that got no further, and the longest one while notes wait, in milliseconds. */
 const retryDelay = 200
 
-/** The pause before a replica is asked again for notes that it lacks, in milliseconds. */
-const replicaDelay = 20
+/** The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll. */
+const shortestPause = 20
+
+/**
+ * A sweep is a poll from the start of the queues. It finds notes that no cursor expects, such as those of a restored
+ * dump. These are the pauses after a sweep and after one that has failed, in milliseconds.
+ */
+const [sweepInterval, sweepRetry] = [60_000, 5000]
 
 export interface Settings {
-  readonly client: GhostDBService
-  readonly rules: ReadonlyArray<Rule>
-  readonly notes: Notes.Notes
-  readonly replicas: ReadonlyArray<Notes.Notes>
+  readonly targets: ReadonlyArray<Target>
+  readonly notes: () => Notes.Notes
+  readonly ask: Replicas.Ask
+  readonly health: Health
   readonly pollInterval: number
   /** Opened when there may be new notes. */
   readonly wake: Effect.Latch
 }
 
-const metricsOf = ({ name }: Rule) => {
-  const labels = { "ghostdb.outbox.rule": name }
-  const notes = (outcome: string) =>
-    Instrument.counter("ghostdb.outbox.notes", "Notes that this process has taken, by outcome", { ...labels, outcome })
-  return {
-    lag: Instrument.gauge("ghostdb.outbox.lag", "The age of the oldest note that is not applied, in seconds", labels),
-    applied: notes("applied"),
-    postponed: notes("postponed"),
-    rejected: notes("rejected")
-  }
+interface Lane extends Notes.Queue {
+  readonly target: Target
+  cursor: Cursor.Cursor
+  isBusy: boolean
 }
 
 /** Runs until it is interrupted. */
-export const run = ({ client, notes, pollInterval, replicas, rules, wake }: Settings): Effect.Effect<never> =>
+export const run = (settings: Settings): Effect.Effect<never, never, Scope.Scope> =>
   Effect.gen(function* () {
+    const { ask, health, notes, pollInterval, targets, wake } = settings
     const clock = yield* Effect.clock
-    const lanes = rules.map((rule) => ({
-      rule,
-      backend: FailOpen.strict(Service.backendOf(rule.client ?? client)),
-      metrics: metricsOf(rule)
-    }))
-    const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
-
-    const nextWarning = new Map<string, number>()
-    /** Logs each message at most once a minute. */
-    const warn = (message: string, detail: unknown) =>
-      Effect.suspend(() => {
-        if (Fibers.now(clock) < (nextWarning.get(message) ?? -Infinity)) return Effect.void
-        nextWarning.set(message, Fibers.now(clock) + 60_000)
-        return Effect.logWarning(`GhostDB outbox: ${message}`, detail)
-      })
-    const failed = (message: string) => (cause: Cause.Cause<unknown>) =>
-      Effect.zipRight(Metric.increment(errors), warn(message, Cause.pretty(cause)))
-
-    /**
-     * The ids of the notes that the replica has, and with them the changed rows. Until then a load could store the old
-     * row again. Waits for the others as long as their lease lasts.
-     */
-    const replicated = (replica: Notes.Notes, ids: ReadonlyArray<string>) =>
-      Effect.gen(function* () {
-        const end = Fibers.now(clock) + Notes.lease
-        while (true) {
-          const present = yield* replica.present(ids)
-          if (present.length === ids.length || Fibers.now(clock) >= end) return new Set(present)
-          yield* Effect.sleep(replicaDelay)
-        }
-      }).pipe(Effect.catchAllCause((cause) => Effect.as(failed("a replica cannot be read")(cause), new Set<string>())))
-
-    /** Applies one batch of a rule. */
-    const step = ({ backend, metrics, rule }: (typeof lanes)[number]) =>
-      Effect.gen(function* () {
-        const taken = yield* notes.take(rule.name)
-        if (taken.length === 0) return "done" as const
-        const ids = taken.map(({ id }) => id)
-        const seen = yield* Effect.forEach(replicas, (replica) => replicated(replica, ids), {
-          concurrency: "unbounded"
-        })
-        const { confirmed, outage, rejected } = yield* apply(backend, rule, taken)
-        const applied = confirmed.filter((id) => seen.every((present) => present.has(id)))
-        if (applied.length > 0) yield* notes.remove(applied)
-        if (rejected.length > 0) {
-          yield* notes.reject(rejected)
-          yield* warn(`the rule ${quoted(rule.name)} cannot apply some notes, which are set aside`, rejected[0]?.error)
-        }
-        if (outage !== undefined) yield* warn("notes wait for the cache", outage.message)
-        const settled = new Set([...applied, ...rejected.map(({ id }) => id)])
-        const postponed = ids.filter((id) => !settled.has(id))
-        if (postponed.length > 0) yield* notes.postpone(postponed)
-        yield* Metric.incrementBy(metrics.applied, applied.length)
-        yield* Metric.incrementBy(metrics.postponed, postponed.length)
-        yield* Metric.incrementBy(metrics.rejected, rejected.length)
-        if (settled.size === 0) return "stuck" as const
-        return taken.length === Notes.batchSize ? ("more" as const) : ("done" as const)
-      })
-
-    const orStuck = (cause: Cause.Cause<unknown>) =>
-      Effect.as(failed("notes cannot be drained")(cause), "stuck" as const)
-
-    /** Each rule has its own batch, so that the backlog of one does not hold up the others. */
-    const round = Effect.gen(function* () {
-      const ages = yield* notes.ages(rules.map(({ name }) => name))
-      for (const { metrics, rule } of lanes) yield* Metric.update(metrics.lag, ages.get(rule.name) ?? 0)
-      const ends = yield* Effect.forEach(
-        lanes.filter(({ rule }) => ages.has(rule.name)),
-        (one) => Effect.catchAllCause(step(one), orStuck),
-        { concurrency: "unbounded" }
+    const lanes = targets.flatMap((target) =>
+      [false, true].map(
+        (isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, cursor: Cursor.end, isBusy: false })
       )
-      return (["more", "stuck"] as const).find((end) => ends.includes(end)) ?? "done"
-    }).pipe(Effect.catchAllCause(orStuck))
+    )
+    let hasMore = false
+    let nextSweep = -Infinity
+
+    const work = (lane: Lane, from: number) =>
+      Effect.gen(function* () {
+        const taken = yield* notes().take(lane, from)
+        if (taken.length === 0) return false
+        if (!(yield* settle({ notes: notes(), ask, health }, lane.target, taken, !lane.isPostponed))) {
+          return yield* Effect.as(Effect.sleep(retryDelay), false)
+        }
+        return taken.reduce((sum, { rows }) => sum + rows.length, 0) >= Notes.batchSize
+      }).pipe(
+        Effect.catchAllCause((cause) =>
+          Effect.as(Effect.zipRight(health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay)), false)
+        ),
+        Effect.flatMap((wasFull) => {
+          lane.isBusy = false
+          hasMore ||= wasFull
+          return wasFull ? wake.open : Effect.void
+        })
+      )
+
+    /** Tells whether there are notes. */
+    const poll = (isSweep: boolean) =>
+      Effect.gen(function* () {
+        const cursorOf = (lane: Lane) => (isSweep ? Cursor.start : lane.cursor)
+        const { heads, snapshot } = yield* notes().look(lanes.map((lane) => ({ ...lane, cursor: cursorOf(lane) })))
+        const ages = new Map<string, number>()
+        for (const [at, lane] of lanes.entries()) {
+          const found = heads[at] ?? []
+          const places = found.map(({ place }) => place)
+          lane.cursor = Cursor.advance(cursorOf(lane), snapshot, places)
+          for (const { age } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
+          if (lane.isBusy || found.length === 0) continue
+          lane.isBusy = true
+          yield* Fibers.forkScoped(work(lane, Math.min(...places)))
+        }
+        yield* health.polled(ages)
+        return ages.size > 0
+      })
 
     while (true) {
       yield* wake.close
-      const end = yield* round
-      if (end === "stuck") yield* Effect.sleep(retryDelay)
-      if (end === "done") yield* Effect.timeoutOption(wake.await, pollInterval)
+      hasMore = false
+      const began = Fibers.now(clock)
+      const isSweep = began >= nextSweep
+      if (isSweep) nextSweep = began + sweepInterval
+      const isWaiting = yield* Effect.catchAllCause(poll(isSweep), (cause) => {
+        // The next answer may come from another server, whose transactions have other ids.
+        nextSweep = isSweep ? Fibers.now(clock) + sweepRetry : Math.min(nextSweep, Fibers.now(clock) + sweepRetry)
+        return Effect.as(
+          Effect.zipRight(health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay)),
+          true
+        )
+      })
+      yield* Effect.timeoutOption(wake.await, isWaiting ? Math.min(pollInterval, retryDelay) : pollInterval)
+      const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
+      if (!hasMore && rest > 0) yield* Effect.sleep(rest)
     }
   })

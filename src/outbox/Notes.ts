@@ -1,99 +1,180 @@
-/**
- * The queries on the table of notes. Each is one statement, so the outbox holds no connection and no lock while it
- * waits for the cache.
- */
-import type * as SqlClient from "@effect/sql/SqlClient"
-import type * as SqlError from "@effect/sql/SqlError"
+/** The queries on the table of notes, whose columns `Table.ts` explains. */
 import * as Effect from "effect/Effect"
-import * as Migration from "./Migration.js"
-import type { Rule } from "./Rule.js"
+import * as Cursor from "./Cursor.js"
+import type { Installation } from "./Installation.js"
+import * as Names from "./Names.js"
+import type { Query, Session } from "./Session.js"
 
-/** The most notes of one rule that a process has in memory. */
+/** A batch ends with the note that brings it to this many rows. */
 export const batchSize = 1000
 
 /**
  * For how many milliseconds other processes leave a taken note alone. The lease only saves work, since a note can be
  * applied twice. It is short so that the notes of a process that has died are applied within a second.
  */
-export const lease = 500
+const lease = 500
 
-/** A change of a row. `data` is the JSON text of the rule's columns. */
-export interface Note {
+export interface Key {
   readonly id: string
-  readonly data: string
+  readonly noted: string
 }
 
-type Query<A> = Effect.Effect<A, SqlError.SqlError>
+export interface Note extends Key {
+  /** The JSON text of the rule's columns, for each changed row. */
+  readonly rows: ReadonlyArray<string>
+  /** See the column of this name. */
+  readonly replicas: string | null
+}
+
+/** Each rule has two queues, so that neither new notes nor postponed ones can starve the others. */
+export interface Queue {
+  readonly rule: string
+  readonly isPostponed: boolean
+}
+
+/** What a note that stays becomes. With an error it is set aside, and otherwise it is postponed. */
+export interface Kept extends Key {
+  /** The rows that are left, if they are fewer than before. */
+  readonly rows: ReadonlyArray<string> | undefined
+  readonly replicas: string | null
+  readonly error: string | undefined
+}
+
+/** The first note in one of a cursor's ranges, with its age in seconds. */
+export interface Head {
+  readonly place: number
+  readonly age: number
+}
 
 export interface Notes {
-  /** For each of the rules that has notes to apply, the age of the oldest in seconds. */
-  readonly ages: (rules: ReadonlyArray<string>) => Query<ReadonlyMap<string, number>>
-  /** Leases the next notes of a rule. */
-  readonly take: (rule: string) => Query<ReadonlyArray<Note>>
-  /** Those of the ids whose notes this database has. */
-  readonly present: (ids: ReadonlyArray<string>) => Query<ReadonlyArray<string>>
-  readonly remove: (ids: ReadonlyArray<string>) => Query<unknown>
-  /** Ends the lease of notes. They are taken again after all new notes, so that they hold up none. */
-  readonly postpone: (ids: ReadonlyArray<string>) => Query<unknown>
-  /** Keeps notes with the reason, where no process takes them. */
-  readonly reject: (notes: ReadonlyArray<{ readonly id: string; readonly error: string }>) => Query<unknown>
-  /** Makes the rejected notes of the rules due again. */
-  readonly retryRejected: (rules: ReadonlyArray<string>) => Query<unknown>
-  /** Whether the rule's table has its enabled trigger, and that notes all of the rule's columns. */
-  readonly isInstalled: (rule: Rule) => Query<boolean>
+  /** The heads of each queue, and the snapshot that they were read in. */
+  readonly look: (
+    queues: ReadonlyArray<Queue & { readonly cursor: Cursor.Cursor }>
+  ) => Query<{ readonly snapshot: Cursor.Snapshot; readonly heads: ReadonlyArray<ReadonlyArray<Head>> }>
+  /** Leases the next batch, from this place on. */
+  readonly take: (queue: Queue, from: number) => Query<ReadonlyArray<Note>>
+  /** The notes that a transaction has left for a rule, with their numbers of rows. */
+  readonly writtenBy: (xid: string, rule: string) => Query<ReadonlyArray<Key & { readonly size: string }>>
+  readonly read: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Note>>
+  /** Those of the notes that this database has. */
+  readonly present: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Key>>
+  readonly remove: (keys: ReadonlyArray<Key>) => Query<unknown>
+  /** Removes notes by the ids that their transactions have listed. */
+  readonly removeOwn: (ids: ReadonlyArray<string>) => Query<unknown>
+  readonly keep: (notes: ReadonlyArray<Kept>) => Query<unknown>
 }
 
-/** The elements of the first parameter, which is a JSON array. */
-const elements = "jsonb_array_elements_text($1::text::jsonb)"
+export const rowsOf = (data: unknown): ReadonlyArray<string> =>
+  (Array.isArray(data) ? data : [data]).map((row) => JSON.stringify(row))
 
-const hasId = `id = any (array(select value::bigint from ${elements}))`
+/** The statement that makes the notes of these rules due again which were set aside. The parameter is a JSON array. */
+export const retryRejected = (schema: string): string =>
+  `update ${Names.notes(schema)} set due = now(), error = null
+   where error is not null and rule in (select jsonb_array_elements_text($1::text::jsonb))`
 
-export const make = (client: SqlClient.SqlClient, schema: string): Notes => {
-  const notes = Migration.notesIn(schema)
-  const sql = client.withoutTransforms()
-  // Parameters and results are texts, which no driver's type parsers change. A prepared statement would keep the plan
-  // that was made for an empty table.
-  const query = <A extends object>(text: string, ...parameters: ReadonlyArray<string>) =>
-    sql.unsafe<A>(text, [...parameters]).unprepared
+const key = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
+
+const keysOf = (keys: ReadonlyArray<Key>) => JSON.stringify(keys.map(({ id, noted }) => ({ id, noted })))
+
+const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
+
+/** The first half makes the planner look each id up. */
+const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
+
+type Stored = Key & { readonly data: string; readonly replicas: string | null }
+
+const notesOf = (stored: ReadonlyArray<Stored>): ReadonlyArray<Note> =>
+  stored.map(({ data, ...note }) => ({ ...note, rows: rowsOf(JSON.parse(data)) }))
+
+/** Until its upgrade, the table of 0.2.0 is one queue, which has no places. */
+export const make = (query: Session, { isUpgraded, schema }: Pick<Installation, "schema" | "isUpgraded">): Notes => {
+  const notes = `${Names.notes(schema)} as note`
+  const size = isUpgraded ? "size" : "1"
+  const whole = `${key}, data::text, ${isUpgraded ? "replicas" : "null::text as replicas"}`
+  const within = (isPostponed: boolean, rule: string, low: string, high: string) => {
+    const place = isPostponed ? "postponed" : "xid"
+    const range = `postponed is ${isPostponed ? "not null" : "null"} and ${place} between ${low} and ${high}`
+    return {
+      place: isUpgraded ? place : "0",
+      order: isUpgraded ? `${place}, id` : "due, id",
+      filter: `rule = ${rule} and error is null and ${isUpgraded ? range : !isPostponed}`
+    }
+  }
+  // A note that another process has locked is left to it, so that two processes never wait for each other.
+  const unlocked = `note.ctid = any (array(select ctid from ${notes} where ${isGiven} for update skip locked))`
   return {
-    ages: (rules) =>
-      query<{ readonly name: string; readonly age: string }>(
-        `select name, extract(epoch from clock_timestamp() - noted)::text as age from ${elements} as rules (name),
-         lateral (select noted from ${notes} where rule = name and error is null order by noted limit 1) as oldest`,
-        JSON.stringify(rules)
-      ).pipe(Effect.map((rows) => new Map(rows.map(({ age, name }) => [name, Number(age)])))),
-    take: (rule) =>
-      query<Note>(
-        `update ${notes} set due = clock_timestamp() + interval '${lease} milliseconds' where id = any (array(
-           select id from ${notes} where rule = $1 and due <= now()
-           order by due, id limit ${batchSize} for update skip locked
-         )) returning id::text, data::text`,
+    look: (queues) => {
+      const head = (isPostponed: boolean) => {
+        const { filter, order, place } = within(isPostponed, "name", "low", "high")
+        return `(select ${place} as place, noted from ${notes} where is_postponed = ${isPostponed} and ${filter}
+          order by ${isUpgraded ? order : "noted"} limit 1)`
+      }
+      const ranges = queues.flatMap(({ cursor, isPostponed, rule }, queue) =>
+        Cursor.rangesOf(cursor).map(([low, high]) => ({ queue, name: rule, is_postponed: isPostponed, low, high }))
+      )
+      return query<{ readonly snapshot: string; readonly heads: string | null }>(
+        `select txid_current_snapshot()::text as snapshot,
+           json_agg(json_build_array(queue, place, extract(epoch from clock_timestamp() - noted)))::text as heads
+         from jsonb_to_recordset($1::text::jsonb) as ranges (queue int, name text, is_postponed boolean, low bigint, high bigint),
+           lateral (${head(false)} union all ${head(true)}) as head`,
+        JSON.stringify(ranges)
+      ).pipe(
+        Effect.map(([row]) => {
+          const [, next, running] = (row?.snapshot ?? "").split(":")
+          const found: ReadonlyArray<readonly [number, number, number]> = JSON.parse(row?.heads ?? "[]")
+          return {
+            snapshot: { next: Number(next), running: running ? running.split(",").map(Number) : [] },
+            heads: queues.map((_, at) => found.flatMap(([queue, place, age]) => (queue === at ? [{ place, age }] : [])))
+          }
+        })
+      )
+    },
+    take: ({ isPostponed, rule }, from) => {
+      const { filter, order } = within(isPostponed, "$1", String(from), String(Number.MAX_SAFE_INTEGER))
+      return query<Stored>(
+        `with next as (
+           select ctid as address, ${size} as size from ${notes} where ${filter} and due <= now()
+           order by ${order} limit ${batchSize} for update skip locked
+         ), counted as (select address, sum(size) over (rows unbounded preceding) - size as before from next)
+         update ${notes} set due = clock_timestamp() + interval '${lease} milliseconds'
+         where ctid = any (array(select address from counted where before < ${batchSize})) returning ${whole}`,
         rule
+      ).pipe(Effect.map(notesOf))
+    },
+    writtenBy: (xid, rule) => {
+      const from = (place: string) =>
+        `select ${key}, size::text from ${notes} where rule = $2 and error is null and xid = $1::text::bigint and ${place}`
+      return query(`${from("postponed is null")} union all ${from("postponed > $1::text::bigint")}`, xid, rule)
+    },
+    read: (keys) => Effect.map(query<Stored>(`select ${whole} from ${notes} where ${isGiven}`, keysOf(keys)), notesOf),
+    present: (keys) =>
+      query<Key>(
+        `select value ->> 'id' as id, value ->> 'noted' as noted from jsonb_array_elements($1::text::jsonb), lateral (
+           select from ${notes} where id = (value ->> 'id')::bigint and noted = (value ->> 'noted')::timestamptz limit 1
+         ) as found`,
+        keysOf(keys)
       ),
-    present: (ids) =>
-      query<{ readonly id: string }>(`select id::text from ${notes} where ${hasId}`, JSON.stringify(ids)).pipe(
-        Effect.map((rows) => rows.map(({ id }) => id))
-      ),
-    remove: (ids) => query(`delete from ${notes} where ${hasId}`, JSON.stringify(ids)),
-    postpone: (ids) => query(`update ${notes} set due = now() where error is null and ${hasId}`, JSON.stringify(ids)),
-    reject: (rejected) =>
+    remove: (keys) => query(`delete from ${notes} where ${unlocked}`, keysOf(keys)),
+    removeOwn: (ids) =>
       query(
-        `update ${notes} as note set due = 'infinity', error = rejected.error
-         from jsonb_to_recordset($1::text::jsonb) as rejected (id bigint, error text) where note.id = rejected.id`,
-        JSON.stringify(rejected)
+        `delete from ${notes} where ctid = any (array(select ctid from ${notes}
+           where id = any (array(select jsonb_array_elements_text($1::text::jsonb)::bigint)) for update skip locked))`,
+        JSON.stringify(ids)
       ),
-    retryRejected: (rules) =>
+    keep: (kept) =>
       query(
-        `update ${notes} set due = now(), error = null where due = 'infinity' and rule in (select * from ${elements})`,
-        JSON.stringify(rules)
-      ),
-    isInstalled: (rule) =>
-      query<{ readonly source: string }>(
-        `select prosrc as source from pg_trigger join pg_proc on pg_proc.oid = tgfoid
-         where tgrelid = to_regclass($1) and tgfoid = to_regprocedure($2) and tgenabled in ('O', 'A')`,
-        Migration.tableOf(rule),
-        Migration.functionOf(schema, rule.name)
-        // The rule has one trigger for rows, and one for `TRUNCATE`.
-      ).pipe(Effect.map((rows) => rows.filter(({ source }) => Migration.notesColumns(source, rule)).length === 2))
+        `update ${notes} set error = kept.error, due = case when kept.error is null then now() else 'infinity' end${
+          isUpgraded
+            ? `, postponed = txid_current(), replicas = kept.replicas,
+               data = coalesce(kept.data::jsonb, note.data), size = coalesce(kept.size, note.size)`
+            : ""
+        }
+         from jsonb_to_recordset($1::text::jsonb)
+           as kept (id bigint, noted timestamptz, error text, replicas text, data text, size int)
+         where (note.id, note.noted) = (kept.id, kept.noted) and ${unlocked}`,
+        JSON.stringify(
+          kept.map(({ rows, ...note }) => ({ ...note, data: rows && `[${rows.join(",")}]`, size: rows?.length }))
+        )
+      )
   }
 }

@@ -9,17 +9,25 @@ import type * as SqlError from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
+import * as FailOpen from "../backend/FailOpen.js"
+import * as Service from "../backend/Service.js"
 import { type GhostDB, tag } from "../GhostDB.js"
 import * as misuse from "../model/misuse.js"
 import { illegal, quoted, shown } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Drain from "./Drain.js"
+import * as Health from "./Health.js"
+import * as Installation from "./Installation.js"
 import * as Listen from "./Listen.js"
 import * as Migration from "./Migration.js"
+import * as Names from "./Names.js"
 import * as Notes from "./Notes.js"
+import * as OwnNotes from "./OwnNotes.js"
+import * as Replicas from "./Replicas.js"
 import type { Columns, Rule, RuleOptions } from "./Rule.js"
 import * as Rules from "./Rule.js"
+import * as Session from "./Session.js"
 
 export type { Columns, Entries, Key, Row, Rule, RuleOptions, Target } from "./Rule.js"
 
@@ -30,11 +38,14 @@ export type { Columns, Entries, Key, Row, Rule, RuleOptions, Target } from "./Ru
  * @since 0.2.0
  */
 export interface OutboxOptions {
-  /** The existing schema that gets the table `ghostdb_outbox` and the trigger functions. Default `"public"`. */
+  /**
+   * The schema of the table `ghostdb_outbox` and the trigger functions. Default: `"ghostdb"`, or `"public"` if the outbox
+   * is there already or the migration may not create a schema.
+   */
   readonly schema?: string | undefined
   /**
-   * Whether commits wake the layer, by `NOTIFY` and `LISTEN`. Turn it off behind a pooler in transaction mode, or for
-   * prepared transactions; the layer then only polls. Default true.
+   * Whether commits wake the layer, by `NOTIFY` and `LISTEN`. PostgreSQL then commits the writes of all tables with a
+   * rule one at a time, and refuses to prepare their transactions. Default false: the layer polls.
    */
   readonly listen?: boolean | undefined
 }
@@ -93,8 +104,8 @@ export class NotMigrated extends Schema.TaggedError<NotMigrated>("effect-ghostdb
 export const rule = <C extends Columns = Record<never, never>, K = never>(options: RuleOptions<C, K>): Rule =>
   misuse.named("Outbox.rule", options.name, () => Rules.make(options))
 
-const schemaOf = ({ schema = "public" }: OutboxOptions): string => {
-  Rules.checkName("schema", schema)
+const schemaOf = ({ schema }: OutboxOptions): string | undefined => {
+  if (schema !== undefined) Rules.checkName("schema", schema)
   return schema
 }
 
@@ -108,7 +119,8 @@ const checkRules = (rules: ReadonlyArray<Rule>): void => {
 
 /**
  * One SQL statement that creates the table of notes and the triggers of the rules. It can be run again, also by several
- * processes at once, and it leaves the triggers of other rules alone.
+ * processes at once, and it leaves the triggers of other rules alone. It upgrades what an earlier release installed.
+ * It waits for a table's lock for 100 milliseconds at a time, and fails if it has not got it after a minute.
  *
  * @category constructors
  * @since 0.2.0
@@ -116,7 +128,7 @@ const checkRules = (rules: ReadonlyArray<Rule>): void => {
 export const migration = (rules: ReadonlyArray<Rule>, options: OutboxOptions = {}): string =>
   misuse.named("Outbox.migration", undefined, () => {
     checkRules(rules)
-    return Migration.up(schemaOf(options), rules, options.listen !== false)
+    return Migration.up(schemaOf(options), rules, options.listen === true)
   })
 
 /**
@@ -144,6 +156,7 @@ const silentPolls = 100
 /**
  * Applies the notes of these rules for as long as the layer lives, and leaves the notes of other rules alone. Any number
  * of processes can run it. A note is removed only when the cache has confirmed, even if the client fails open.
+ * If the SQL client has `Transactions.track`, each `withTransaction` applies its own notes before it returns.
  *
  * @category layers
  * @since 0.2.0
@@ -158,24 +171,40 @@ export const layer = (
   })
   return Layer.scopedDiscard(
     Effect.gen(function* () {
-      const sql = yield* SqlClient.SqlClient
-      const notes = Notes.make(sql, schema)
-      const missing: Array<string> = []
-      for (const rule of rules) if (!(yield* notes.isInstalled(rule))) missing.push(rule.name)
-      if (missing.length > 0) return yield* new NotMigrated({ rules: missing })
       if (rules.length === 0) return
+      const [sql, client] = [yield* SqlClient.SqlClient, yield* tag]
+      const names = rules.map(({ name }) => name)
+      let installation = yield* Installation.read(Session.patient(sql), schema, rules)
+      if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
       // This process may have the version of a rule that can apply them.
-      yield* notes.retryRejected(rules.map(({ name }) => name))
+      yield* Session.patient(sql)(Notes.retryRejected(installation.schema), JSON.stringify(names))
 
+      const health = yield* Health.make(names, pollInterval)
+      yield* health.checked(installation)
+      // A migration may move or upgrade the table while this process runs.
+      const notesOf = (database: SqlClient.SqlClient) => () => Notes.make(Session.make(database), installation)
+      const check = Effect.gen(function* () {
+        yield* Effect.sleep(Health.checkInterval)
+        installation = yield* Installation.read(Session.make(sql), schema, rules)
+        yield* health.checked(installation)
+      }).pipe(Effect.catchAllCause((cause) => health.failed("its triggers cannot be checked", cause)))
+
+      const targets = rules.map((rule) => ({
+        rule,
+        backend: FailOpen.strict(Service.backendOf(rule.client ?? client))
+      }))
+      const shared = { targets, health, notes: notesOf(sql) }
+      const replicas = (options.replicas ?? []).map(notesOf)
+      const ask = Replicas.make(replicas, health, yield* Effect.scope)
       const wake = yield* Effect.makeLatch(false)
-      const replicas = (options.replicas ?? []).map((replica) => Notes.make(replica, schema))
-      // Each poll would otherwise be a trace of its own.
-      yield* Fibers.forkScoped(
-        Effect.withTracerEnabled(Drain.run({ client: yield* tag, notes, pollInterval, replicas, rules, wake }), false)
-      )
-      if (options.listen === false) return
+      for (const loop of [Drain.run({ ...shared, ask, pollInterval, wake }), Effect.forever(check), health.watch]) {
+        // Each poll would otherwise be a trace of its own.
+        yield* Fibers.forkScoped(Effect.withTracerEnabled(loop, false))
+      }
+      yield* OwnNotes.start({ ...shared, sql, schema: () => installation.schema, hasReplicas: replicas.length > 0 })
+      if (options.listen !== true) return
       // A notification only saves time: the next poll finds what a lost one would have announced.
-      yield* Listen.untilSilent(sql, Migration.channel, silentPolls * pollInterval, wake.open).pipe(
+      yield* Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, wake.open).pipe(
         Effect.catchAllCause((cause) => Effect.logDebug("GhostDB outbox: LISTEN has failed", cause)),
         Effect.zipRight(Effect.sleep("1 second")),
         Effect.forever,

@@ -1,4 +1,4 @@
-/** Short runs of the checker in `lab/database`, in the mode that has all of the outbox's troubles together. */
+/** Short runs of the checker in `lab/database`, in the modes that have the outbox. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Checker from "../lab/database/Checker.js"
@@ -7,7 +7,12 @@ import * as Redis from "../redis/programs.js"
 import * as Postgres from "../support/postgres.js"
 import { program } from "../support/program.js"
 
-const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdict: Verdict) => boolean) =>
+const runUntil = (
+  mode: string,
+  cache: "nodes" | "redis",
+  hasOutbox: boolean,
+  isEnough: (verdict: Verdict) => boolean
+) =>
   Effect.gen(function* () {
     const postgres = yield* Postgres.start()
     const worker = program("database-worker")
@@ -16,7 +21,7 @@ const runUntil = (cache: "nodes" | "redis", hasOutbox: boolean, isEnough: (verdi
       cache,
       hasOutbox,
       isTracked: true,
-      mode: "troubles",
+      mode,
       seed: 1,
       processes: 1,
       worker
@@ -31,7 +36,7 @@ describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' wri
   for (const cache of ["nodes", "redis"] as const) {
     it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)(`no old row outlives its note, on ${cache}`, () =>
       Effect.gen(function* () {
-        const verdict = yield* runUntil(cache, true, hasMetAnOutage)
+        const verdict = yield* runUntil("troubles", cache, true, hasMetAnOutage)
         // How late a note is applied depends on the machine's speed, so only the long runs judge that.
         expect(verdict).toMatchObject({ lost: 0, uncommitted: 0 })
       })
@@ -40,10 +45,21 @@ describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' wri
 
   it.scopedLive("old rows stay without the outbox", () =>
     Effect.gen(function* () {
-      const { old } = yield* runUntil("nodes", false, ({ commits, old }) => old > 0 || commits >= 5000)
+      const { old } = yield* runUntil("troubles", "nodes", false, ({ commits, old }) => old > 0 || commits >= 5000)
       expect(old).toBeGreaterThan(0)
     })
   )
+})
+
+describe.skipIf(!Postgres.isInstalled)("with rules and no delete", () => {
+  for (const cache of ["nodes", "redis"] as const) {
+    it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)(`no read is wrong, on ${cache}`, () =>
+      Effect.gen(function* () {
+        const verdict = yield* runUntil("rules", cache, true, ({ commits, hits }) => commits >= 100 && hits >= 100)
+        expect(verdict).toMatchObject({ wrong: 0, late: 0 })
+      })
+    )
+  }
 })
 
 it("the checker's judge grants no grace to a read that began after the note was gone", () => {

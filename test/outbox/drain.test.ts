@@ -1,53 +1,47 @@
 /** The outbox under trouble: it loses no note, and no note holds up the others. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Schema } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
+import { Effect, Schema } from "effect"
+import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
+import * as SilentProxy from "./SilentProxy.js"
 import {
+  becomesHealthy,
   cached,
-  connect,
   count,
   drained,
   fill,
+  intercepted,
+  invalidatedBy,
   isolated,
+  isRemoved,
+  leaveOpen,
   metric,
+  noted,
+  notes,
   ofUsers,
+  outage,
   postponed,
   run,
   Server,
   serverLayer,
+  session,
   start,
+  startLogged,
   until,
   users
 } from "./support.js"
-
-const outage = Effect.flatMap(TestCluster, (cluster) =>
-  Effect.as(
-    Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "refuse")),
-    cluster.heal()
-  )
-)
 
 const listener = "datname = current_database() and query ilike 'listen%' and state = 'idle'"
 
 const isListening = until(Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1))
 
-/** The store `users` on a client that runs `before` ahead of each removal. */
-const intercepted = (before: Effect.Effect<unknown>) =>
-  Effect.flatMap(GhostDB, (client) =>
-    Effect.provideService(users.bound, GhostDB, {
-      ...client,
-      delete: (key) => Effect.zipRight(before, client.delete(key))
-    })
-  )
-
 /** Starts an outbox whose removals wait for ever, and waits until it has taken notes. */
 const hangOn = (statement: string) =>
   Effect.gen(function* () {
     const began = yield* Effect.makeLatch()
-    yield* start([ofUsers("users", yield* intercepted(Effect.zipRight(began.open, Effect.never)))])
+    yield* start([ofUsers("users", yield* intercepted(Effect.zipRight(began.open, Effect.never)))], { listen: true })
     yield* run(statement)
     yield* began.await
   })
@@ -61,11 +55,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const sample = Array.from({ length: 101 }, (_, at) => Math.max(1, at * 100))
         yield* fill(users, sample)
         yield* run(Outbox.migration([rule]), `insert into users (id) select generate_series(1, ${rows})`)
-        yield* run("update ghostdb_outbox set noted = noted - interval '1 day' where id = 1")
+        yield* (yield* SqlClient.SqlClient).withTransaction(
+          run("set local ghostdb.reads_packs = on", `update ${notes} set noted = noted - interval '1 day'`)
+        )
         const heal = yield* outage
         yield* start([rule])
         yield* postponed("backlog")
-        assert.strictEqual(yield* count(), rows)
+        assert.strictEqual(yield* noted(), rows)
         assert.isAtLeast(yield* metric("lag", "backlog"), 86_400)
 
         yield* heal
@@ -106,8 +102,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("takes one batch at a time, and applies that of another process which never finishes", () =>
       Effect.gen(function* () {
         yield* fill(users, [1])
-        yield* hangOn("insert into users (id) select generate_series(1, 1001)")
-        assert.strictEqual(yield* count("due > '-infinity'"), 1000)
+        yield* hangOn("insert into users (id) select generate_series(1, 3000)")
+        assert.strictEqual(yield* noted("due > '-infinity'"), 1000)
         yield* start([ofUsers()])
         yield* drained
         assert.isEmpty(yield* cached(users, [1]))
@@ -128,7 +124,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* start([ofUsers()])
         yield* run(Outbox.migration([ofUsers("next", next)]), "insert into users (id) select generate_series(1, 1500)")
         yield* until(Effect.map(count("rule = 'users'"), (notes) => notes === 0))
-        assert.deepStrictEqual([yield* count(), yield* cached(users, [1]), yield* cached(next, [1])], [1500, [], [1]])
+        assert.deepStrictEqual([yield* noted(), yield* cached(users, [1]), yield* cached(next, [1])], [1500, [], [1]])
         yield* start([ofUsers("next", next)])
         yield* drained
         assert.isEmpty(yield* cached(next, [1]))
@@ -153,12 +149,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Effect.gen(function* () {
             yield* start([picky])
             yield* run("insert into users (id) select generate_series(10, 1509)")
-            yield* run("insert into users (id, team) values (1, null), (2, 'a'), (3, 'a'), (4, 'a'), (5, 'a')")
+            yield* run("insert into users (id, team) values (1, null), (3, 'a'), (4, 'a'), (5, 'a')")
+            yield* run("insert into users (id, team) values (2, 'a')")
             yield* until(Effect.map(metric("notes", "picky", "rejected"), (notes) => notes === 1504))
           })
         )
         assert.deepStrictEqual(yield* cached(store, keys), keys.slice(0, 4))
-        assert.deepStrictEqual([yield* count("error is not null"), yield* count("error like '%this one'")], [1504, 1])
+        assert.deepStrictEqual([yield* noted("error is not null"), yield* count("error like '%this one'")], [1504, 1])
         yield* start([Outbox.rule({ ...of, columns: { id: Schema.NumberFromString }, keys: (row) => [row] })])
         yield* drained
         assert.isEmpty(yield* cached(store, keys))
@@ -167,7 +164,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("is woken by a commit", () =>
       Effect.gen(function* () {
-        yield* start([ofUsers()], { pollInterval: "1 hour" })
+        yield* start([ofUsers()], { listen: true, pollInterval: "1 hour" })
         yield* isListening
         for (const id of [1, 2]) {
           yield* fill(users, [id])
@@ -180,8 +177,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("goes on when its connection for LISTEN is lost, and listens again", () =>
       Effect.gen(function* () {
-        yield* start([ofUsers()], { pollInterval: "5 millis" })
-        const terminate = run(`select pg_terminate_backend(pid, 60000) from pg_stat_activity where ${listener}`)
+        yield* start([ofUsers()], { listen: true, pollInterval: "5 millis" })
+        const terminate = run(`select pg_terminate_backend(pid) from pg_stat_activity where ${listener}`)
         yield* until(Effect.map(terminate, (sessions) => sessions.length > 0))
         yield* fill(users, [1])
         yield* run("insert into users (id) values (1)")
@@ -191,42 +188,81 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("needs neither LISTEN nor NOTIFY, and goes on after its queries have failed", () =>
+    it.effect("uses neither LISTEN nor NOTIFY by default, and goes on after its queries have failed", () =>
       Effect.gen(function* () {
-        assert.notInclude(Outbox.migration([ofUsers()], { listen: false }), "notify")
+        assert.notInclude(Outbox.migration([ofUsers()]), "notify")
         // The table is away when the outbox wants to remove the note for the first time.
         const sql = yield* SqlClient.SqlClient
-        const away = yield* Effect.cached(Effect.orDie(sql`alter table ghostdb_outbox rename to away`))
-        yield* start([ofUsers("users", yield* intercepted(away))], { listen: false })
+        const away = yield* Effect.cached(Effect.orDie(sql.unsafe(`alter table ${notes} rename to away`)))
+        yield* start([ofUsers("users", yield* intercepted(away))])
         const before = yield* metric("errors")
         yield* run("insert into users (id) values (1)")
         yield* until(Effect.map(metric("errors"), (errors) => errors >= before + 2))
-        yield* run("alter table away rename to ghostdb_outbox")
+        yield* run("alter table ghostdb.away rename to ghostdb_outbox")
         yield* drained
         assert.strictEqual(yield* count(listener, "pg_stat_activity"), 0)
       }).pipe(isolated())
     )
 
-    it.effect("removes an entry again when a replica has got its row", () =>
+    it.effect("finds a note that commits after later ones, however long its transaction was", () =>
       Effect.gen(function* () {
-        const rules = [ofUsers("replicated")]
-        yield* run(Outbox.migration(rules))
-        const [current] = yield* run("select current_database()::text as name")
-        const replica = yield* connect(yield* Postgres.replicaOf(yield* Server), Reflect.get(current!, "name"))
-        const onReplica = Effect.provideService(SqlClient.SqlClient, replica)
-        yield* onReplica(run("select pg_wal_replay_pause()::text"))
-        yield* until(
-          onReplica(Effect.map(count("state = 'paused'", "pg_get_wal_replay_pause_state() as state"), Boolean))
-        )
-        yield* Layer.build(Outbox.layer(rules, { replicas: [replica] }))
+        yield* start([ofUsers()])
+        const commit = yield* leaveOpen("insert into users (id) values (1)")
+        for (const id of [2, 3]) assert.deepStrictEqual(yield* invalidatedBy(`insert into users values (${id})`), [id])
+        yield* commit
+        // A sweep would find it too, but only after a minute.
+        yield* run("insert into users (id) values (4)")
+        yield* until(Effect.map(count("data ->> 'id' = '4'"), (left) => left === 0))
+        assert.isEmpty(yield* cached(users, [1]))
+      }).pipe(isolated())
+    )
 
-        const rows = users.getOrElse(1, Effect.map(onReplica(count("true", "users")), String))
+    for (const [what, statements] of Object.entries({
+      "an old snapshot": ["set transaction isolation level repeatable read", "select 1"],
+      "a transaction that has written": ["insert into users (id) values (0)"]
+    })) {
+      it.effect(`does not read applied notes again while ${what} keeps them in the table`, () =>
+        Effect.gen(function* () {
+          const sql = yield* SqlClient.SqlClient
+          const polls: Array<readonly [string, ReadonlyArray<unknown>]> = []
+          const reserve = Effect.map(sql.reserve, (connection) => ({
+            executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
+              if (text.includes("txid_current_snapshot")) polls.push([text, parameters])
+              return connection.executeUnprepared(text, parameters, undefined)
+            }
+          }))
+          yield* Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, { ...sql, reserve } as never)
+          yield* leaveOpen(...statements)
+          yield* run("do $$ begin for id in 1..3000 loop insert into users values (id); commit; end loop; end $$")
+          yield* drained
+          const seen = polls.length
+          yield* until(Effect.sync(() => polls.length > seen + 2))
+          const [text, parameters] = polls.at(-1)!
+          const [row] = yield* sql.withTransaction(
+            Effect.zipRight(
+              run("set local enable_seqscan = off", "set local enable_bitmapscan = off", "set local jit = off"),
+              sql.unsafe(`explain (analyze, buffers, format json) ${text}`, [...parameters]).unprepared
+            )
+          )
+          assert.isBelow(Reflect.get(row!, "QUERY PLAN")[0].Plan["Shared Hit Blocks"], 30)
+        }).pipe(isolated())
+      )
+    }
+
+    it.effect("tells by itself that it hangs, and goes on with new connections when the old ones are silent", () =>
+      Effect.gen(function* () {
+        const proxy = yield* SilentProxy.before(yield* Server)
+        const on = yield* session(proxy.server, { maxConnections: 2 })
+        const logs = yield* on(startLogged([ofUsers("silent")]))
+        yield* Effect.all([fill(users, [1]), becomesHealthy("silent")])
+        const errors = yield* metric("errors")
+        proxy.silence()
         yield* run("insert into users (id) values (1)")
-        yield* postponed("replicated")
-        assert.deepStrictEqual([yield* rows, yield* count()], ["0", 1])
-        yield* onReplica(run("select pg_wal_replay_resume()::text"))
-        yield* drained
-        assert.strictEqual(yield* rows, "1")
+        yield* Effect.all([becomesHealthy("silent", false), logs(/has not answered/), logs(/"silent" is late/)])
+        assert.isAbove(yield* metric("lag", "silent"), 5)
+        assert.isAbove(yield* metric("errors"), errors)
+        proxy.admit()
+        yield* Effect.all([isRemoved(1), becomesHealthy("silent")])
       }).pipe(isolated())
     )
   })

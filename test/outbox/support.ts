@@ -1,7 +1,7 @@
 /** What the outbox's tests share: a database for each test on one server, and ways to wait for the outbox. */
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Context, Effect, Layer, Logger, Option, Redacted, Schema, type Scope } from "effect"
+import { Context, Effect, Fiber, Layer, Logger, Option, Redacted, Schema, type Scope } from "effect"
 import { GhostDB, TestCluster, type TestClusterOptions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -9,7 +9,7 @@ import * as Series from "../support/Series.js"
 
 export class Server extends Context.Tag("test/outbox/Server")<Server, Postgres.Server>() {}
 
-export const serverLayer = Layer.scoped(Server, Postgres.start())
+export const serverLayer = Layer.scoped(Server, Postgres.start({ wal_level: "logical" }))
 
 type Pool = Omit<Parameters<typeof PgClient.layer>[0], "url">
 
@@ -64,9 +64,41 @@ export const until = <E, R>(condition: Effect.Effect<boolean, E, R>) =>
     while (!(yield* condition)) yield* Effect.sleep(10)
   })
 
+export const notes = "ghostdb.ghostdb_outbox"
+
+/** The value of an expression, as a text. */
+export const value = (expression: string) =>
+  Effect.map(run(`select (${expression})::text as value`), ([row]) => Reflect.get(row!, "value") as string)
+
 /** How many notes the outbox has. */
-export const count = (where = "true", table = "ghostdb_outbox") =>
-  Effect.map(run(`select count(*)::int as n from ${table} where ${where}`), ([row]) => Reflect.get(row!, "n") as number)
+export const count = (where = "true", table = notes) =>
+  Effect.map(value(`select count(*) from ${table} where ${where}`), Number)
+
+/** How many rows its notes stand for. */
+export const noted = (where = "true") =>
+  Effect.map(value(`select coalesce(sum(size), 0) from ${notes} where ${where}`), Number)
+
+/** Runs effects on a further session of the test's database, on this server or on its replica. */
+export const session = (server?: Postgres.Server, pool: Pool = { maxConnections: 1 }) =>
+  Effect.gen(function* () {
+    const sql = yield* connect(server ?? (yield* Server), yield* value("current_database()"), pool)
+    const on = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provideService(effect, SqlClient.SqlClient, sql)
+    return Object.assign(on, { sql })
+  })
+
+/** Runs statements in a transaction of another session, and gives the effect that commits it. */
+export const leaveOpen = (...statements: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const on = yield* session()
+    const [began, end] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const body = Effect.all([Effect.ensuring(run(...statements), began.open), end.await])
+    const fiber = yield* Effect.forkScoped(on(on.sql.withTransaction(body)))
+    yield* began.await
+    return Effect.zipRight(end.open, Fiber.join(fiber))
+  })
+
+/** The messages of an error of the driver, which Effect 4 wraps once more. */
+export const messagesOf = ({ cause }: { readonly cause?: unknown }) => `${cause} ${(cause as Error).cause}`
 
 export const drained = until(Effect.map(count(), (notes) => notes === 0))
 
@@ -96,3 +128,47 @@ export const metric = (name: string, rule?: string, outcome?: string) =>
   )
 
 export const postponed = (rule: string) => until(Effect.map(metric("notes", rule, "postponed"), (notes) => notes > 0))
+
+export const becomesHealthy = (rule: string, isHealthy = true) =>
+  until(Effect.map(metric("healthy", rule), (healthy) => healthy === Number(isHealthy)))
+
+export const isRemoved = (id: number) => until(Effect.map(cached(users, [id]), ({ length }) => length === 0))
+
+/** Which of the users 1 to 4 lose their entries by these statements, in one transaction. */
+export const invalidatedBy = (...statements: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const ids = [1, 2, 3, 4]
+    yield* fill(users, ids)
+    yield* (yield* SqlClient.SqlClient).withTransaction(run(...statements))
+    yield* drained
+    const left = yield* cached(users, ids)
+    return ids.filter((id) => !left.includes(id))
+  })
+
+/** The store `users` on a client that runs `before` ahead of each removal. */
+export const intercepted = (before: Effect.Effect<unknown>) =>
+  Effect.flatMap(GhostDB, (client) =>
+    Effect.provideService(users.bound, GhostDB, {
+      ...client,
+      delete: (key) => Effect.zipRight(before, client.delete(key))
+    })
+  )
+
+/** Makes all nodes refuse connections, and gives the effect that ends that. */
+export const outage = Effect.flatMap(TestCluster, (cluster) =>
+  Effect.as(
+    Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "refuse")),
+    cluster.heal()
+  )
+)
+
+/** Starts the layer, and gives the lines that it logs. */
+export const startLogged = (rules: ReadonlyArray<Outbox.Rule>, options: Outbox.LayerOptions = {}) => {
+  const lines: Array<string> = []
+  const logger = Logger.replace(
+    Logger.defaultLogger,
+    Logger.make(({ message }) => void lines.push(String(message)))
+  )
+  const logs = (pattern: RegExp) => until(Effect.sync(() => lines.some((line) => pattern.test(line))))
+  return Effect.as(Effect.provide(start(rules, options), logger), logs)
+}

@@ -1,22 +1,25 @@
 /** Which changes of PostgreSQL's tables invalidate which entries, and what the migration does. */
-import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { isInstalled } from "../support/postgres.js"
-import { cached, count, drained, fill, isolated, ofUsers, run, serverLayer, start, until, users } from "./support.js"
-
-/** Which of the users 1 to 4 lose their entries by these statements, in one transaction. */
-const invalidatedBy = (...statements: ReadonlyArray<string>) =>
-  Effect.gen(function* () {
-    const ids = [1, 2, 3, 4]
-    yield* fill(users, ids)
-    yield* (yield* SqlClient.SqlClient).withTransaction(run(...statements))
-    yield* drained
-    const left = yield* cached(users, ids)
-    return ids.filter((id) => !left.includes(id))
-  })
+import {
+  cached,
+  count,
+  drained,
+  fill,
+  invalidatedBy,
+  isolated,
+  messagesOf,
+  noted,
+  ofUsers,
+  run,
+  serverLayer,
+  start,
+  until,
+  users
+} from "./support.js"
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's triggers", (it) => {
@@ -61,6 +64,40 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         yield* run(Outbox.migration([ofUsers()]), "insert into high values (3)")
         yield* drained
         assert.deepStrictEqual(yield* invalidatedBy("truncate high"), [3])
+      }).pipe(isolated())
+    )
+
+    it.effect("note upserts, cascades, and rows that are written through a parent", () =>
+      Effect.gen(function* () {
+        yield* run(
+          "create table teams (name text primary key)",
+          "insert into teams values ('red')",
+          "alter table users add foreign key (team) references teams on delete cascade",
+          "insert into users (id, team) values (1, 'red'), (4, 'red')"
+        )
+        yield* start([ofUsers()])
+        const upsert = "insert into users (id) values (1), (2) on conflict (id) do update set name = 'Ada'"
+        assert.deepStrictEqual(yield* invalidatedBy(upsert), [1, 2])
+        assert.deepStrictEqual(yield* invalidatedBy("delete from teams"), [1, 4])
+        assert.deepStrictEqual(yield* invalidatedBy("update users set name = 'Bo' where false"), [])
+        yield* run("create table admins () inherits (users)")
+        assert.strictEqual((yield* Effect.flip(Layer.build(Outbox.layer([ofUsers()]))))._tag, "NotMigrated")
+        yield* run(Outbox.migration([ofUsers()]), "create table people (id int)", "alter table users inherit people")
+        assert.deepStrictEqual(yield* invalidatedBy("update people set id = 3"), [2, 3])
+      }).pipe(isolated())
+    )
+
+    it.effect("pack the rows of a large statement, each once, and note a table without columns once", () =>
+      Effect.gen(function* () {
+        yield* run("insert into users (id) select generate_series(1, 2500)")
+        yield* run(Outbox.migration([ofUsers(), Outbox.rule({ name: "all", table: "users", tags: () => ["all"] })]))
+        yield* run("update users set name = 'Ada'", "update users set name = 'Bo' where id <= 20")
+        assert.deepStrictEqual([yield* count("rule = 'users'"), yield* noted("rule = 'users'")], [4, 2520])
+        assert.strictEqual(yield* noted("rule = 'all'"), 2)
+        yield* fill(users, [1, 1500, 2500, 2501])
+        yield* start([ofUsers()])
+        yield* until(Effect.map(count("rule = 'users'"), (notes) => notes === 0))
+        assert.deepStrictEqual(yield* cached(users, [1, 1500, 2500, 2501]), [2501])
       }).pipe(isolated())
     )
 
@@ -148,7 +185,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           assert.deepStrictEqual(yield* cached(store, [odd, "other"]), ["other"])
         }
         yield* run(Outbox.removal(odd, { schema: odd }))
-        assert.strictEqual(yield* count("tgname like 'ghostdb%'", "pg_trigger"), 0)
+        assert.strictEqual(yield* count("tgname like 'ghostdb_on%'", "pg_trigger"), 0)
       }).pipe(isolated({ pool: { transformResultNames: (name: string) => name.toUpperCase() } }))
     )
 
@@ -176,9 +213,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* run("create table teams (code text)", Outbox.migration([ofUsers()]))
         const teams = Outbox.rule({ name: "users", table: "teams", columns: { code: Schema.String }, tags: () => [] })
-        const { cause } = yield* Effect.flip(run(Outbox.migration([teams])))
-        // Effect 4 puts one more error around the driver's.
-        const messages = `${cause} ${(cause as Error).cause}`
+        const messages = messagesOf(yield* Effect.flip(run(Outbox.migration([teams]))))
         assert.match(messages, /the rule "users" is also installed on the table users.*another name/)
         yield* run("insert into users (id) values (1)")
         assert.strictEqual(yield* count("rule = 'users'"), 1)
@@ -193,7 +228,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         yield* run(Outbox.migration([ofUsers()]))
         const wider = Outbox.rule({ name: "users", table: "users", columns: { name: Schema.String }, tags: () => [] })
         assert.match(yield* missing(wider), /out of date/)
-        yield* run("alter table users disable trigger ghostdb_rows_users")
+        yield* run("alter table users disable trigger ghostdb_on_update_users")
         assert.match(yield* missing(ofUsers()), /disabled/)
       }).pipe(isolated())
     )

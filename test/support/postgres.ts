@@ -38,6 +38,10 @@ const pathOf = (program: string) => join(programs ?? "", program)
 const run = (cwd: string, program: string, ...args: ReadonlyArray<string>) =>
   Effect.promise(() => promisify(execFile)(pathOf(program), args, { cwd, ...user }))
 
+/** Runs a client such as `pg_dump`, and gives its output. */
+export const client = (program: string, ...args: ReadonlyArray<string>): Effect.Effect<string> =>
+  Effect.promise(async () => (await promisify(execFile)(pathOf(program), args)).stdout)
+
 const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => {
     const folder = mkdtempSync(join(tmpdir(), "postgres-"))

@@ -21,7 +21,9 @@ export interface Settings {
   readonly processes: number
   /** False takes the outbox away from the modes that have one. */
   readonly hasOutbox?: boolean
-  /** The checker replaces the schema `public` of this server. */
+  /** Multiplies the workers' pauses, so that a long run leaves the machine to other work. Default 1. */
+  readonly pace?: number
+  /** The checker replaces the schemas `public` and `ghostdb` of this server. */
   readonly postgres: Postgres.Server
   /** The file of `worker.ts`, or of its bundle. */
   readonly worker: string
@@ -29,7 +31,7 @@ export interface Settings {
 
 /** A trigger lists each version in the transaction that writes it, so the list has exactly what was committed. */
 const schemaOf = (rows: number) => [
-  "drop schema public cascade",
+  "drop schema if exists public, ghostdb cascade",
   "create schema public",
   "create table checker_rows (id int primary key, version int, token text)",
   "create table checker_commits (id int, version int, token text)",
@@ -66,8 +68,8 @@ const watchCommits = (sql: SqlClient.SqlClient, note: (event: Event) => void) =>
 const watchNotes = (sql: SqlClient.SqlClient, note: (event: Event) => void) => {
   const seen = new Map<number, string>()
   return Effect.gen(function* () {
-    const rows =
-      yield* sql<Row>`select * from checker_rows where id not in (select (data ->> 'id')::int from ghostdb_outbox)`
+    const rows = yield* sql<Row>`select * from checker_rows where id not in
+      (select (jsonb_path_query(data, 'lax $.id') #>> '{}')::int from ghostdb.ghostdb_outbox)`
     for (const { id, token } of rows) {
       if (seen.get(id) !== token) note({ kind: "drained", at: now(), token })
       seen.set(id, token)
@@ -86,7 +88,7 @@ export const start = (settings: Settings) =>
       SqlClient.SqlClient
     )
     for (const statement of schemaOf(rowsOf(mode))) yield* sql.unsafe(statement)
-    const hasOutbox = mode.grace !== undefined && settings.hasOutbox !== false
+    const hasOutbox = (mode.grace !== undefined || mode.hasRulesOnly === true) && settings.hasOutbox !== false
     if (hasOutbox) yield* sql.unsafe(Outbox.migration([ruleOf(GhostDB.forSchema(Row, { key: Schema.Number }))]))
     const replicaUrl =
       mode.replicaLag === undefined ? undefined : (yield* Postgres.replicaOf(settings.postgres, mode.replicaLag)).url
@@ -109,6 +111,7 @@ export const start = (settings: Settings) =>
           cache,
           isTracked: settings.isTracked,
           hasOutbox,
+          pace: settings.pace ?? 1,
           replicaUrl
         }
         const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }

@@ -10,16 +10,19 @@ export interface Options {
   readonly hasTags?: boolean
   /** Whether entries are soon stale and loads are slow, so that loads run in the background. */
   readonly reloads?: boolean
+  /** Whether the service removes nothing itself, and leaves that to the outbox's rule. */
+  readonly hasRulesOnly?: boolean
 }
 
-/** The outbox's rule for the table. */
-export const ruleOf = (store: Outbox.Target<number>) =>
+/** The outbox's rule for the table. With `hasTags`, it reaches the odd rows through their tags alone. */
+export const ruleOf = (store: Outbox.Target<number>, { hasTags }: Options = {}) =>
   Outbox.rule({
     name: "rows",
     table: "checker_rows",
     columns: { id: Schema.NumberFromString },
     store,
-    keys: ({ id }) => [id]
+    keys: ({ id }) => (hasTags && id % 2 === 1 ? [] : [id]),
+    tags: ({ id }) => (hasTags && id % 2 === 1 ? [`row:${id}`] : [])
   })
 
 /** `below` returns a seeded random integer below its argument. Loads read from `replica`, if there is one. */
@@ -61,7 +64,8 @@ export const make = (
           ? Effect.map(store.getOrElseMany([id], loader), (rows) => rows.get(id)!)
           : store.getOrElse(id, load(id))
       )
-    const save = (id: number, token: string) => Effect.tap(update(id, token), () => store.delete(id))
+    const save = (id: number, token: string) =>
+      Effect.tap(update(id, token), () => (options.hasRulesOnly ? Effect.void : Effect.asVoid(store.delete(id))))
     /** Reads a row through the store, in a transaction that must get `own`. */
     const expect = (own: Row) =>
       Effect.flatMap(byId(own.id), ({ token }) => note({ kind: "inside", isRight: token === own.token }))

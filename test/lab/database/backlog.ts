@@ -62,7 +62,7 @@ const scene = <E, R>(name: string, before: Effect.Effect<unknown, E, R>, during:
     }).pipe(Effect.forever, Effect.forkScoped)
     yield* during
     const began = performance.now()
-    while ((yield* count("true", "(select from ghostdb_outbox limit 1) as first")) > 0) yield* Effect.sleep(50)
+    while ((yield* count("true", "(select from ghostdb.ghostdb_outbox limit 1) as first")) > 0) yield* Effect.sleep(50)
     const seconds = (performance.now() - began) / 1000
     const [notes, left] = [(yield* metric("notes", "users", "applied")) - applied, yield* entries]
     console.log(
@@ -90,7 +90,7 @@ Effect.gen(function* () {
   const updateInSlices = Effect.forEach(Arr.range(0, outage - 1), (slice) =>
     Effect.zipRight(Effect.sleep(900), run(`${updateAll} where id % ${outage} = ${slice}`))
   )
-  const ofOneDay = `insert into ghostdb_outbox (rule, data, noted)
+  const ofOneDay = `insert into ghostdb.ghostdb_outbox (rule, data, noted)
     select 'users', jsonb_build_object('id', (n % ${rows} + 1)::text), now() - interval '1 day' * (1 - n / ${backlog}.0)
     from generate_series(0, ${backlog - 1}) as n`
 

@@ -17,6 +17,8 @@ export interface Assignment {
   readonly hasOutbox: boolean
   /** The replica that loads read from, if the mode has one. */
   readonly replicaUrl: string | undefined
+  /** The factor of the pauses between two reads or writes. */
+  readonly pace: number
   /** How many fibers read, and how many write. */
   readonly readers: number
   readonly writers: number

@@ -5,9 +5,10 @@
  *   --cache nodes|redis  default nodes
  *   --seconds N          for each mode, default 10
  *   --processes N        default 3
+ *   --pace N             multiplies the pauses between reads and between writes, default 1
  *   --seed N             of what the processes do, default 1
  *   --without track      without `Transactions.track`, which must give wrong reads
- *   --without outbox     the same for the outbox, in the modes from `kill` on
+ *   --without outbox     the same for the outbox, in the modes from `rules` on
  *
  * Exits with 1 if a read was wrong, and with 2 if the run says nothing.
  */
@@ -25,6 +26,7 @@ const { positionals, values } = parseArgs({
     cache: { type: "string", default: "nodes" },
     seconds: { type: "string", default: "10" },
     processes: { type: "string", default: "3" },
+    pace: { type: "string", default: "1" },
     seed: { type: "string", default: "1" },
     without: { type: "string" }
   }
@@ -35,7 +37,7 @@ const refuse = (why: string): never => {
   return process.exit(2)
 }
 
-const count = (name: "seconds" | "processes" | "seed") =>
+const count = (name: "seconds" | "processes" | "pace" | "seed") =>
   /^[1-9]\d*$/.test(values[name]) ? Number(values[name]) : refuse(`--${name} is a positive integer`)
 
 const chosen = positionals.flatMap((name) => (name === "all" ? Object.keys(modes) : name))
@@ -52,6 +54,7 @@ const settings = {
   cache: values.cache === "nodes" || values.cache === "redis" ? values.cache : refuse("--cache is nodes or redis"),
   isTracked: values.without !== "track",
   seed: count("seed"),
+  pace: count("pace"),
   processes: count("processes"),
   hasOutbox: values.without !== "outbox",
   worker: fileURLToPath(new URL("worker.ts", import.meta.url))

@@ -165,6 +165,12 @@ export const modes: Readonly<Record<string, Mode>> = {
     hasTags: true,
     reloads: true
   },
+  rules: {
+    about: "transactions of all kinds, with the outbox's rules and without any delete",
+    write: anyOf(committed, inCaller, loadThenRollback, inSavepoint, underSnapshot, uncommitted, withTimeout),
+    hasTags: true,
+    hasRulesOnly: true
+  },
   kill: { ...late, about: "writing processes are killed with SIGKILL", write: slowToDelete, disturb: kills },
   outage: {
     ...late,

@@ -42,7 +42,7 @@ const work = Effect.gen(function* () {
     Effect.map(Layer.build(PgClient.layer({ url: Redacted.make(url) })), Context.get(SqlClient.SqlClient))
   )
   const repository = yield* Repository.make(mode, below, note, replicas[0])
-  if (assignment.hasOutbox) yield* Layer.build(Outbox.layer([Repository.ruleOf(repository.store)], { replicas }))
+  if (assignment.hasOutbox) yield* Layer.build(Outbox.layer([Repository.ruleOf(repository.store, mode)], { replicas }))
   const writeRow = mode.write(repository)
 
   yield* GhostDB.cacheEvents.pipe(
@@ -61,7 +61,7 @@ const work = Effect.gen(function* () {
   const repeated = (step: Effect.Effect<unknown, unknown>, longestPause: number) =>
     step.pipe(
       Effect.catchAllCause((cause) => note({ kind: "trouble", what: Cause.pretty(cause).split("\n")[0]! })),
-      Effect.zipRight(repository.pause(longestPause)),
+      Effect.zipRight(repository.pause(longestPause * assignment.pace)),
       Effect.forever,
       Effect.forkScoped
     )

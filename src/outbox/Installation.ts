@@ -1,0 +1,82 @@
+/** Finds the outbox in the database, and what is wrong with it. It reads only the catalog, so it works on any damage. */
+import * as Effect from "effect/Effect"
+import * as Names from "./Names.js"
+import * as Noter from "./Noter.js"
+import { array, literal } from "./Quote.js"
+import type { Rule } from "./Rule.js"
+import * as Triggers from "./Triggers.js"
+
+export interface Installation {
+  readonly schema: string
+  /** False for the table of 0.2.0. */
+  readonly isUpgraded: boolean
+  /** The names of the rules for which a change may leave no note. */
+  readonly broken: ReadonlyArray<string>
+  /** The names of the rules that have triggers of 0.2.0. */
+  readonly outdated: ReadonlyArray<string>
+  /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
+  readonly lastLoss: { readonly at: number; readonly age: number } | undefined
+}
+
+/** The state of one rule, as a row. */
+const inspect = (schema: string, rule: Rule) => {
+  const columns = array(rule.columns, "name")
+  const notesColumns = (noter: string) =>
+    `exists (select from pg_proc where oid = ${noter} and not exists (
+      select from unnest(${array(Noter.marksOf(rule), "text")}) as mark where strpos(prosrc, mark) = 0))`
+  const count = (names: ReadonlyArray<string>, states: string) =>
+    `(select count(*) from pg_trigger where tgrelid = member and tgfoid = noter
+      and tgname = any (${array(names, "name")}) and tgenabled in (${states}))`
+  const [row, truncate] = [[Names.trigger("row", rule.name)], [Names.trigger("truncate", rule.name)]]
+  return `
+    select ${literal(rule.name)}::text as name, (
+      ${columns} <@ array(select attname from pg_attribute where attrelid = root and attgenerated <> 'v') and (
+        ${notesColumns("noter")} and (
+          select bool_or(member = root and on_truncate) and (bool_and(on_rows) or ${Triggers.canPack("root")}
+            and bool_or(member = root and on_statements) and bool_and(on_rows or on_statements and on_replicated))
+          from (${Triggers.membersOf("root")}) as members, lateral (select
+            ${count(row, "'O', 'A'")} = 1 as on_rows, ${count(row, "'R'")} = 1 as on_replicated,
+            ${count(truncate, "'O', 'A'")} = 1 as on_truncate,
+            ${count(Triggers.statementTriggers(rule), "'O', 'A'")} = 3 as on_statements) as fires
+        ) or ${notesColumns("former")}
+          and (select count(*) from pg_trigger where tgrelid = root and tgfoid = former and tgenabled in ('O', 'A')) = 2
+      )
+    )::text as works, exists (
+      select from pg_trigger join pg_proc on pg_proc.oid = tgfoid
+      where tgrelid = root and proname = ${literal(Names.functions(rule.name)[1])}
+    )::text as outdated
+    from to_regclass(${literal(Names.table(rule))}) as root,
+      to_regprocedure(${literal(Names.noter(schema, rule.name))}) as noter,
+      to_regprocedure(${literal(Names.formerNoter(schema, rule.name))}) as former`
+}
+
+type Row<Column extends string> = Readonly<Record<Column, string | null>>
+
+/** `rules` is not empty. */
+export const read = <E>(
+  query: <A>(text: string) => Effect.Effect<ReadonlyArray<A>, E>,
+  option: string | undefined,
+  rules: ReadonlyArray<Rule>
+): Effect.Effect<Installation, E> =>
+  Effect.gen(function* () {
+    const names = rules.map(({ name }) => name)
+    const schema = option ?? (yield* query<Row<"nspname">>(Names.findSchema(names)))[0]?.nspname ?? Names.ownSchema
+    const states = yield* query<Row<"name" | "works" | "outdated" | "has_table" | "is_upgraded" | "lost" | "now">>(
+      `select rules.*, (to_regclass(${literal(Names.notes(schema))}) is not null)::text as has_table,
+         (to_regclass(${literal(Names.newNotes(schema))}) is not null)::text as is_upgraded,
+         pg_sequence_last_value(to_regclass(${literal(Names.lastLoss(schema))}))::text as lost,
+         (extract(epoch from clock_timestamp()) * 1000)::text as now
+       from (${rules.map((rule) => inspect(schema, rule)).join(" union all ")}) as rules`
+    )
+    const [all] = states
+    const having = (column: "works" | "outdated") =>
+      names.filter((name) => states.some((state) => state.name === name && state[column] === "true"))
+    const working = all?.has_table === "true" ? having("works") : []
+    return {
+      schema,
+      isUpgraded: all?.is_upgraded === "true",
+      broken: names.filter((name) => !working.includes(name)),
+      outdated: having("outdated"),
+      lastLoss: all?.lost ? { at: Number(all.lost), age: Number(all.now) - Number(all.lost) } : undefined
+    }
+  })

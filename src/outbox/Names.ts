@@ -1,0 +1,57 @@
+/** The names of the outbox's objects in the database. They are a stored format. */
+import { array, literal, qualified } from "./Quote.js"
+import type { Rule } from "./Rule.js"
+
+/** The schema of a new outbox, unless an option names another. */
+export const ownSchema = "ghostdb"
+
+/** The channel of `NOTIFY`. */
+export const channel = "ghostdb_outbox"
+
+/** Stands for `ghostdb` or `public` while only the database knows which. No name has this character. */
+export const unknownSchema = "\0"
+
+const hex = (text: string) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16)).join("")
+
+/** The setting in which a transaction's triggers list its notes. The name of a setting has few kinds of characters. */
+export const ownNotes = (schema: string): string =>
+  `ghostdb.notes_${[unknownSchema, ownSchema, "public"].includes(schema) ? schema : hex(schema)}`
+
+/** The setting that tells a process which can apply packed notes from one of 0.2.0. */
+export const readsPacks = "ghostdb.reads_packs"
+
+export const notes = (schema: string): string => qualified(schema, "ghostdb_outbox")
+
+/** The table of 0.2.0 lacks this index. */
+export const newNotes = (schema: string): string => qualified(schema, "ghostdb_outbox_new")
+
+/** The sequence that holds the time of the last lost note, in milliseconds since 1970. */
+export const lastLoss = (schema: string): string => qualified(schema, "ghostdb_outbox_last_loss")
+
+export const table = (rule: Rule): string => qualified(rule.schema, rule.table)
+
+/** The names of a rule's trigger function and of the one that 0.2.0 makes, which must not replace it. */
+export const functions = (rule: string): readonly [current: string, former: string] => [
+  `ghostdb_note_${rule}`,
+  `ghostdb_outbox_${rule}`
+]
+
+export const noter = (schema: string, rule: string): string => `${qualified(schema, functions(rule)[0])}()`
+
+export const formerNoter = (schema: string, rule: string): string => `${qualified(schema, functions(rule)[1])}()`
+
+export const trigger = (event: "row" | "insert" | "update" | "delete" | "truncate", rule: string): string =>
+  `ghostdb_on_${event}_${rule}`
+
+/**
+ * A query for the schema that has the outbox when no option names one. It has no row if there is no outbox. 0.2.0 took
+ * `public`, and makes a table there even beside a newer one.
+ */
+export const findSchema = (rules: ReadonlyArray<string>): string => `
+    select nspname::text from pg_namespace as home
+    where nspname in (${literal(ownSchema)}, 'public')
+      and exists (select from pg_class where relnamespace = home.oid and relname = 'ghostdb_outbox')
+    order by exists (
+      select from pg_proc where pronamespace = home.oid and proname = any (${array(rules.flatMap(functions), "name")})
+    ) desc, nspname = 'public'
+    limit 1`

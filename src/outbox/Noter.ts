@@ -1,0 +1,149 @@
+/**
+ * The SQL of a rule's trigger function, which writes the notes. It runs inside the user's write, so it catches its own
+ * errors, waits only briefly for a lock, reads no shared table, and leaves `lastval()` alone.
+ */
+import * as Names from "./Names.js"
+import { array, body, identifier, literal } from "./Quote.js"
+import type { Rule } from "./Rule.js"
+
+/** The most rows in a note. */
+const packSize = 1000
+
+/** Each note copies the transaction's list of notes, so a list of more bytes than this is given up. */
+const longestList = 32_768
+
+/**
+ * The list has `,[rule, id, data]` for each note, the latest first, and a space before one that could not be written.
+ * One that was given up is this mark and a number. The notes are then found by their transaction's id.
+ */
+export const tooMany = "*"
+
+/** The texts of values must not depend on the writer's session. These are PostgreSQL's defaults, but for the zone. */
+const formats =
+  "set timezone = 'UTC' set datestyle = 'ISO' set intervalstyle = 'postgres' set bytea_output = 'hex' set extra_float_digits = 1"
+
+/** No setting changes the texts of these types, so their writes need not pay for `formats`. */
+const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
+
+/** JSON writes dates in ISO 8601, and as a text a bigint keeps its digits. */
+const textOf = (row: string, column: string) => `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
+
+/** Texts that the source of a trigger function has if it notes all columns of the rule. That also holds for 0.2.0's. */
+export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", column))
+
+const objectOf = ({ columns }: Rule, value: (column: string, at: number) => string) =>
+  `jsonb_build_object(${columns.map((column, at) => `${literal(column)}, ${value(column, at)}`).join(", ")})`
+
+export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (column) => textOf(row, column))
+
+/** Reads the changed rows into `changes`, but stops after one more than a note holds. */
+const readChanges = (rule: Rule) => {
+  const limit = rule.columns.length === 0 ? 1 : packSize + 1
+  const from = (...tables: ReadonlyArray<string>) =>
+    `array(${tables.map((table) => `select ${dataOf("r", rule)} from ${table} as r`).join(" union all ")} limit ${limit})`
+  const ofRow = (old: string, next: string, operation: string) =>
+    `case ${operation} when 'INSERT' then array[${dataOf(next, rule)}] when 'DELETE' then array[${dataOf(old, rule)}]
+            else array[${dataOf(old, rule)}, ${dataOf(next, rule)}] end`
+  return `
+      if tg_op = 'UPDATE' and tg_level = 'STATEMENT' then changes := ${from("old_rows", "new_rows")};
+      elsif tg_level = 'ROW' then
+        begin
+          changes := ${ofRow("old", "new", "tg_op")};
+        exception when datatype_mismatch then
+          -- A column's type has changed since this session made its plan.
+          execute ${literal(`select ${ofRow("($1)", "($2)", "$3")}`)} into changes using old, new, tg_op;
+        end;
+      elsif tg_op = 'INSERT' then changes := ${from("new_rows")};
+      elsif tg_op = 'DELETE' then changes := ${from("old_rows")};
+      end if;`
+}
+
+/**
+ * An id is made of the transaction's id and of a number that grows with the list. It is negative, unlike those that the
+ * sequence gives to the notes of 0.2.0.
+ */
+const firstId = `(~((txid_current() & ${2 ** 35 - 1}) << 27))`
+
+/** Notes all changed rows, in packs. The statement is planned each time, for the number of its rows. */
+const insertPacks = (schema: string, rule: Rule) => {
+  const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", column))].join(", ")} from `)
+  const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
+  const before = `insert into ${Names.notes(schema)} (id, rule, data, size) overriding system value
+          select $1 - pack, ${literal(rule.name)}, jsonb_agg(${objectOf(rule, (_, at) => `c${at}`)}), count(*)
+          from (select *, (row_number() over () - 1) / ${packSize} as pack from (select distinct * from (`
+  return `
+        execute ${literal(before)} || ${texts} || case tg_op
+          when 'UPDATE' then 'old_rows as r union all ' || ${texts} || 'new_rows'
+          when 'INSERT' then 'new_rows' when 'DELETE' then 'old_rows' else tg_relid::regclass::text
+        end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)} using note_id;
+        get diagnostics added = row_count;`
+}
+
+/**
+ * The function runs with its owner's rights, so that other programs need no rights on the table of notes.
+ *
+ * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
+ * a transaction's first note is written there. It proves that the table works, and its lock keeps the table that way.
+ */
+export const create = (schema: string, rule: Rule, notifies: boolean): string => {
+  const noter = Names.noter(schema, rule.name)
+  const setting = literal(Names.ownNotes(schema))
+  const isGivenUp = `list ^@ '${tooMany}'`
+  const isProven = "ascii(list) > ascii(' ')"
+  const insert = `insert into ${Names.notes(schema)} (id, rule, data, size) overriding system value
+        values (note_id, ${literal(rule.name)}, note, coalesce(added, 1));`
+  const longer = `${literal(`,[${JSON.stringify(rule.name)},"`)} || note_id::text || '",' || note::text || ']' || list`
+  const givenUp = (count: string) => `'${tooMany}' || (${firstId} - note_id + ${count})`
+  const warning = literal(`GhostDB outbox: a change is not noted for the rule ${identifier(rule.name)}: `)
+  const notify = notifies ? `perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
+  const code = `  declare
+    list text := coalesce(current_setting(${setting}, true), '');
+    changes jsonb[];
+    note jsonb;
+    note_id bigint;
+    added int;
+  begin
+    begin${readChanges(rule)}
+      if cardinality(changes) <= 2 and changes[1] = changes[cardinality(changes)] then
+        note := changes[1];
+      elsif cardinality(changes) = 0 then
+        return null;
+      elsif cardinality(changes) <= ${packSize} then
+        select jsonb_agg(distinct change), count(distinct change) into note, added from unnest(changes) as change;
+      end if;
+      note_id := ${firstId} - case when ${isGivenUp} then substr(list, 2)::int else octet_length(list) end;
+      if note is null then${insertPacks(schema, rule)}
+        if added > 0 then perform set_config(${setting}, ${givenUp("added")}, true); end if;${notify}
+        return null;
+      elsif not ${isProven} then ${insert}
+      end if;
+    exception when others then
+      raise warning using message = ${warning} || sqlerrm;
+      begin
+        -- A sequence keeps its value even if the table is gone, and makes no writer wait for another.
+        perform setval(${literal(Names.lastLoss(schema))}, (extract(epoch from clock_timestamp()) * 1000)::bigint);
+      exception when others then
+      end;
+      if note_id is not null and note is not null and octet_length(list) < ${longestList} then
+        perform set_config(${setting}, ' ' || ${longer}, true);
+      end if;
+      return null;
+    end;
+    if ${isProven} then ${insert}
+    end if;
+    list := set_config(${setting},
+      case when ${isGivenUp} or octet_length(list) > ${longestList} then ${givenUp("1")} else ${longer} end, true);${notify}
+    return null;
+  end`
+  return `
+  create or replace function ${noter} returns trigger language plpgsql security definer
+  set search_path = pg_catalog, pg_temp set lock_timeout = '250ms' as ${body(code)};
+  revoke all on function ${noter} from public;
+  if exists (
+    select from pg_attribute where attname = any (${array(rule.columns, "name")})
+    and (attrelid = root or attrelid in (select tgrelid from pg_trigger where tgfoid = to_regprocedure(${literal(noter)})))
+    and atttypid <> all (${array(plainTypes, "regtype")})
+  ) then
+    alter function ${noter} ${formats};
+  end if;`
+}

@@ -1,0 +1,99 @@
+/**
+ * Runs one query of the outbox on the user's pool. Each has a short transaction of its own, so that the defaults of the
+ * user's sessions do not apply to it, and the outbox holds no connection and no lock while it waits for the cache.
+ */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlError from "@effect/sql/SqlError"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as Fibers from "../runtime/Fibers.js"
+import * as Names from "./Names.js"
+
+/** For how many milliseconds a query may wait for its connection and its answer. */
+const timeout = 5000
+
+export class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly message: string }> {}
+
+export type Query<A> = Effect.Effect<A, SqlError.SqlError | NoAnswer>
+
+/** Parameters and results are texts, which no driver's type parsers change. */
+export type Session = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<ReadonlyArray<Row>>
+
+/** Under `SERIALIZABLE`, a read of the notes would abort transactions that write some. */
+const begin = "begin isolation level read committed"
+
+const configure = `select ${Object.entries({
+  [Names.readsPacks]: "on",
+  // The server gives up first, so that no backend is left waiting for a client that has gone.
+  statement_timeout: timeout - 500,
+  idle_in_transaction_session_timeout: timeout,
+  // A note that comes back after a crash is only applied once more.
+  synchronous_commit: "off",
+  // The statistics of a queue say nothing of its next moment, and only an index scan steps over its dead rows.
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  jit: "off"
+})
+  .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+  .join(", ")}`
+
+/**
+ * Closes a connection of node-postgres, which the package knows by its shape alone. After an interruption, its driver
+ * would put a silent connection back into the pool, where the user's next query would find it.
+ */
+const sever = (connection: unknown): boolean => {
+  const client = Predicate.hasProperty(connection, "pg") ? connection.pg : undefined
+  if (!Predicate.hasProperty(client, "end") || typeof client.end !== "function") return false
+  client.end(() => {})
+  return true
+}
+
+/** Runs the query without a limit, and tells which connection it has got. */
+const transaction = <Row>(
+  sql: SqlClient.SqlClient,
+  text: string,
+  parameters: ReadonlyArray<string>,
+  onConnected: (connection: unknown) => void
+) =>
+  Effect.gen(function* () {
+    // An interrupted wait for the pool would lose its connection.
+    const connection = yield* sql.reserve
+    onConnected(connection)
+    // A prepared statement would keep the plan that was made for an empty table.
+    const run = (statement: string, values: ReadonlyArray<string> = []) =>
+      connection.executeUnprepared(statement, [...values], undefined)
+    const statements = Effect.gen(function* () {
+      yield* run(begin)
+      yield* run(configure)
+      const rows: ReadonlyArray<Row> = yield* run(text, parameters)
+      yield* run("commit")
+      return rows
+    })
+    return yield* Effect.onError(Effect.interruptible(statements), () => Effect.ignore(run("rollback")))
+  }).pipe(Effect.scoped, Effect.uninterruptible)
+
+/** Fails with the driver's errors only, and has no limit. It is for the start of the layer. */
+export const patient =
+  (sql: SqlClient.SqlClient) =>
+  <Row>(text: string, ...parameters: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Row>, SqlError.SqlError> =>
+    transaction<Row>(sql, text, parameters, () => {})
+
+/** An interruption waits for the query, which leaves its connection fit for use. */
+export const make =
+  (sql: SqlClient.SqlClient): Session =>
+  <Row>(text: string, ...parameters: ReadonlyArray<string>) =>
+    Effect.gen(function* () {
+      let connection: unknown
+      const fiber = yield* Effect.forkDaemon(
+        transaction<Row>(sql, text, parameters, (own) => {
+          connection = own
+        })
+      )
+      const rows = yield* Fibers.timeoutOption(Fiber.join(fiber), timeout)
+      if (Option.isSome(rows)) return rows.value
+      if (!sever(connection)) yield* Effect.forkDaemon(Fiber.interrupt(fiber))
+      return yield* Effect.fail(new NoAnswer({ message: `the database has not answered in ${timeout / 1000} seconds` }))
+    }).pipe(Effect.uninterruptible)

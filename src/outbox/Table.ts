@@ -1,0 +1,73 @@
+/**
+ * The SQL that makes the table of notes. A new table is made as 0.2.0 made it and is then upgraded like any other, so
+ * that an upgrade keeps the notes, the rights, and the processes of 0.2.0 that still run.
+ *
+ * | column      | meaning                                                                                            |
+ * | ----------- | -------------------------------------------------------------------------------------------------- |
+ * | `id`        | with `noted`, the key: notes that come from another database, or from a dump, have ids of their own |
+ * | `data`      | the rule's columns of one row, or an array of them, which is a packed note                         |
+ * | `size`      | how many rows that is                                                                              |
+ * | `due`       | when a process may take the note: at once, when its lease has ended, or never                      |
+ * | `xid`       | the transaction that wrote the note, which is its place in the queue of new notes                  |
+ * | `postponed` | the transaction that last postponed it, which is its place in the queue of postponed notes         |
+ * | `replicas`  | once it has been applied: a digit for each replica, 1 if that had the note by then                 |
+ * | `error`     | why it is set aside                                                                                |
+ */
+import * as Names from "./Names.js"
+import { body, literal, qualified } from "./Quote.js"
+
+/** A process of 0.2.0 leases a note by an update. It cannot read a packed one, so it gets a note for each row instead. */
+const unpacking = (schema: string) => {
+  const notes = Names.notes(schema)
+  const unpack = `${qualified(schema, "ghostdb_unpack")}()`
+  const code = `    begin
+      delete from ${notes} where id = old.id and noted = old.noted;
+      insert into ${notes} (rule, data, noted, xid, postponed)
+      select old.rule, value, old.noted, old.xid, old.postponed from jsonb_array_elements(old.data);
+      return null;
+    end`
+  return `
+    create or replace function ${unpack} returns trigger language plpgsql
+    security definer set search_path = pg_catalog, pg_temp as ${body(code)};
+    revoke all on function ${unpack} from public;
+    create trigger ghostdb_unpack before update on ${notes} for each row
+    when (current_setting(${literal(Names.readsPacks)}, true) is distinct from 'on' and jsonb_typeof(old.data) = 'array')
+    execute function ${unpack};`
+}
+
+/**
+ * A table that is up to date is not locked. A vacuum would lock the table to shorten it, and compression would cost a
+ * large statement more than it saves.
+ */
+export const create = (schema: string): string => {
+  const notes = Names.notes(schema)
+  return `
+  if to_regclass(${literal(Names.newNotes(schema))}) is null then
+    create table if not exists ${notes} (
+      id bigint generated always as identity,
+      rule text not null,
+      data jsonb not null,
+      noted timestamptz not null default clock_timestamp(),
+      due timestamptz not null default '-infinity',
+      error text
+    );
+    alter table ${notes}
+      drop constraint if exists ghostdb_outbox_pkey,
+      add primary key (id, noted),
+      add if not exists size int not null default 1,
+      add if not exists xid bigint not null default 0,
+      add if not exists postponed bigint,
+      add if not exists replicas text,
+      set (vacuum_truncate = false);
+    alter table ${notes} alter xid set default txid_current(), alter data set storage external;
+    drop index if exists ${["due", "noted", "postponed", "rejected"].map((name) => qualified(schema, `ghostdb_outbox_${name}`)).join(", ")};
+    create index ghostdb_outbox_new on ${notes} (rule, xid, id) where error is null and postponed is null;
+    create index ghostdb_outbox_postponed on ${notes} (rule, postponed, id) where error is null and postponed is not null;
+    create index ghostdb_outbox_rejected on ${notes} (rule) where error is not null;
+    drop trigger if exists ghostdb_unpack on ${notes};${unpacking(schema)}
+  end if;
+  if to_regclass(${literal(Names.lastLoss(schema))}) is null then
+    create sequence ${Names.lastLoss(schema)};
+    grant select on ${Names.lastLoss(schema)} to public;
+  end if;`
+}
