@@ -1,0 +1,112 @@
+/**
+ * What does a rule cost the writers of its table? `npm run outbox:cost`, with the PostgreSQL whose `initdb` comes first
+ * on the PATH. Each figure is a ratio to the same work without a rule: the median of rounds that take turns.
+ *
+ *   --rounds N   default 5
+ *   --seconds N  of each run of `pgbench`, default 10. With 0 it is left out
+ *
+ * It reads the CPU time of PostgreSQL's backend in `/proc`, so it needs Linux.
+ */
+import { readFileSync } from "node:fs"
+import { parseArgs } from "node:util"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import { SqlClient } from "@effect/sql"
+import { Array as Arr, Effect, Layer, Schema } from "effect"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Redis from "effect-ghostdb/Redis"
+import { connect, drained, run, users } from "../../outbox/support.js"
+import * as RedisServers from "../../redis/servers.js"
+import { load } from "../../released/releases.js"
+import * as Postgres from "../../support/postgres.js"
+
+const { values } = parseArgs({
+  options: { rounds: { type: "string", default: "5" }, seconds: { type: "string", default: "10" } }
+})
+const rounds = Arr.range(1, Number(values.rounds))
+
+const summary = (ratios: ReadonlyArray<number>) => {
+  const sorted = ratios.toSorted((one, other) => one - other).map((ratio) => ratio.toFixed(2))
+  return `${sorted[sorted.length >> 1]} (${sorted[0]} to ${sorted.at(-1)})`
+}
+
+const ruleOf = (name: string) =>
+  Outbox.rule({ name, table: name, columns: { id: Schema.String }, tags: ({ id }) => [id] })
+
+/** The backend's CPU time for the statements, in milliseconds. The pool has one connection. */
+const cpuOf = (statements: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const [backend] = yield* run("select pg_backend_pid() as pid")
+    const read = () => Number.parseInt(readFileSync(`/proc/${Reflect.get(backend!, "pid")}/schedstat`, "utf8"), 10)
+    const before = read()
+    yield* run(...statements)
+    return (read() - before) / 1e6
+  })
+
+const works = {
+  "one UPDATE of 100,000 rows": (table: string) => [`update ${table} set n = n + 1`],
+  "2,000 UPDATEs of one row": (table: string) =>
+    Arr.range(1, 2000).map((id) => `update ${table} set n = n + 1 where id = ${id}`)
+}
+
+const statements = Effect.gen(function* () {
+  const sql = yield* connect(yield* Postgres.start({ autovacuum: "off" }), "postgres", { maxConnections: 1 })
+  const released = yield* Effect.promise(() => load("0.2.0-8f2ed6e"))
+  const columns = "(id int primary key, n int not null default 0, name text not null default 'some name')"
+  const tables = { plain: "", noted: "a rule", parted: "a rule, in a partition", former: "a rule of 0.2.0" }
+  yield* Effect.gen(function* () {
+    yield* run(...["plain", "noted", "former"].map((table) => `create table ${table} ${columns}`))
+    yield* run(
+      `create table parted ${columns} partition by range (id)`,
+      "create table part partition of parted default"
+    )
+    yield* run(...Object.keys(tables).map((table) => `insert into ${table} (id) select generate_series(1, 100000)`))
+    yield* run(Outbox.migration([ruleOf("noted"), ruleOf("parted")]), released.Outbox.migration([ruleOf("former")]))
+    for (const [work, statementsOf] of Object.entries(works)) {
+      const times = yield* Effect.forEach(rounds, () =>
+        Effect.forEach(Object.keys(tables), (table) =>
+          Effect.zipRight(
+            run("truncate ghostdb.ghostdb_outbox, public.ghostdb_outbox", `vacuum full ${table}`),
+            cpuOf(statementsOf(table))
+          )
+        )
+      )
+      for (const [at, what] of Object.values(tables).entries()) {
+        if (at > 0)
+          console.log(`CPU of ${work}, with ${what}: ${summary(times.map((round) => round[at]! / round[0]!))}`)
+      }
+    }
+  }).pipe(Effect.provideService(SqlClient.SqlClient, sql))
+}).pipe(Effect.scoped)
+
+/** Commits are durable, and take at least 2 ms. While the table has its rule, a process drains the outbox. */
+const pgbench = Effect.gen(function* () {
+  const server = yield* Postgres.start({ fsync: "on", commit_delay: "2000", commit_siblings: "0" })
+  const sql = yield* connect(server, "postgres")
+  const { port } = yield* Effect.flatMap(RedisServers.freePort, (port) => RedisServers.start(port))
+  const rule = Outbox.rule({
+    name: "accounts",
+    table: "pgbench_accounts",
+    columns: { aid: Schema.NumberFromString },
+    store: users,
+    keys: ({ aid }) => [aid]
+  })
+  const rate = Effect.map(
+    Postgres.client("pgbench", "--builtin=simple-update", "--client=16", `--time=${values.seconds}`, server.url),
+    (output) => Number(/tps = ([\d.]+)/.exec(output)?.[1])
+  )
+  const withRule = Effect.gen(function* () {
+    yield* run(Outbox.migration([rule]))
+    yield* Effect.addFinalizer(() => Effect.orDie(run(Outbox.removal(rule.name))))
+    yield* Layer.build(Outbox.layer([rule]))
+    return yield* Effect.tap(rate, drained)
+  }).pipe(Effect.scoped)
+  yield* Postgres.client("pgbench", "--initialize", "--scale=2", server.url)
+  const rates = yield* Effect.forEach(rounds, () => Effect.all([rate, withRule])).pipe(
+    Effect.provideService(SqlClient.SqlClient, sql),
+    Effect.provide(Redis.layer({ url: `redis://127.0.0.1:${port}` }))
+  )
+  console.log(`pgbench's commits a second, with a rule: ${summary(rates.map(([plain, noted]) => noted / plain))}`)
+  console.log(`  without and with it: ${rates.map((pair) => pair.map(Math.round).join("/")).join(", ")}`)
+}).pipe(Effect.scoped)
+
+NodeRuntime.runMain(values.seconds === "0" ? statements : Effect.zipRight(statements, pgbench))
