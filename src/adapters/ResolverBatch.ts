@@ -124,7 +124,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
 
     const now = (yield* Effect.clock).unsafeCurrentTimeMillis()
     const dependencies = new Dependencies(backend, access.holder, now, targets.size > 0)
-    const asked = Effect.flatten(
+    const asked = Effect.suspend(() =>
       Enclosing.run(
         dependencies,
         Effect.flatMap(Enclosing.current, (loads) => ask(missing, loads))

@@ -98,7 +98,7 @@ export const fetch = <A, R>(
   expected: ReadonlyArray<string>,
   options = entries.readOptions
 ): Effect.Effect<Read | Found | Missed, CommandError> =>
-  entries.tagKeys(expected).length === 0
+  expected.length === 0 && entries.tagKeys(expected).length === 0
     ? backend.get(key, options)
     : Batch.only(findMany(backend, entries, [key], expected, options))
 

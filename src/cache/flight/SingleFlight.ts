@@ -11,11 +11,12 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
-import { type Backend, type Located, version } from "../../backend/Backend.js"
+import type { Backend, Located } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { TagState } from "../tags/TagState.js"
 import * as FlightState from "./FlightState.js"
+import { type Frame, type Framed, innermost, outwards, waitsFor } from "./Frames.js"
 
 /** A flight reads an entry, loads a value that is missing, loads one that replaces an old one, or makes one stale. */
 export type Kind = "lookup" | "load" | "refresh" | "expiry"
@@ -52,7 +53,7 @@ const moment = (): number => {
 }
 
 /** A lookup or a load of one key, while it is in flight. */
-export interface Flight {
+export interface Flight extends Framed {
   readonly key: string
   readonly kind: Kind
   readonly state: FlightState.FlightState
@@ -70,8 +71,7 @@ class OwnedFlight implements Flight {
   hasLateCallers = false
   /** A load says which tag versions its entry will record. */
   versions: Versions | undefined = undefined
-  /** A load is the work of its leader, and perhaps of a batch too. */
-  works: ReadonlyArray<Work> = noWorks
+  readonly frames: Array<Frame> = []
   /** The flights of one key form a list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
@@ -101,22 +101,6 @@ interface Audience {
 /** A caller waits for these flights. */
 type Waiter = ReadonlyArray<Flight>
 
-/** A run of the user's effect for some flights, perhaps inside another one. */
-interface Work {
-  readonly outer: Work | undefined
-  /** These callers are part of the work, which therefore waits with them. */
-  waiters: Set<Waiter> | undefined
-}
-
-const noWorks: ReadonlyArray<Work> = []
-
-/** The work that the fiber is part of. Joining a flight that waits for it would deadlock, so the fiber loads separately. */
-const ofFiber = /* @__PURE__ */ Fibers.inherited<Work | undefined>(`effect-ghostdb/${version}/work`, undefined)
-
-function* outwards(innermost: Work | undefined): Iterable<Work> {
-  for (let work = innermost; work !== undefined; work = work.outer) yield work
-}
-
 /**
  * Names the entry that a key stands for. Through a user's wrapper, one key may stand for several, such as one for each
  * tenant. Which one is unknown until the key has been read, so lookups through a wrapper are not shared.
@@ -131,27 +115,6 @@ const isSameBackend = (one: Backend, other: Backend): boolean =>
   (one.wrapper?.spreads ?? one) === (other.wrapper?.spreads ?? other)
 
 const isOpen = (flight: Flight): boolean => flight.state._tag !== "ended"
-
-/** Whether a flight waits for the fiber that is part of this work, perhaps by way of other flights. */
-const waitsFor = (flight: Flight, own: Work | undefined): boolean => {
-  if (own === undefined || !isOpen(flight)) return false
-  const works = new Set(owned(flight).works)
-  // The loop also visits what it adds.
-  for (const { waiters } of works) {
-    for (const awaited of waiters ?? []) {
-      for (const other of awaited) if (isOpen(other)) for (const work of owned(other).works) works.add(work)
-    }
-  }
-  return [...outwards(own)].some((work) => works.has(work))
-}
-
-/** Runs work as part of these flights, so that it never waits for one of them. */
-export const within = <A, E, R>(flights: ReadonlyArray<Flight>, run: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  ofFiber.locallyWith(run, (outer) => {
-    const work: Work = { outer, waiters: undefined }
-    for (const flight of flights) owned(flight).works = [...owned(flight).works, work]
-    return work
-  })
 
 /** The options of a background flight. Times are in milliseconds. */
 export interface BackgroundOptions {
@@ -217,7 +180,7 @@ export class SingleFlight implements ClientContext.WriteListener {
 
   /** Whether a flight of the key runs in this fiber, or waits for it. A fiber may outlive the work that forked it. */
   isWithin(key: string): Effect.Effect<boolean> {
-    return Effect.map(ofFiber.get, (own) => {
+    return Effect.map(innermost.get, (own) => {
       for (let flight = this.#flights.get(key); flight !== undefined; flight = flight.next) {
         if (waitsFor(flight, own)) return true
       }
@@ -249,7 +212,7 @@ export class SingleFlight implements ClientContext.WriteListener {
   ): Effect.Effect<Leading<A>, E, R> {
     if (targets.length === 0) return Effect.succeed(nothing)
     return Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(ofFiber.get, (own) => {
+      Effect.flatMap(innermost.get, (own) => {
         const joined: Array<Joined> = []
         const led: Array<T & { readonly flight: Flight }> = []
         for (const target of targets) {
@@ -284,7 +247,7 @@ export class SingleFlight implements ClientContext.WriteListener {
     { joinableFor, kind, limit, onLimit }: BackgroundOptions,
     work: (flight: Flight) => Effect.Effect<A, never, R>
   ): Effect.Effect<Joined, never, R> {
-    return Effect.flatMap(ofFiber.get, (own) => {
+    return Effect.flatMap(innermost.get, (own) => {
       const other = this.#joinable(asker, target, "load", own)
       if (other !== undefined) {
         if (kind === "refresh") audienceOf(other.flight).isKept = true
@@ -324,13 +287,13 @@ export class SingleFlight implements ClientContext.WriteListener {
   ): Effect.Effect<void> {
     if (joined.length === 0) return Effect.void
     return Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(ofFiber.get, (own) => {
+      Effect.flatMap(innermost.get, (own) => {
         // The caller joins all at once, although it waits for one after the other: a flight that nobody needs is ended.
         const wanted = joined.filter(({ flight }) => !waitsFor(flight, own))
         const waiter: Waiter = wanted.map(({ flight }) => flight)
-        for (const work of outwards(own)) {
-          work.waiters ??= new Set()
-          work.waiters.add(waiter)
+        for (const frame of outwards(own)) {
+          frame.waiters ??= new Set()
+          frame.waiters.add(waiter)
         }
         for (const { flight } of wanted) audienceOf(flight).waiters.add(waiter)
         const wait = (from: number): Effect.Effect<void> => {
@@ -342,7 +305,7 @@ export class SingleFlight implements ClientContext.WriteListener {
           return Effect.void
         }
         return Effect.onExit(restore(wait(0)), (exit) => {
-          for (const work of outwards(own)) work.waiters?.delete(waiter)
+          for (const frame of outwards(own)) frame.waiters?.delete(waiter)
           return Effect.forEach(
             wanted.filter(({ flight }) => flight.state._tag !== "ended"),
             ({ flight }) => this.#leave(flight, waiter, Exit.isSuccess(exit)),
@@ -358,6 +321,7 @@ export class SingleFlight implements ClientContext.WriteListener {
     const flight = owned(ending)
     if (flight.state._tag === "ended") return
     flight.state = FlightState.end(flight.state, result)
+    flight.frames.length = 0
     if (flight.audience !== undefined) Deferred.unsafeDone(flight.audience.ended, Exit.void)
     let before = this.#flights.get(flight.key)
     if (before === flight) {
@@ -370,17 +334,12 @@ export class SingleFlight implements ClientContext.WriteListener {
     flight.next = undefined
   }
 
-  /** Runs the effect that loads the values of these flights. */
-  run<A, E, R>(
-    flights: ReadonlyArray<Flight>,
-    versions: Versions | undefined,
-    load: () => Effect.Effect<A, E, R>
-  ): Effect.Effect<A, E, R> {
-    for (const flight of flights.map(owned)) {
-      flight.state = FlightState.begin(flight.state)
-      flight.versions = versions
+  /** The effect that loads the values of these flights begins. Their entries will record these versions. */
+  begin(flights: ReadonlyArray<Flight>, versions: Versions): void {
+    for (const flight of flights) {
+      owned(flight).state = FlightState.begin(flight.state)
+      owned(flight).versions = versions
     }
-    return within(flights, Effect.suspend(load))
   }
 
   /** The flight has loaded its value, so no caller joins it any more. */
@@ -446,7 +405,7 @@ export class SingleFlight implements ClientContext.WriteListener {
    * Finds the flight that a caller joins: a load, or for a lookup also another lookup of this moment. A caller who comes
    * while a value is being stored waits for that, and reads again.
    */
-  #joinable(asker: Asker, target: Located, kind: "lookup" | "load", own: Work | undefined): Joined | undefined {
+  #joinable(asker: Asker, target: Located, kind: "lookup" | "load", own: Frame | undefined): Joined | undefined {
     const { backend, began, clock, shape } = asker
     const origin = originOf(asker, kind, target)
     if (origin === undefined) return undefined

@@ -197,8 +197,9 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
   const isAlone = own[0]?.kind === "refresh" || settings.lock !== undefined || Number.isFinite(settings.hard)
   const alone = isAlone && led[0] ? { key: led[0].key, flight: led[0].flight, dependencies } : undefined
   const startedAt = Fibers.now(clock)
-  const effect = flights.run(own, dependencies.states, () => source.load(led, alone))
-  const exit = yield* Enclosing.run(dependencies, effect)
+  flights.begin(own, dependencies.states)
+  const effect = Effect.suspend(() => source.load(led, alone))
+  const exit = yield* Effect.exit(Enclosing.run(dependencies, effect, own))
   const took = Fibers.now(clock) - startedAt
   // An interruption is not shared with the waiting callers. The flight ends without a result, and they read again.
   if (Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause)) return yield* Effect.interrupt

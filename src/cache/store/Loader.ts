@@ -10,7 +10,6 @@ import * as Outage from "../../backend/Outage.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal, kindOf } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
-import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Alone, Source } from "../load/Lookup.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import type { Loader } from "./StoreOf.js"
@@ -45,7 +44,7 @@ export const sourceOf = <K, A, E, R>(
   const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
-    return Effect.map(SingleFlight.within(flights, Enclosing.within(loads, load(keys))), (values) => {
+    return Effect.map(Enclosing.within(loads, load(keys), flights), (values) => {
       for (const key of keys) answer(key, Exit.succeed(values))
     })
   }, Exit.succeed(new Map()))

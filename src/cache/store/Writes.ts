@@ -159,7 +159,7 @@ export const refresh = <A, E, R>(
     const dependencies = new Dependencies(backend, Entries.holderOf(entries, settings), clock.unsafeCurrentTimeMillis())
     yield* dependencies.begin(entries.tagKeys(settings.fixedTags))
     const startedAt = Fibers.now(clock)
-    const value = yield* Effect.flatten(Enclosing.run(dependencies, misuse.effect("refresh takes an effect", effect)))
+    const value = yield* Enclosing.run(dependencies, misuse.effect("refresh takes an effect", effect))
     const took = Fibers.now(clock) - startedAt
     StoreStats.of(backend.context, entries.name).loaded(1, took)
     const [prepared] = yield* Prepare.values(entries, [{ key, id, value }], settings, { dependencies, took })

@@ -1,45 +1,45 @@
-/**
- * The loads that a fiber is part of. The user's effect stands between a load and the reads inside it, so they find each
- * other through the fiber. There is one load, unless a batch runs for several.
- */
+/** The loads that a fiber is part of. There is one, unless a batch runs for several. */
 import * as Effect from "effect/Effect"
-import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import { version } from "../../backend/Backend.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as Frames from "../flight/Frames.js"
 import type { Dependencies, Ingredient } from "./Dependencies.js"
 
 export type Loads = ReadonlyArray<Dependencies>
 
 export const none: Loads = []
 
-const local = /* @__PURE__ */ Fibers.inherited<Loads>(`effect-ghostdb/${version}/loads`, none)
-
 export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
-  const loads = local.of(fiber)
-  return loads === none || loads.some(({ isRunning }) => isRunning) ? loads : none
+  // Only this module puts loads into a frame.
+  const loads = Frames.innermost.of(fiber)?.loads as Loads | undefined
+  return loads?.some(({ isRunning }) => isRunning) === true ? loads : none
 }
 
 export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
 
-/** Runs an effect as part of these loads, whichever fiber runs it. */
-export const within = <A, E, R>(loads: Loads, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  local.locallyWith(effect, () => loads)
+/** Runs an effect as part of these loads and their flights, whichever fiber runs it. */
+export const within = <A, E, R>(
+  loads: Loads,
+  effect: Effect.Effect<A, E, R>,
+  flights: ReadonlyArray<Frames.Framed> = []
+): Effect.Effect<A, E, R> => Frames.enter(loads, flights, effect)
 
-/** Runs the user's effect as a load, and gives its exit. */
+/** Runs the user's effect as a load, which counts as running from this call on. */
 export const run = <A, E, R>(
   load: Dependencies,
-  effect: Effect.Effect<A, E, R>
-): Effect.Effect<Exit.Exit<A, E>, never, R> =>
-  Effect.suspend(() => {
-    load.isRunning = true
-    // Effect hands the requests of a batched traversal to the fiber that began it, where their tags would get lost.
-    const own = load.holder.inheritsTags ? Fibers.interruptible(effect) : effect
-    const end = Effect.sync(() => {
+  effect: Effect.Effect<A, E, R>,
+  flights?: ReadonlyArray<Frames.Framed>
+): Effect.Effect<A, E, R> => {
+  load.isRunning = true
+  // Effect hands the requests of a batched traversal to the fiber that began it, where their tags would get lost.
+  const own = load.holder.inheritsTags ? Fibers.interruptible(effect) : effect
+  return Effect.ensuring(
+    within([load], own, flights),
+    Effect.sync(() => {
       load.isRunning = false
     })
-    return Effect.exit(Effect.ensuring(within([load], own), end))
-  })
+  )
+}
 
 /** Tells the loads that they have used a value. */
 export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {

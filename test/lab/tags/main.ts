@@ -61,7 +61,9 @@ const program = Effect.gen(function* () {
     for (const earlier of [round, round - lag, round - 2 * lag]) if (earlier >= 0) yield* expectNone(earlier)
     if (++round % (evicts ? 1000 : 60) !== 0) return
     megabytes.push((yield* info("used_memory")) / 2 ** 20)
-    yield* Console.log(`${round * batch} tags, ${megabytes.at(-1)?.toFixed(1)} MB, ${yield* info("evicted_keys")} evicted`)
+    yield* Console.log(
+      `${round * batch} tags, ${megabytes.at(-1)?.toFixed(1)} MB, ${yield* info("evicted_keys")} evicted`
+    )
   })
   const schedule = Schedule.intersect(Schedule.fixed(evicts ? 0 : 1000), Schedule.recurs(rounds - 1))
   const layer = Redis.layer({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 minute", deadline: "2 minutes" })

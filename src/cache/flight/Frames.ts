@@ -1,0 +1,57 @@
+/**
+ * A frame is a run of the user's effect, perhaps inside another one. That effect stands between a load and the reads
+ * inside it, so they find each other through the fiber.
+ */
+import type * as Effect from "effect/Effect"
+import { version } from "../../backend/Backend.js"
+import * as Fibers from "../../runtime/Fibers.js"
+
+export interface Frame {
+  /** `tags/Enclosing.ts` knows what these are. */
+  readonly loads: ReadonlyArray<unknown>
+  readonly outer: Frame | undefined
+  /** Callers inside the frame wait for these flights, and so the frame does. */
+  waiters: Set<ReadonlyArray<Framed>> | undefined
+}
+
+/** A flight lists the frames that do its work: that of its leader, and perhaps that of a batch. */
+export interface Framed {
+  readonly frames: Array<Frame>
+}
+
+export const innermost = /* @__PURE__ */ Fibers.inherited<Frame | undefined>(
+  `effect-ghostdb/${version}/frame`,
+  undefined
+)
+
+/** Runs an effect in a new frame, as the work of these flights. */
+export const enter = <A, E, R>(
+  loads: Frame["loads"],
+  flights: ReadonlyArray<Framed>,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  innermost.locallyWith(effect, (outer) => {
+    const own: Frame = { loads, outer, waiters: undefined }
+    for (const { frames } of flights) frames.push(own)
+    return own
+  })
+
+export function* outwards(first: Frame | undefined): Iterable<Frame> {
+  for (let frame = first; frame !== undefined; frame = frame.outer) yield frame
+}
+
+/**
+ * Whether a flight waits for the fiber with this frame, perhaps by way of other flights. Joining it would deadlock, so
+ * the fiber loads separately.
+ */
+export const waitsFor = (flight: Framed, own: Frame | undefined): boolean => {
+  if (own === undefined) return false
+  const frames = new Set(flight.frames)
+  // The loop also visits what it adds.
+  for (const { waiters } of frames) {
+    for (const awaited of waiters ?? []) {
+      for (const other of awaited) for (const frame of other.frames) frames.add(frame)
+    }
+  }
+  return [...outwards(own)].some((frame) => frames.has(frame))
+}
