@@ -7,7 +7,13 @@ import { Database, Product } from "./Database.js"
 
 const caching = { ttl: "10 minutes", expiry: "exact", version: "auto", onDecodeError: "miss" } as const
 
-const store = GhostDB.forSchema(Product, { ...caching, prefix: "product:", key: Schema.Number, absenceTtl: "1 minute" })
+const store = GhostDB.forSchema(Product, {
+  ...caching,
+  prefix: "product:",
+  key: Schema.Number,
+  absenceTtl: "1 minute",
+  tags: (_, id) => [`product:${id}`]
+})
 
 /** This is all the invalidation that the service has. It also covers other programs, and a process that dies. */
 const rules = [
@@ -17,7 +23,7 @@ const rules = [
     columns: { id: Schema.NumberFromString },
     store,
     keys: ({ id }) => [id],
-    tags: () => ["lists"]
+    tags: ({ id }) => [`product:${id}`, "lists"]
   })
 ]
 
@@ -39,9 +45,25 @@ export class Products extends Effect.Service<Products>()("Products", {
       tags: ["lists"]
     }).bound
 
+    const byId = (id: number) => products.getOrElse(id, db.findById(id))
+
+    /** A total is made of cached products and takes over their tags, so no writer has to know of it. */
+    const totalOf = yield* GhostDB.cachedFunction(
+      (ids: ReadonlyArray<number>) =>
+        Effect.map(Effect.forEach(ids, byId), (all) => all.reduce((sum, { price }) => sum + price, 0)),
+      {
+        ...caching,
+        prefix: "total:",
+        args: Schema.Tuple(Schema.Array(Schema.Number)),
+        schema: Schema.Number,
+        inheritTags: true
+      }
+    ).bound
+
     return {
       inCategory,
-      byId: (id: number) => products.getOrElse(id, db.findById(id)),
+      totalOf,
+      byId,
       byIds: (ids: ReadonlyArray<number>) => products.getOrElseMany(ids, { rows: db.findByIds, key: ({ id }) => id }),
       /** A transaction applies the rule before it returns, and an outage of the cache does not fail it. */
       save: (product: Product) => db.save(product).pipe(sql.withTransaction, Effect.orDie, Effect.asVoid),

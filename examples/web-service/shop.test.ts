@@ -62,6 +62,14 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
     }).pipe(inShop)
   )
 
+  it.effect("changes a total when one of its products changes", () =>
+    Effect.gen(function* () {
+      expect(yield* request("/total?id=1&id=2")).toBe(16)
+      expect(yield* put("/prices", [{ id: 2, price: 8 }])).toBe(204)
+      expect(yield* request("/total?id=1&id=2")).toBe(17)
+    }).pipe(inShop)
+  )
+
   it.effect("changes all prices of a request, or none", () =>
     Effect.gen(function* () {
       const toTen = (...ids: ReadonlyArray<number>) =>

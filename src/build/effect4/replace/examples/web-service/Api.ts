@@ -24,6 +24,11 @@ export const Api = HttpApi.make("shop").add(
       params: { name: Schema.String },
       success: Schema.Array(Product)
     }),
+    HttpApiEndpoint.get("totalOf", "/total", {
+      query: { id: Schema.Array(IdFromString) },
+      success: Schema.Number,
+      error: NotFound.pipe(HttpApiSchema.status(404))
+    }),
     HttpApiEndpoint.put("save", "/products", { payload: Product }),
     HttpApiEndpoint.put("setPrices", "/prices", { payload: Prices, error: NotFound.pipe(HttpApiSchema.status(404)) })
   )
@@ -36,6 +41,7 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
       .handle("byId", ({ params }) => products.byId(params.id))
       .handle("byIds", ({ query }) => Effect.map(products.byIds(query.id), (found) => [...found.values()]))
       .handle("inCategory", ({ params }) => products.inCategory(params.name))
+      .handle("totalOf", ({ query }) => products.totalOf(query.id))
       .handle("save", ({ payload }) => products.save(payload))
       .handle("setPrices", ({ payload }) => products.setPrices(payload))
   })
