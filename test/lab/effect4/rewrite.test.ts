@@ -106,7 +106,7 @@ export const all = [Config.Array(Schema.String, "NODES"), Config.Literals(["http
     ).toEqual(["src/cache/A.ts:2: no rule for an array of these"])
   })
 
-  it("errors of a file system, and schemas whose encoded side is JSON", () => {
+  it("errors of a file system, and a schema that stays as it is", () => {
     expect(
       rewritten(`import { SystemError } from "@effect/platform/Error"
 import * as Schema from "effect/Schema"
@@ -118,6 +118,12 @@ import * as PlatformError from "effect/PlatformError"
 export const error = PlatformError.systemError({ _tag: "NotFound", module: "FileSystem", method: "watch" })
 export const Maybe = Schema.Option(Schema.String)
 `)
+  })
+
+  it("an Either that is read by its tag, in a file without the module", () => {
+    expect(rewritten(`export const a = answer?._tag === "Right" && answer.right\n`).trim()).toBe(
+      `export const a = answer?._tag === "Success" && answer.success`
+    )
   })
 
   it("a module used only for its types is imported as a type", () => {

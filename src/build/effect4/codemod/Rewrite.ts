@@ -77,7 +77,8 @@ class Rewriter implements Context {
     const imports = this.source.statements.filter(ts.isImportDeclaration)
     this.isBarrel = imports.some(({ moduleSpecifier }) => rules.barrels.has(this.raw(moduleSpecifier).slice(1, -1)))
     for (const declaration of imports) this.readImport(declaration)
-    this.readsResults = [...this.locals.values()].includes("effect/Either")
+    // A file may read an Either by its tag, without importing the module.
+    this.readsResults = [...this.locals.values()].includes("effect/Either") || /_tag [!=]== "(Left|Right)"/.test(code)
   }
 
   run(): string {

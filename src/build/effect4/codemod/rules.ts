@@ -233,10 +233,10 @@ export const texts: Names = {
   ParseError: "SchemaError"
 }
 
-/** Tags of an Either, replaced in files that import the module. */
+/** Tags of an Either, replaced in files that import the module or compare such a tag. */
 export const resultTags: Names = { Left: "Failure", Right: "Success" }
 
-/** Members of an Either, replaced in files that import the module. */
+/** Members of an Either, replaced in files that import the module or compare such a tag. */
 export const results: Names = { left: "failure", right: "success" }
 
 /** Options of its functions and members of literals, in the same files. */
