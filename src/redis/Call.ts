@@ -11,8 +11,9 @@ import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
 import type { Claims } from "./Claims.js"
 import type { ServerConnection } from "./Connection.js"
-import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.js"
+import type { Content, LastWrites } from "./LastWrites.js"
 import { Open, type OpenCalls } from "./OpenCalls.js"
+import { repair } from "./Recheck.js"
 import { Retries } from "./Retries.js"
 import type { OnReply } from "./Sender.js"
 
@@ -87,7 +88,7 @@ export class KeyCall<A> extends Open {
     if (!this.isOpen) return
     const expected = lastWrites.expected(this.key)
     if (expected !== undefined) {
-      this.compare(expected)
+      this.repair(expected)
       return
     }
     const { content, isConditional } = this.request
@@ -98,29 +99,13 @@ export class KeyCall<A> extends Open {
     })
   }
 
-  /** Removes the entry if it is not what this client has left there: the server may have lost a write. */
-  private compare(expected: Content): void {
-    const { connection, lastWrites } = this.env
-    const { doubts } = lastWrites
-    const settle = (content: Content) => {
-      // Otherwise that was the reply of a server before.
-      if (lastWrites.doubts === doubts) lastWrites.settle(this.key, content, now(this.env))
-      this.send()
-    }
-    connection.get(this.key, (fault, reply) => {
-      if (fault !== undefined) this.proceed(fault)
-      else if (typeof reply !== "string") settle(nothing)
-      // A claim may have added white space to what was written.
-      else if (contentOf(reply.trimEnd()) === expected || lastWrites.isSpared(this.key)) settle(expected)
-      // Another command on the key may have settled it, and written since.
-      else if (lastWrites.expected(this.key) === undefined) this.send()
-      else connection.send("unlink", [this.key], (fault) => (fault ? this.proceed(fault) : settle(nothing)))
-    })
+  private repair(expected: Content): void {
+    repair(this.env, this.key, expected, (fault) => this.proceed(fault))
   }
 
   private answer(reply: unknown): void {
     const { content, isConditional } = this.request
-    // Another server has taken over meanwhile, and this may be its reply.
+    // Another server has taken over meanwhile, so the read is repeated once the key has been checked.
     if (content === undefined && this.env.lastWrites.expected(this.key) !== undefined) {
       this.send()
       return

@@ -8,7 +8,7 @@ import { blockedFor } from "./Outages.js"
 /** The shortest and the longest time between two attempts, in milliseconds. */
 const [minPause, maxPause] = [10, 100]
 
-interface Surroundings {
+export interface RetryEnvironment {
   readonly connection: ServerConnection
   readonly deadlines: Deadlines.Deadlines
   readonly settings: { readonly attemptTimeout: number }
@@ -21,7 +21,7 @@ export class Retries {
   private spent = 0
 
   constructor(
-    private readonly env: Surroundings,
+    private readonly env: RetryEnvironment,
     private readonly now: () => number,
     /** The time spent is counted up to this moment: the start of the command, and later its last failure. */
     private countedUntil: number

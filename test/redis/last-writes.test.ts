@@ -2,10 +2,9 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { CallEnvironment } from "../../src/redis/Call.js"
-import type { OnReply } from "../../src/redis/Connection.js"
 import { contentOf, LastWrites, nothing } from "../../src/redis/LastWrites.js"
-import { OpenCalls } from "../../src/redis/OpenCalls.js"
 import * as Recheck from "../../src/redis/Recheck.js"
+import type { OnReply } from "../../src/redis/Sender.js"
 import * as Deadlines from "../../src/runtime/Deadlines.js"
 
 const doubted = (lastWrites: LastWrites) =>
@@ -93,7 +92,7 @@ it.scoped("compares what is doubtful some hundred keys at a time, and once", () 
     }
     const settings = { deadline: 60_000, attemptTimeout: 60_000 }
     const clock = yield* Effect.clock
-    const env = { connection, lastWrites, settings, clock, deadlines, open: new OpenCalls(deadlines) }
+    const env = { connection, lastWrites, settings, clock, deadlines }
     // Nothing else is used here.
     const recheck = Recheck.make(env as unknown as CallEnvironment)
     lastWrites.doubt(() => false)
