@@ -1,6 +1,6 @@
 /**
  * Counting a rate limit on the server, in one step and by the server's clock. `server/node/Count.ts` and
- * `redis/Count.ts` are the two servers' sides.
+ * `redis/commands/Count.ts` are the two servers' sides.
  *
  * The server keeps the count in an entry that clients which count by themselves (`adapters/RateCounts.ts`) use too: the
  * head for versions with odd numbers. The server writes only even numbers there. So those clients go on from the

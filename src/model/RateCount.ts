@@ -1,6 +1,6 @@
 /**
  * The count of a rate limit, and what taking tokens does to it. Clients and nodes share this arithmetic, and
- * `redis/Count.ts` repeats it in Lua. All times are milliseconds, and points in time count from the epoch.
+ * `redis/commands/Count.ts` repeats it in Lua. All times are milliseconds, and points in time count from the epoch.
  */
 import { isRecord } from "./JsonCodec.js"
 

@@ -1,10 +1,10 @@
 /** The keys that a server may have lost the last writes of. */
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { CallEnvironment } from "../../src/redis/Call.js"
-import { contentOf, LastWrites, nothing } from "../../src/redis/LastWrites.js"
-import * as Recheck from "../../src/redis/Recheck.js"
-import type { OnReply } from "../../src/redis/Sender.js"
+import type { CallEnvironment } from "../../src/redis/commands/Call.js"
+import type { OnReply } from "../../src/redis/connection/Sender.js"
+import { contentOf, LastWrites, nothing } from "../../src/redis/consistency/LastWrites.js"
+import * as Recheck from "../../src/redis/consistency/Recheck.js"
 import * as Deadlines from "../../src/runtime/Deadlines.js"
 
 const doubted = (lastWrites: LastWrites) =>

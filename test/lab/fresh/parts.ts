@@ -5,15 +5,20 @@ import { type Bug, switchedOff } from "../simulation/bugs.js"
 export const parts: Readonly<Record<string, Bug>> = {
   claims: switchedOff(
     "a loaded value is stored whatever has become of its claim",
-    "src/redis/ClaimScripts.ts",
+    "src/redis/consistency/ClaimScripts.ts",
     "if found ~= ARGV[1] then return 0 end",
     ""
   ),
   refusals: switchedOff(
     "callers share a value that Redis has refused",
-    "src/redis/Keys.ts",
+    "src/redis/commands/Keys.ts",
     '"NOT_STORED" : "REFUSED"',
     '"NOT_STORED" : "STORED"'
   ),
-  tracking: switchedOff("near caches are not told of writes", "src/redis/Tracking.ts", "else onKeys(", "else void (")
+  tracking: switchedOff(
+    "near caches are not told of writes",
+    "src/redis/tracking/Tracking.ts",
+    "else onKeys(",
+    "else void ("
+  )
 }

@@ -8,13 +8,13 @@ import {
   maxLead,
   maxReceipts,
   onServer
-} from "../model/Counter.js"
-import type { Fault } from "../model/GhostDBError.js"
-import { logWarnings } from "../model/misuse.js"
-import { ttlForServer } from "../model/Ttl.js"
-import * as Telemetry from "../telemetry/Telemetry.js"
+} from "../../model/Counter.js"
+import type { Fault } from "../../model/GhostDBError.js"
+import { logWarnings } from "../../model/misuse.js"
+import { ttlForServer } from "../../model/Ttl.js"
+import * as Telemetry from "../../telemetry/Telemetry.js"
+import { Script } from "../consistency/ClaimScripts.js"
 import { type CallEnvironment, now, type RedisRequest } from "./Call.js"
-import { Script } from "./ClaimScripts.js"
 import { one } from "./Keys.js"
 
 /** `take` of `model/RateCount.ts`, without the answers: the client works those out from the count that it found. */

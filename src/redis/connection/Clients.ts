@@ -5,22 +5,22 @@ import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import { type RedisOptions as ClientOptions, Cluster, type ClusterOptions, Redis } from "ioredis"
-import type { Settings } from "../model/GhostDBConfig.js"
-import * as Pem from "../model/Pem.js"
+import type { Settings } from "../../model/GhostDBConfig.js"
+import * as Pem from "../../model/Pem.js"
+import { type RedisOptions, type Renewed, type Text, urlsOf } from "../RedisOptions.js"
+import * as ServerUrl from "../ServerUrl.js"
 import type { Connect, Refused } from "./Connection.js"
 import { isDemoted } from "./Faults.js"
 import * as Login from "./Login.js"
-import { type RedisOptions, type Renewed, type Text, urlsOf } from "./RedisOptions.js"
 import { isCluster } from "./Sender.js"
 import * as Sentinels from "./Sentinels.js"
-import * as ServerUrl from "./ServerUrl.js"
 
 /** `ioredis` 6 speaks RESP3 by default, whose replies have other types. Version 5 ignores these options. */
 const replies = { protocol: 2, replyMapping: "legacy" } as const
 
 /**
  * These options keep `ioredis` from queueing or resending a command, which could then arrive after its deadline.
- * Without a connection a command fails at once, and `Retries.ts` decides whether it is sent again.
+ * Without a connection a command fails at once, and `commands/Retries.ts` decides on a retry.
  */
 const common = (refused: Refused) =>
   ({

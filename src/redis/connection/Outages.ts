@@ -2,8 +2,8 @@
  * Decides which servers the log and the topology show as dead. Servers close idle connections, so a closed connection
  * is an outage only if no other one follows in time.
  */
-import type { Fault } from "../model/GhostDBError.js"
-import type * as Deadlines from "../runtime/Deadlines.js"
+import type { Fault } from "../../model/GhostDBError.js"
+import type * as Deadlines from "../../runtime/Deadlines.js"
 
 /** The part of a timeout by which a timer may be late in a process that is not blocked. */
 const sliceOf = (timeout: number): number => Math.max(timeout / 16, 1)

@@ -5,8 +5,8 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
-import type { DeadNode, LiveNode, Topology } from "../model/Topology.js"
-import * as Latest from "../runtime/Latest.js"
+import type { DeadNode, LiveNode, Topology } from "../../model/Topology.js"
+import * as Latest from "../../runtime/Latest.js"
 import type { ServerConnection } from "./Connection.js"
 
 export interface Servers {

@@ -1,6 +1,6 @@
 /** Scans of all keys under the prefix, which may take several commands. */
 import * as Effect from "effect/Effect"
-import type { NoMoreServers } from "../model/GhostDBError.js"
+import type { NoMoreServers } from "../../model/GhostDBError.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { ask } from "./ServerCall.js"
 

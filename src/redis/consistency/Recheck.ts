@@ -1,10 +1,10 @@
 /** Checks the keys whose last writes a server may have lost, and removes the entries that are older. */
 import type * as Clock from "effect/Clock"
-import type { Fault } from "../model/GhostDBError.js"
-import * as Fibers from "../runtime/Fibers.js"
-import { isPassing } from "./Faults.js"
+import type { Fault } from "../../model/GhostDBError.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import { Retries, type RetryEnvironment } from "../commands/Retries.js"
+import { isPassing } from "../connection/Faults.js"
 import { type Content, contentOf, type LastWrites, nothing } from "./LastWrites.js"
-import { Retries, type RetryEnvironment } from "./Retries.js"
 
 interface Environment extends RetryEnvironment {
   readonly lastWrites: LastWrites

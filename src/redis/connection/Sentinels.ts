@@ -2,9 +2,9 @@
 import type { ConnectionOptions } from "node:tls"
 import * as Redacted from "effect/Redacted"
 import type { Redis } from "ioredis"
+import type { RedisOptions } from "../RedisOptions.js"
+import type { ServerUrl } from "../ServerUrl.js"
 import { isWithoutSentinel } from "./Faults.js"
-import type { RedisOptions } from "./RedisOptions.js"
-import type { ServerUrl } from "./ServerUrl.js"
 
 /** Configures the connections to the Sentinels of a client that has not connected yet. */
 export const follow = (

@@ -1,9 +1,9 @@
 /** When a command that has failed is sent again, and when it gives up. */
-import type { Fault } from "../model/GhostDBError.js"
-import type * as Deadlines from "../runtime/Deadlines.js"
-import type { ServerConnection } from "./Connection.js"
-import { isPassing } from "./Faults.js"
-import { blockedFor } from "./Outages.js"
+import type { Fault } from "../../model/GhostDBError.js"
+import type * as Deadlines from "../../runtime/Deadlines.js"
+import type { ServerConnection } from "../connection/Connection.js"
+import { isPassing } from "../connection/Faults.js"
+import { blockedFor } from "../connection/Outages.js"
 
 /** The shortest and the longest time between two attempts, in milliseconds. */
 const [minPause, maxPause] = [10, 100]

@@ -1,6 +1,6 @@
 /** Sends commands by `ioredis`: those of one turn of the event loop in one write, and its gets in one `MGET`. */
 import { type Cluster, Command, type Redis } from "ioredis"
-import type { Fault } from "../model/GhostDBError.js"
+import type { Fault } from "../../model/GhostDBError.js"
 import { faultOf, isPassing, lacksCommand, refusalOf } from "./Faults.js"
 
 /** Called once, later than the command is sent, with the reply or the reason why there is none. */

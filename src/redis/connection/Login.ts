@@ -1,7 +1,7 @@
 /** Asks for the user name and the password before each connection, because the tokens of cloud services expire. */
 import { setTimeout } from "node:timers/promises"
 import type { Cluster, Redis } from "ioredis"
-import type { Settings } from "../model/GhostDBConfig.js"
+import type { Settings } from "../../model/GhostDBConfig.js"
 import { isForbidden, LoginError } from "./Faults.js"
 import { isCluster } from "./Sender.js"
 import { guard } from "./Uncaught.js"

@@ -4,14 +4,14 @@
  */
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
-import { broken, type Fence } from "../model/Fence.js"
-import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
-import { logWarnings } from "../model/misuse.js"
-import { Ttl } from "../model/Ttl.js"
+import { broken, type Fence } from "../../model/Fence.js"
+import type { Fault, NoMoreServers } from "../../model/GhostDBError.js"
+import { logWarnings } from "../../model/misuse.js"
+import { Ttl } from "../../model/Ttl.js"
+import type { ServerConnection } from "../connection/Connection.js"
+import { isPassing, lacksCommand } from "../connection/Faults.js"
+import type { OnReply } from "../connection/Sender.js"
 import * as Scripts from "./ClaimScripts.js"
-import type { ServerConnection } from "./Connection.js"
-import { isPassing, lacksCommand } from "./Faults.js"
-import type { OnReply } from "./Sender.js"
 
 /** How long a claim lives, in milliseconds. A value that takes longer to load is also stored where there is no entry. */
 const lifetime = 120_000

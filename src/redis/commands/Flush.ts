@@ -8,9 +8,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as ReservedKeys from "../backend/ReservedKeys.js"
-import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { FlushResult } from "../model/GhostDBService.js"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import type { NoMoreServers } from "../../model/GhostDBError.js"
+import type { FlushResult } from "../../model/GhostDBService.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { isRecent, type Moment, momentOf, Scans } from "./Scans.js"
 import { ask, mastersOf, onAll, timeoutAt } from "./ServerCall.js"

@@ -3,8 +3,8 @@
  * then close a healthy connection before its replies are read.
  */
 import type { Redis } from "ioredis"
-import type { Settings } from "../model/GhostDBConfig.js"
-import * as AsyncContext from "../runtime/AsyncContext.js"
+import type { Settings } from "../../model/GhostDBConfig.js"
+import * as AsyncContext from "../../runtime/AsyncContext.js"
 import { SilenceError } from "./Faults.js"
 
 /** A timeout is counted in this many slices. A blocked process uses up only one, however long it is blocked. */

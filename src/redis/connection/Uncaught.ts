@@ -6,7 +6,7 @@
  */
 import * as Predicate from "effect/Predicate"
 import type { Redis } from "ioredis"
-import type { Settings } from "../model/GhostDBConfig.js"
+import type { Settings } from "../../model/GhostDBConfig.js"
 import * as Silence from "./Silence.js"
 
 const ignore = () => {}

@@ -4,8 +4,8 @@
  * keys are doubtful: each is compared with what was written before it is used, and removed if it is something else.
  */
 import { crc32 as crc32OfBytes } from "node:zlib"
-import type { JsonText } from "../model/Wire.js"
-import { crc32 } from "../ring/Ring.js"
+import type { JsonText } from "../../model/Wire.js"
+import { crc32 } from "../../ring/Ring.js"
 
 /** Longer than a server that is cut off from its group goes on taking writes, in milliseconds. */
 const duration = 20_000

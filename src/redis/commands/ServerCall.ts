@@ -2,11 +2,11 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import { noMoreServers } from "../client/Command.js"
-import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
-import * as Fibers from "../runtime/Fibers.js"
+import { noMoreServers } from "../../client/Command.js"
+import type { Fault, NoMoreServers } from "../../model/GhostDBError.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import type { OnReply } from "../connection/Sender.js"
 import { type CallEnvironment, late, now, retriesOf } from "./Call.js"
-import type { OnReply } from "./Sender.js"
 
 /** A command and its arguments. */
 type Wire = readonly [name: string, ...args: ReadonlyArray<string>]
