@@ -45,6 +45,9 @@ const programs = 2
 /** Seconds from the end of a trouble until the hit rate must be back, and for which it is then measured at least. */
 const [recovery, calm] = [20, 15]
 
+/** The first minute begins after so many reads, which is several for each key. */
+const warmUpReads = 1000
+
 const child = (start: () => ChildProcess) =>
   Effect.acquireRelease(Effect.sync(start), (child) => Effect.sync(() => void child.kill("SIGKILL")))
 
@@ -128,6 +131,9 @@ const side = Effect.fnUntraced(function* (name: string, program: string, place: 
   const judgeUntil = (time?: number) => {
     for (const one of judge.old(time)) if (one.read[4] !== "program 0" || one.age > 1000) old.push(describe(one))
   }
+  // On a busy machine, the programs may need minutes to start and to load every key.
+  const warmUp = Effect.repeat(Effect.sleep("1 second"), { until: () => whole.reads >= warmUpReads })
+  yield* Effect.orDie(Effect.timeout(warmUp, "10 minutes"))
   const all: Array<Minute> = []
   const startedAt = performance.now()
   for (let number = 1; number <= minutes; number++) {
