@@ -62,7 +62,7 @@ export interface FirstAttempt {
   readonly node: string
   /** Undefined if the handshake failed. */
   readonly dialect: Dialect | undefined
-  readonly fault: Fault
+  readonly fault: Fault | Protocol.Redirected
   /** Tells the cluster that the command has failed on a node. Default: its `failed`. */
   readonly report?: Cluster.Cluster["failed"]
 }
@@ -80,8 +80,8 @@ export const attemptFailed = (env: Environment, node: string, { reason }: Fault,
 
 /**
  * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses
- * the key: the command is not sent. A read from the leader renews its lease. A write to a stand-in that may have no
- * fences is remembered, to be deleted there later; `write` makes its request, which shows whether it is too large.
+ * the key: the command is not sent. A read from the leader renews its lease. A write to a fallback node that may have
+ * no fences is remembered, to be deleted there later; `write` makes its request, which shows whether it is too large.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -102,7 +102,7 @@ export const prepare = (
   if (
     to.fences !== true &&
     write !== undefined &&
-    Routing.isStandIn(cluster.state.current, key, to) &&
+    Routing.isFallback(cluster.state.current, key, to) &&
     oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
   ) {
     cluster.writing(key, to.node)

@@ -158,7 +158,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     return env.cluster.suspects.has(node) ? Effect.zipRight(env.cluster.succeeded(node), done) : done
   }
 
-  onFault(fault: Fault): CommandResult<A> {
+  onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
     return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault })
   }
 }

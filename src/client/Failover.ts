@@ -3,7 +3,6 @@ import * as Option from "effect/Option"
 import * as ClusterState from "../cluster/ClusterState.js"
 import type { Dialect } from "../model/Dialect.js"
 import { type Fault, KeyError, type NodeFailure } from "../model/GhostDBError.js"
-import { isReturned } from "../protocol/Handover.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import * as Backoff from "../runtime/Backoff.js"
 import {
@@ -34,7 +33,9 @@ export const runWithFailover = <A>(
 ): CommandResult<A> => {
   const { cluster, settings } = env
   const { deadline, recorder } = command
-  if (first !== undefined && isLate(first.fault, now(env) >= deadline)) return endLate(env, command, first, addEvent)
+  if (first !== undefined && first.fault.reason !== "Redirected" && isLate(first.fault, now(env) >= deadline)) {
+    return endLate(env, command, first.node, first.fault, addEvent)
+  }
 
   const run = (progress: Progress.Progress): CommandResult<A> =>
     Effect.suspend(() => {
@@ -120,7 +121,8 @@ const isLate = ({ reason }: Fault, isPastDeadline: boolean): boolean =>
 const endLate = <A>(
   env: Environment,
   { recorder, startedAt }: Command<A>,
-  { fault, node }: FirstAttempt,
+  node: string,
+  fault: Fault,
   addEvent: AddEvent
 ): CommandResult<A> => {
   attemptFailed(env, node, fault, addEvent)
@@ -138,7 +140,7 @@ export const lateFailure = ({ settings }: Environment, node: string, fault: Faul
 }
 
 /**
- * The result on one node: an answer; the key is refused; the route now leads elsewhere; the node asked for a handover
+ * The result on one node: an answer; the key is refused; the route now leads elsewhere; the node asked for a handoff
  * first; the deadline has passed (`counts` is a failure before that, which is held against the node); or all attempts
  * have failed.
  */
@@ -150,6 +152,8 @@ type Attempted<A> =
   | { readonly _tag: "Late"; readonly failure: NodeFailure; readonly counts: NodeFailure | undefined }
   | { readonly _tag: "Failed"; readonly failure: NodeFailure; readonly dialectUsed: Dialect | undefined }
 
+type Attempt<A> = Effect.Effect<Attempted<A>, Fault | Protocol.Redirected>
+
 const moved = Effect.succeed({ _tag: "Moved" } as const)
 
 /** One request to a node, and its reply. */
@@ -159,7 +163,7 @@ const sendTo = <A>(
   node: string,
   known: Protocol.Protocol,
   addEvent: AddEvent
-): Effect.Effect<Attempted<A>, Fault> => {
+): Attempt<A> => {
   const { access, deadline, key, toRequest } = command
   const to = env.cluster.state.current.nodes.get(node)
   const protocol =
@@ -197,19 +201,19 @@ const attemptOn = <A>(
   let counts: NodeFailure | undefined
   let backoff: Backoff.Backoff<NodeFailure> | undefined
 
-  const once = Effect.flatMap(cluster.handshake(node, deadline), (protocol): Effect.Effect<Attempted<A>, Fault> => {
+  const once = Effect.flatMap(cluster.handshake(node, deadline), (protocol): Attempt<A> => {
     const to = route(cluster.state.current)
     if (to === "no leader" && counts !== undefined) return searchedLeader
     return typeof to === "object" && to.node === node ? send(protocol) : moved
   })
 
   // The leader has failed: search for the leader again. If it is another node, a ping shows whether this one is dead.
-  const searchedLeader = Effect.flatMap(cluster.findLeader(deadline), (leader): Effect.Effect<Attempted<A>, Fault> => {
+  const searchedLeader = Effect.flatMap(cluster.findLeader(deadline), (leader): Attempt<A> => {
     if (Option.contains(leader, node)) return Effect.flatMap(cluster.handshake(node, deadline), send)
     return cluster.isSilent(node) ? moved : Effect.zipRight(cluster.ping(node, deadline), moved)
   })
 
-  const send = (protocol: Protocol.Protocol): Effect.Effect<Attempted<A>, Fault> => {
+  const send = (protocol: Protocol.Protocol): Attempt<A> => {
     dialectUsed = protocol.dialect
     return sendTo(env, command, node, protocol, addEvent)
   }
@@ -220,9 +224,9 @@ const attemptOn = <A>(
       { onFailure: afterFault, onSuccess: Effect.succeed }
     )
 
-  const afterFault = (fault: Fault): Effect.Effect<Attempted<A>> => {
-    if (isReturned(fault)) {
-      return Effect.matchEffect(cluster.returned(node, fault.returned, deadline), {
+  const afterFault = (fault: Fault | Protocol.Redirected): Effect.Effect<Attempted<A>> => {
+    if (fault.reason === "Redirected") {
+      return Effect.matchEffect(cluster.follow(node, fault.redirect, deadline), {
         onFailure: afterFault,
         onSuccess: () => Effect.succeed<Attempted<A>>({ _tag: "Deferred" })
       })

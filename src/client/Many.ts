@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { KeyResult } from "../backend/Backend.js"
 import * as ClusterState from "../cluster/ClusterState.js"
-import { type Fault, KeyError, type NoMoreServers } from "../model/GhostDBError.js"
+import { KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { DataCommands } from "../model/GhostDBService.js"
 import { oversizeBytes } from "../model/JsonCodec.js"
 import { keyError } from "../model/keyError.js"
@@ -36,6 +36,7 @@ import {
 } from "./Command.js"
 import { eventsOf, keyCommand, routeKey } from "./Execute.js"
 import { lateFailure, runWithFailover } from "./Failover.js"
+import { lateHandoff } from "./Progress.js"
 
 /** The command on many keys. */
 export interface ManyCommand<A> {
@@ -185,7 +186,7 @@ class Batch<A> {
         else singles.set(question, one)
         continue
       }
-      if (failed !== undefined) {
+      if (failed !== undefined && failed.fault.reason !== "Redirected") {
         // Other commands have found that its node is dead, or does not lead.
         attemptFailed(env, failed.node, failed.fault, this.addEvent)
         env.attempts.failedOver()
@@ -262,7 +263,7 @@ class Batch<A> {
     this.#landed(1)
   }
 
-  onFault({ protocol: { dialect }, to: { node } }: Group<A>, index: number, fault: Fault): void {
+  onFault({ protocol: { dialect }, to: { node } }: Group<A>, index: number, fault: Failed["fault"]): void {
     const since = this.env.cluster.state.current.nodes.get(node)?.since
     this.#left.push({ index, node, dialect, fault, since, at: ++this.#failures })
     this.#landed(1)
@@ -318,8 +319,9 @@ class Batch<A> {
     const { env } = this
     const { fault, node } = one
     const cause = `${node} ${fault.reason}`
-    attemptFailed(env, node, fault)
     const known = this.#errors?.get(cause)
+    if (fault.reason === "Redirected") return known ?? this.#share(cause, noMoreServers([lateHandoff(node)]))
+    attemptFailed(env, node, fault)
     if (known === undefined && failureOf(one, state) !== undefined) {
       if (fault.reason === "Deadline" || fault.reason === "AttemptTimeout")
         this.#defer(node, env.cluster.unanswered(node))

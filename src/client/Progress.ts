@@ -25,7 +25,7 @@ export interface Progress {
   readonly searched: boolean
   /** The last node that refused the command because it does not lead. */
   readonly refusedBy: string | undefined
-  /** The last node that put the command off until a handover was done. */
+  /** The last node that put the command off until a handoff was done. */
   readonly deferredBy: string | undefined
   /** Whether the last failure ends the command. */
   readonly ended: boolean
@@ -96,11 +96,17 @@ const exhausted = (
 /** The deadline has passed between attempts, while the command waited or searched. */
 const timedOut = ({ deferredBy, failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> => {
   if (deferredBy === undefined) return failures.length > 0 ? failures : ClusterState.deaths(state)
-  const detail = "the deadline passed while a node that was away was told what had been written meanwhile"
-  return noted(failures, { node: deferredBy, reason: "Deadline", detail })
+  return noted(failures, lateHandoff(deferredBy))
 }
 
-/** The node has asked for a handover before it serves the command. */
+/** The failure of a command that a node has redirected, and whose deadline has passed since. */
+export const lateHandoff = (node: string): NodeFailure => ({
+  node,
+  reason: "Deadline",
+  detail: "the deadline passed while a node that was away was told what had been written meanwhile"
+})
+
+/** The node has asked for a handoff before it serves the command. */
 export const afterDeferral = (progress: Progress, node: string): Progress => ({ ...progress, deferredBy: node })
 
 /** All attempts on the node have failed. */

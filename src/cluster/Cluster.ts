@@ -4,13 +4,14 @@ import * as Stream from "effect/Stream"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Topology } from "../model/Topology.js"
 import type { Connections } from "../transport/Transport.js"
+import * as Absences from "./Absences.js"
 import * as ClusterState from "./ClusterState.js"
 import * as Delays from "./Delays.js"
-import * as Handover from "./Handover.js"
+import * as FallbackWrites from "./FallbackWrites.js"
+import * as Handoff from "./Handoff.js"
 import * as Handshake from "./Handshake.js"
 import * as LeaderSearch from "./LeaderSearch.js"
 import * as Revival from "./Revival.js"
-import * as StandIns from "./StandIns.js"
 import * as StateRef from "./StateRef.js"
 import * as Suspicion from "./Suspicion.js"
 
@@ -19,10 +20,10 @@ export interface Cluster
   extends Handshake.Handshake,
     Revival.Revival,
     LeaderSearch.LeaderSearch,
-    StandIns.StandIns,
+    FallbackWrites.FallbackWrites,
     Suspicion.Suspicion,
     Pick<Delays.Delays, "delay">,
-    Pick<Handover.Handover, "answered" | "protocolFor"> {
+    Pick<Absences.Absences, "answered" | "protocolFor"> {
   readonly state: StateRef.StateRef
   /**
    * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
@@ -53,20 +54,21 @@ export const make = Effect.fnUntraced(function* (
   )
   const { connections, delay } = yield* Delays.make(transport)
   const handshake = yield* Handshake.make(ref, connections, settings)
-  const handover = Handover.make(ref, handshake, connections, settings, clock)
-  const revival = yield* Revival.make(ref, handshake, handover, connections, settings)
+  const absences = Absences.make(ref, settings, clock)
+  const handoff = Handoff.make(ref, absences, handshake, connections, settings, clock)
+  const revival = yield* Revival.make(ref, handshake, absences, handoff, connections, settings)
   const suspicion = yield* Suspicion.make(ref, handshake, connections, settings)
   const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)
   return {
     state: ref,
     ...handshake,
-    answered: handover.answered,
-    protocolFor: handover.protocolFor,
+    answered: absences.answered,
+    protocolFor: absences.protocolFor,
     ...revival,
     ...leaderSearch,
     ...suspicion,
     delay,
-    ...(yield* StandIns.make(ref, connections, settings)),
+    ...(yield* FallbackWrites.make(ref, connections, settings)),
     disconnected: (node) =>
       ref.update((self) => ClusterState.disconnected(ClusterState.mayBeUpgraded(self, node), node)),
     unwatched: (node) => ref.update((self) => ClusterState.leaderLost(ClusterState.mayBeUpgraded(self, node), node)),

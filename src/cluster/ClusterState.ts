@@ -359,6 +359,9 @@ export const isLive = (self: ClusterState, node: string): boolean => {
   return state !== undefined && isAlive(state)
 }
 
+/** Whether the node refuses connections. Its process has then ended, as opposed to being out of this client's reach. */
+export const isDown = (state: NodeState | undefined): boolean => state?.death?.reason === "Refused"
+
 /** The live nodes, in the order of the nodes file. Takes time in proportion to the number of nodes. */
 export const liveNodes = (self: ClusterState): ReadonlyArray<NodeState> => self.nodes.states.filter(isAlive)
 

@@ -4,16 +4,17 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../model/Dialect.js"
+import type { Redirect } from "../model/Fallback.js"
 import type { Settings } from "../model/GhostDBConfig.js"
 import type { Fault } from "../model/GhostDBError.js"
 import * as Dialects from "../protocol/Dialects.js"
-import { awaitedNodes } from "../protocol/Handover.js"
 import * as Backoff from "../runtime/Backoff.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as SharedWork from "../runtime/SharedWork.js"
 import type { Connections } from "../transport/Transport.js"
+import type { Absences } from "./Absences.js"
 import * as ClusterState from "./ClusterState.js"
-import type { Handover } from "./Handover.js"
+import type { Handoff } from "./Handoff.js"
 import { type Handshake, patience } from "./Handshake.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
@@ -30,11 +31,10 @@ export interface Revival {
    */
   readonly probeInPassing: Effect.Effect<void>
   /**
-   * A node has refused to serve a key: see `Returned` in protocol/. Finds out whether the owner is back, and brings it
-   * up to date. Ends by `deadline`, in milliseconds of the monotonic clock. Fails if the node cannot serve because
-   * something refuses or garbles the command `handover`: asking again would not help.
+   * Does what a node's redirect asks for. Ends by `deadline`, in milliseconds of the monotonic clock. Fails if the node
+   * cannot serve because something refuses or garbles the route `/handover`: asking again would not help.
    */
-  readonly returned: (node: string, returned: string, deadline: number) => Effect.Effect<void, Fault>
+  readonly follow: (node: string, redirect: Redirect, deadline: number) => Effect.Effect<void, Fault>
 }
 
 const minProbeInterval = 1000
@@ -42,7 +42,7 @@ const minProbeInterval = 1000
 /** A read that was asked to try the nodes that another one awaits gives that this share of an attempt's time. */
 const catchUpShare = 0.1
 
-const blamingHandover = (fault: Fault): Fault => ({
+const blamingRoute = (fault: Fault): Fault => ({
   ...fault,
   detail: `the node serves only after the command /handover, which a proxy must pass: ${fault.detail}`
 })
@@ -51,7 +51,8 @@ const blamingHandover = (fault: Fault): Fault => ({
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
-  { catchUp, deliver, heard, looking }: Handover,
+  { newTerm }: Absences,
+  { catchUp, deliver, lookFor }: Handoff,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
@@ -62,9 +63,9 @@ export const make = Effect.fnUntraced(function* (
   const flush = (node: string, dialect: Dialect) =>
     request(connections, node, Dialects.protocols[dialect].flush, deadline())
 
-  const revive = (node: string, handOver: Effect.Effect<void, Fault>) =>
+  const revive = (node: string, handOff: Effect.Effect<void, Fault>) =>
     ping(node, deadline()).pipe(
-      Effect.tap((dialect) => (dialect === "raft" ? Effect.void : handOver)),
+      Effect.tap((dialect) => (dialect === "raft" ? Effect.void : handOff)),
       // A raft member gets its entries from the leader, and cannot flush by itself.
       Effect.tap((dialect) =>
         settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
@@ -91,12 +92,12 @@ export const make = Effect.fnUntraced(function* (
     })
 
   const returns = yield* shared(8, (node) =>
-    looking(node, (handOver) =>
+    lookFor(node, (handOff) =>
       ClusterState.isLive(ref.current, node)
-        ? Effect.catchAll(handOver, (fault) =>
-            fault.reason === "BadReply" ? Effect.fail(blamingHandover(fault)) : Effect.void
+        ? Effect.catchAll(handOff, (fault) =>
+            fault.reason === "BadReply" ? Effect.fail(blamingRoute(fault)) : Effect.void
           )
-        : revive(node, handOver)
+        : revive(node, handOff)
     )
   )
 
@@ -146,20 +147,23 @@ export const make = Effect.fnUntraced(function* (
   if (connections.isolatesCallers !== true) yield* Fibers.forkScoped(Effect.forever(revival))
 
   return {
-    returned: (node, returned, deadline) =>
-      Effect.suspend(() => {
-        const [owner = "", term, age] = returned.split(" ")
-        if (owner === "") return returns.run(node, deadline)
-        if (owner === awaitedNodes) {
-          const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
-          return catchUps.run(node, Fibers.now(clock) + wait)
+    follow: (node, redirect, deadline) =>
+      Effect.suspend((): Effect.Effect<void, Fault> => {
+        switch (redirect._tag) {
+          case "Returning":
+            return returns.run(node, deadline)
+          case "Quarantined": {
+            const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
+            return catchUps.run(node, Fibers.now(clock) + wait)
+          }
+          case "NewTerm":
+            return newTerm(node, redirect) ? Effect.ignore(returns.run(redirect.owner, deadline)) : Effect.void
+          case "HasHints": {
+            const { owner } = redirect
+            // The command has nothing to do with that owner, and does not wait.
+            return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
+          }
         }
-        if (term !== undefined) {
-          const mayBeBack = heard(node, owner, Number(term), Number(age))
-          return mayBeBack ? Effect.ignore(returns.run(owner, deadline)) : Effect.void
-        }
-        // The command has nothing to do with that owner, and does not wait.
-        return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
       }),
     probeInPassing: makeInPassing(ref, settings, clock, probe),
     probeDead: (deadline) =>

@@ -31,7 +31,7 @@ export const route = (
 ): Route => {
   const owner = self.counts.live === 0 ? undefined : Ring.find(self.ring, key, (position) => liveAt(self, position))
   if (owner === undefined) return "no node"
-  if (failover === "none" && isStandIn(self, key, owner)) return "gone"
+  if (failover === "none" && isFallback(self, key, owner)) return "gone"
   return wantsLeader && owner.dialect === "raft" ? routeToLeader(self, now) : owner
 }
 
@@ -54,7 +54,7 @@ export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: st
 /**
  * Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key.
  */
-export const isStandIn = (
+export const isFallback = (
   self: ClusterState.ClusterState,
   key: string,
   { dialect, node }: ClusterState.NodeState

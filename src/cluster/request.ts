@@ -4,6 +4,9 @@ import type * as Protocol from "../protocol/Protocol.js"
 import { inOrder } from "../transport/PostOnly.js"
 import type { Connections } from "../transport/Transport.js"
 
+/** Only commands on keys that carry the member `Fence` are ever redirected. */
+const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
+
 /** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */
 export const request = <A>(
   connections: Pick<Connections, "post">,
@@ -16,6 +19,7 @@ export const request = <A>(
     inOrder((...one) => connections.post(node, ...one, deadline, options), command, encode, earlier),
     (reply) => {
       const decoded = decode(reply)
-      return decoded.ok ? Effect.succeed(decoded.answer) : Effect.fail(decoded.fault)
+      if (decoded.ok) return Effect.succeed(decoded.answer)
+      return Effect.fail(decoded.fault.reason === "Redirected" ? unexpectedRedirect : decoded.fault)
     }
   )

@@ -1,6 +1,7 @@
 /**
  * The messages of the route `/handover` and their replies, which clients and nodes share. They are alike in all
- * dialects. Each time is an age in milliseconds, so that no two clocks are compared.
+ * dialects. Each time is an age in milliseconds, so that no two clocks are compared. `server/handoff/README.md`
+ * explains the whole.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.js"

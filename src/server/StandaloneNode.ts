@@ -12,6 +12,7 @@ import { format } from "../model/NodeAddress.js"
 import type { JsonText } from "../model/Wire.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as CacheNode from "./CacheNode.js"
+import * as Past from "./handoff/Past.js"
 import { ServeError } from "./NodeServer.js"
 import * as Drops from "./node/Drops.js"
 import { memoryUsage } from "./node/NodeMetrics.js"
@@ -158,7 +159,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       dialect,
       metricsInterval,
       makeEntries: () => entries,
-      past: snapshot?.past ?? { since: startedAt, standsInSince: startedAt },
+      past: snapshot?.past ?? Past.none(startedAt),
       log: snapshot?.log,
       onDrop: drops.report
     })

@@ -72,7 +72,7 @@ describe("fences", () => {
   }
 
   layer(TestCluster.layer())("when a node dies", (it) => {
-    it.effect("its fences do not hold on the one that stands in", () =>
+    it.effect("its fences do not hold on the fallback node", () =>
       Effect.gen(function* () {
         const cluster = yield* TestCluster
         const client = yield* own

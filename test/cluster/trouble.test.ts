@@ -12,7 +12,7 @@ const replicas = 10
 const ring = Ring.make(names, { replicas })
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
 
-/** A key whose owner is the first of these nodes, and whose stand-in is the second. */
+/** A key whose owner is the first of these nodes, and whose fallback node is the second. */
 const keyOf = (owners: ReadonlyArray<Name>, start = "key:") =>
   Array.from({ length: 1000 }, (_, i) => start + i).find((key) =>
     owners.every((owner, at) => Ring.owners(ring, key)[at] === owner)
@@ -272,7 +272,7 @@ describe("a node that was paused", () => {
   }
 })
 
-describe("what a job has loaded into a stand-in while the owner ran", () => {
+describe("what a job has loaded into a fallback node while the owner ran", () => {
   const key = keyOf(["a", "b"])
 
   for (const obstacle of ["Refused", "Unreachable", "silence"] as const) {
@@ -336,7 +336,7 @@ describe("what a job has loaded into a stand-in while the owner ran", () => {
     }))
 })
 
-describe("more writes during an outage than a stand-in can list", () => {
+describe("more writes during an outage than a fallback node can list", () => {
   const [first, last, tag] = [keyOf(["a", "b"], "first:"), keyOf(["a", "b"], "last:"), keyOf(["a", "b"], "\u0001tag:")]
   const tagged = GhostDB.forSchema(Schema.String, { ttl: 3600, expiry: "exact" })
   const read = (key: string, tag: string, value: string) => (db: GhostDBService) =>
@@ -386,7 +386,7 @@ describe("more writes during an outage than a stand-in can list", () => {
       expect([found, world.drops]).toEqual([null, ["all_written_while_away"]])
     }))
 
-  test("empty the owner if the stand-in has restarted, since a snapshot holds no filter", (world) =>
+  test("empty the owner if the fallback node has restarted, since a snapshot holds no filter", (world) =>
     Effect.gen(function* () {
       yield* outage(world)
       yield* world.restart("b")
@@ -394,7 +394,12 @@ describe("more writes during an outage than a stand-in can list", () => {
     }))
 })
 
-test("a plain SDK's delete on a stand-in counts for this client, and for the owner", ({ job, nodes, start, stop }) =>
+test("a plain SDK's delete on a fallback node counts for this client, and for the owner", ({
+  job,
+  nodes,
+  start,
+  stop
+}) =>
   Effect.gen(function* () {
     const Key = keyOf(["a", "b"])
     yield* job(put(Key, "old"))
@@ -415,7 +420,7 @@ describe("a node that has just started", () => {
       expect(yield* job(put(key, "new"), without("b", "silence"), { deadline: "1 second" })).toBe("STORED")
     }))
 
-  test("is named in the failure if its handover takes too long", ({ job, start }) =>
+  test("is named in the failure if its handoff takes too long", ({ job, start }) =>
     Effect.gen(function* () {
       yield* start("a", false)
       const way: Way = (_, command) => (command === "handover" ? "silence" : undefined)
@@ -437,7 +442,7 @@ describe("a node that has just started", () => {
   }
 
   for (const limit of [2 ** 20, 20_000]) {
-    test(`is told of many long keys through a proxy that passes ${limit} bytes`, ({ drops, job, start, stop }) =>
+    test(`gets the hints of many long keys through a proxy that passes ${limit} bytes`, ({ drops, job, start, stop }) =>
       Effect.gen(function* () {
         const long = Array.from({ length: 3000 }, (_, i) => `${i}${"字".repeat(400)}`)
         const [deleted = ""] = long.filter((key) => Ring.owner(ring, key) === "a").slice(-1)

@@ -163,7 +163,7 @@ for (const dialect of dialects) {
           for (const [command, request] of Object.entries(every(protocol))) {
             if (dialect === "v1" && ["nodeSize", "getLeader"].includes(command) && status === 404) continue
             const decoded = request.decode(reply(body, status))
-            const [detail] = (decoded.ok ? "" : decoded.fault.detail).split(":")
+            const [detail] = (!decoded.ok && "detail" in decoded.fault ? decoded.fault.detail : "").split(":")
             const fault = { reason: "BadReply", ...(refuses(status) ? { status } : {}) }
             deepStrictEqual(detail, `HTTP status ${status}`)
             deepStrictEqual(decoded.ok ? {} : { ...decoded.fault, detail }, { ...fault, detail })

@@ -219,7 +219,7 @@ describe("a reply", () => {
           const decoded = request.decode({ status, body })
           if (decoded.ok) continue
           assertMatch(
-            decoded.fault.detail,
+            "detail" in decoded.fault ? decoded.fault.detail : decoded.fault.reason,
             /^(HTTP status \d{3}|the body is not a (v1|v2|raft) reply(: see its (Gobj|Gobj\.TTL|Gobj\.Value|Status|Message|Error|Key|Value|TTL))?|the body is not an answer to a ping|the reply is about another key|malformed metrics|the size is not a whole number|the message is not an outcome of the command|the node does not lead its raft cluster)$/
           )
         }

@@ -24,7 +24,7 @@ describe("fences", () => {
     fences.restarted(2000)
     expect(fences.holds("a", flushed)).toBe(false)
     expect(fences.holds("a", fences.next())).toBe(true)
-    expect(fences.since).toBe(2000)
+    expect(fences.epochs.saved.since).toBe(2000)
   })
 
   it("hold on no other node, and not if a client made them up", () => {
@@ -33,15 +33,15 @@ describe("fences", () => {
     for (const text of ["", "-", "1000", "1000--0", `${one.next()}x`]) expect(one.holds("a", text)).toBe(false)
   })
 
-  it("keep the name of a missing stamp that is read, until that stamp itself is dropped", () => {
+  it("keep the epoch of a missing tag version that is read, until that version itself is lost", () => {
     const fences = new Fences(0)
     const hot = Array.from({ length: 300 }, (_, i) => `hot:${i}`)
-    const names = () => hot.map((key) => fences.lackOf(key))
+    const names = () => hot.map((key) => fences.epochs.of(key))
     const before = names()
-    for (let i = 0; i < 30_000; i++) fences.dropped(`other:${i}`, 0)
+    for (let i = 0; i < 30_000; i++) fences.epochs.lost(`other:${i}`, 0)
     // One in 500 runs has two keys with the same hash.
     expect(names().filter((name, at) => name !== before[at]).length).toBeLessThan(3)
-    for (const key of hot) fences.dropped(key, 0)
+    for (const key of hot) fences.epochs.lost(key, 0)
     expect(names().filter((name, at) => name === before[at])).toEqual([])
   })
 
@@ -175,13 +175,13 @@ it.effect("a raft member refuses what was loaded before a write through another 
   })
 )
 
-describe("a node that evicts a stamp", () => {
+describe("a node that evicts a tag version", () => {
   const stores = {
     "a Map": undefined,
     "packed entries": () => new OffHeapKeyspace({ keyspaceSize: 10, maxMemory: 2 ** 16 })
   }
   for (const [name, makeEntries] of Object.entries(stores)) {
-    it.effect(`no longer vouches for what was loaded until then: ${name}`, () =>
+    it.effect(`tells clients to distrust what was loaded until then: ${name}`, () =>
       Effect.gen(function* () {
         const node = yield* CacheNode.make({ keyspaceSize: 10, makeEntries })
         const send = (command: string, Key: string, Value?: unknown) =>
@@ -200,17 +200,17 @@ describe("a node that evicts a stamp", () => {
 })
 
 for (const dialect of ["v1", "v2"] as const) {
-  it.effect(`a ${dialect} node keeps the later of two stamps, whichever it is told last`, () =>
+  it.effect(`a ${dialect} node keeps the later of two tag versions, whichever arrives last`, () =>
     Effect.gen(function* () {
       const node = yield* CacheNode.make({ dialect })
       const put = (at: number) => node.handle("put", bodyOf(dialect, "\u0001tag:a", { at, id: "a" }))
       const entries = () => Effect.map(node.entries, (entries) => entries.map(({ value }) => JSON.parse(value).at))
-      for (const [told, kept] of [
+      for (const [sent, kept] of [
         [5, 5],
         [3, 5],
         [7, 7]
       ] as const) {
-        expect((yield* put(told)).status).toBe(200)
+        expect((yield* put(sent)).status).toBe(200)
         expect(yield* entries()).toEqual([kept])
       }
     })

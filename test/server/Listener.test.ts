@@ -132,7 +132,7 @@ describe("a listener", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("gives the place of a stranger to a client", () =>
+  it.live("at the limit, closes a silent connection for a new one", () =>
     Effect.gen(function* () {
       const limits = { connections: 2, unfinishedBytes: 1000, requestSeconds: 30 }
       const server = yield* listener({ limits })

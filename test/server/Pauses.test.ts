@@ -4,7 +4,7 @@ import { standalone } from "../support/standalone.js"
 
 afterEach(() => void vi.useRealTimers())
 
-it.scopedLive("a node whose process has paused asks for a handover before it serves again", () =>
+it.scopedLive("a node whose process has paused asks for a handoff before it serves again", () =>
   Effect.gen(function* () {
     // The clock stands still, so that a busy machine makes no pause.
     vi.useFakeTimers({ toFake: ["Date"] })

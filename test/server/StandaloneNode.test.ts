@@ -70,7 +70,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("keeps what it can neither read nor link, such as a file of another user", () =>
+  it.scopedLive("renames an unreadable snapshot instead of overwriting it", () =>
     Effect.gen(function* () {
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
       // Nobody can link a folder, not even root.

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { KeyFilter } from "../../src/server/node/KeyFilter.js"
-import { keptForOthers } from "../../src/server/node/OwnKeys.js"
-import { maxCharacters, WrittenKeys } from "../../src/server/node/WrittenKeys.js"
+import { KeyFilter } from "../../src/server/handoff/KeyFilter.js"
+import { fallbackPrefix } from "../../src/server/handoff/Terms.js"
+import { maxCharacters, WrittenKeys } from "../../src/server/handoff/WrittenKeys.js"
 
 const keysOf = (start: string, length: number) => Array.from({ length }, (_, i) => start + i)
 
@@ -26,8 +26,8 @@ describe("the keys that were written for an absent owner", () => {
 
   it("list tag versions and the mark for other nodes' entries, before and after the list overflows", () => {
     const [before, after] = ["\u0001tag:before", "\u0001prefix:after"]
-    const written = writtenOf([before, ...keysOf("k".repeat(1000), 5000), after, keptForOthers])
-    expect(written.listed).toEqual(new Set([before, after, keptForOthers]))
+    const written = writtenOf([before, ...keysOf("k".repeat(1000), 5000), after, fallbackPrefix])
+    expect(written.listed).toEqual(new Set([before, after, fallbackPrefix]))
   })
 
   it("stand for all keys if even the tag versions are too many", () => {

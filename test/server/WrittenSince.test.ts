@@ -6,7 +6,7 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, beforeEach, describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Exit, Logger, LogLevel, Scope, TestClock } from "effect"
 import * as CacheNode from "../../src/server/CacheNode.js"
-import { KeyFilter } from "../../src/server/node/KeyFilter.js"
+import { KeyFilter } from "../../src/server/handoff/KeyFilter.js"
 import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import * as Machine from "../support/Machine.js"
@@ -107,7 +107,7 @@ describe("a node that was killed", () => {
     })
   )
 
-  it.effect("after it was told of writes by a filter, has none of their entries, whenever its snapshot was made", () =>
+  it.effect("after it got a filter of written keys, has none of their entries, whenever its snapshot was made", () =>
     Effect.gen(function* () {
       const filter = new KeyFilter()
       filter.add("a")
@@ -179,12 +179,12 @@ describe("a node that was killed", () => {
     })
   )
 
-  it.effect("no longer vouches for stamps from before if one was written since", () =>
+  it.effect("distrusts tag versions if one changed after the snapshot", () =>
     Effect.gen(function* () {
       const folder = yield* ended(entries)
       yield* TestClock.adjust("1 minute")
       const node = yield* start(folder)
-      expect(node.past).toMatchObject({ since: 0, standsInSince: 0 })
+      expect(node.past).toMatchObject({ since: 0, hintsSince: 0 })
       yield* node.send("put", "\u0001lock:a", { token: "a", until: 1 })
       const before = killed(folder)
       yield* node.send("put", "\u0001tag:a", { at: 1, id: "a" })
@@ -223,22 +223,22 @@ describe("a node that restarts", () => {
         folder = killed(folder)
       }
       const node = yield* start(folder)
-      expect(node.past.until).toBe(60_000)
+      expect(node.past.leftAt).toBe(60_000)
       yield* node.handover({ Known: 0, Kept: { other: 120_000 } })
       expect(yield* node.keys).toEqual(entries.slice(1))
-      expect((yield* start(killed(folder))).past.until).toBeGreaterThan(60_000)
+      expect((yield* start(killed(folder))).past.leftAt).toBeGreaterThan(60_000)
     })
   )
 
-  it.effect("keeps a stamp that only shares its bit of the record with a written key", () =>
+  it.effect("keeps a tag version that only shares its bit of the record with a written key", () =>
     Effect.gen(function* () {
-      const stamp = ["\u0001tag:a", { at: 1, id: "a" }] as const
-      const folder = yield* ended([...entries, stamp])
+      const version = ["\u0001tag:a", { at: 1, id: "a" }] as const
+      const folder = yield* ended([...entries, version])
       yield* start(folder)
       const left = killed(folder)
       const record = join(left, readdirSync(left).find((name) => name.endsWith(".written"))!)
       writeFileSync(record, readFileSync(record).fill(0xff, 32))
-      expect(yield* (yield* start(left)).keys).toEqual([stamp])
+      expect(yield* (yield* start(left)).keys).toEqual([version])
     })
   )
 
@@ -312,18 +312,19 @@ describe("after a loss of power, a node", () => {
   )
 })
 
-it.effect("entries with tags outlive a node's restart, unless it may have lost a stamp", () =>
+it.effect("entries with tags outlive a node's restart, unless it may have lost a tag version", () =>
   Effect.gen(function* () {
     for (const command of ["put", "flush"]) {
       const folder = yield* ended(entries)
-      const eraAfter = (folder: string) => Effect.flatMap(start(folder), ({ past, stop }) => Effect.as(stop, past.era))
-      const era = yield* eraAfter(folder)
-      expect(era).toBeTypeOf("string")
+      const epochAfter = (folder: string) =>
+        Effect.flatMap(start(folder), ({ past, stop }) => Effect.as(stop, past.epoch))
+      const epoch = yield* epochAfter(folder)
+      expect(epoch).toBeTypeOf("string")
       const node = yield* start(folder)
       yield* node.send("put", "a", 0)
-      expect(yield* eraAfter(killed(folder))).toBe(era)
+      expect(yield* epochAfter(killed(folder))).toBe(epoch)
       yield* node.send(command, "\u0001tag:a", { at: 1, id: "a" })
-      expect(yield* eraAfter(killed(folder))).toBeUndefined()
+      expect(yield* epochAfter(killed(folder))).toBeUndefined()
       yield* node.stop
     }
   })

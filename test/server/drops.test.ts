@@ -48,7 +48,7 @@ describe("a node logs and counts the entries that it drops", () => {
     ["all_written_while_away", { Written: null }, 3],
     ["stand_in_lost", { Known: 0 }, 3]
   ] as const) {
-    test(`in a handover: ${reason}`, (lines) =>
+    test(`in a handoff: ${reason}`, (lines) =>
       Effect.gen(function* () {
         const { address } = yield* standalone({ snapshot: yield* saved })
         yield* post(address, "handover", handover)
@@ -67,7 +67,7 @@ describe("a node logs and counts the entries that it drops", () => {
       expect(logged(lines)).toMatchObject([{ reason: "snapshot_unreadable", entries: 3 }])
     }))
 
-  test("but not those that memory, a command or a handover without writes has cost", (lines) =>
+  test("but not those that memory, a command or a handoff without writes has cost", (lines) =>
     Effect.gen(function* () {
       const { address } = yield* standalone({ snapshot: yield* saved, entries: 2 })
       yield* post(address, "handover", { Known: Number.MAX_SAFE_INTEGER })

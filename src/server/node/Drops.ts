@@ -8,8 +8,7 @@ import * as Runtime from "effect/Runtime"
 /** What the log says for each reason. The names are the values of the metric's label. */
 const explanations = {
   written_while_away: "their keys were written while the node was away",
-  all_written_while_away:
-    "while the node was away, the cache was flushed, or it could not be told which keys were written",
+  all_written_while_away: "while the node was away, the cache was flushed, or too many keys were written to name them",
   stand_in_lost: "a node that may have served their keys meanwhile has lost its list of the writes, or stays away",
   written_since_snapshot: "the node did not stop cleanly, and their keys may have been written since the snapshot",
   record_lost:

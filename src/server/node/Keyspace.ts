@@ -28,7 +28,7 @@ export type Write =
 
 /** The entries of one node; mutable. Every operation takes the current time, in milliseconds since the epoch. */
 export interface Keyspace {
-  /** Is told of each entry that has to go for others if its key begins with U+0001, as those of this package's own. */
+  /** Is called with each evicted entry whose key begins with U+0001, as this package's own keys do. */
   onEvict?: ((key: string, value: JsonText) => void) | undefined
   /** The entry of a key, which becomes the most recently used. */
   readonly use: (key: string, now: number) => NodeEntry | undefined

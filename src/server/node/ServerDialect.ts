@@ -63,7 +63,7 @@ export interface NodeRequest {
   readonly problem: string | undefined
   /** The fence of a loaded value; "" from a client that has none, and understands them; absent if it does not. */
   readonly fence?: string | undefined
-  /** The owners of the key that the client cannot reach, as `Absences` reads them. */
+  /** The owners of the key that the client cannot reach, as `model/Fallback.ts` writes them. */
   readonly absent?: string | undefined
   /** What the client has seen of those owners. */
   readonly seen?: string | undefined

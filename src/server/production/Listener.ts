@@ -139,10 +139,10 @@ const maxRefusals = 32
  * How many seconds without an accepted request a connection has before it gives way to a new one, if there are too
  * many.
  */
-const patience = 2
+const graceSeconds = 2
 
 /** How many seconds a client has to close a connection that has ended. */
-const farewell = 5
+const closingSeconds = 5
 
 /** How many seconds a client may read nothing while unread replies take too much memory. */
 const longestPause = 5
@@ -198,7 +198,7 @@ class Port {
   /** Those whose TLS handshake has not ended, by the client's address. */
   private readonly handshakes = new Map<string, Connection>()
   /** Those that had no accepted request when they were last looked at, the oldest first. */
-  private readonly strangers = new Set<Connection>()
+  private readonly unverified = new Set<Connection>()
   private readonly unfinished: Unfinished
   private readonly unread: Unread
   private readonly fallback: http.Server
@@ -260,17 +260,17 @@ class Port {
 
   readonly checkTimes = (): void => {
     const { requestSeconds } = this.limits
-    for (const stranger of this.strangers) {
-      if (stranger.isKnown) this.strangers.delete(stranger)
+    for (const connection of this.unverified) {
+      if (connection.isKnown) this.unverified.delete(connection)
       // `node:http` looks for requests that take too long once a second, and answers them.
-      else if (++stranger.unknownFor > requestSeconds + 2) stranger.socket.destroy()
-      else if (stranger.unknownFor > requestSeconds) stranger.pipeline?.expire()
+      else if (++connection.unknownFor > requestSeconds + 2) connection.socket.destroy()
+      else if (connection.unknownFor > requestSeconds) connection.pipeline?.expire()
     }
     let heldBytes = 0
     for (const connection of this.connections) {
       const { pipeline } = connection
       pipeline?.checkTime(requestSeconds)
-      if (pipeline?.hasEnded === true && ++connection.endedFor > farewell) connection.socket.destroy()
+      if (pipeline?.hasEnded === true && ++connection.endedFor > closingSeconds) connection.socket.destroy()
       connection.checkReading()
       heldBytes += connection.heldBytes
     }
@@ -326,7 +326,7 @@ class Port {
     socket.on("error", ignore)
     const connection = new Connection(socket)
     this.connections.add(connection)
-    this.strangers.add(connection)
+    this.unverified.add(connection)
     this.bySocket.set(socket, connection)
     if (this.isEncrypted) {
       const address = addressOf(socket)
@@ -334,22 +334,22 @@ class Port {
       socket.once("close", () => this.handshakes.delete(address))
     }
     socket.once("close", () => {
-      this.strangers.delete(connection)
+      this.unverified.delete(connection)
       this.connections.delete(connection)
     })
-    if (this.connections.size <= this.limits.connections || this.dropStranger()) return
+    if (this.connections.size <= this.limits.connections || this.dropUnverified()) return
     this.refusedConnections++
     connection.isRefused = true
     if (this.connections.size > this.limits.connections + maxRefusals) socket.destroy()
   }
 
-  /** Makes room for a connection where one that was never of use has had its time. */
-  private dropStranger(): boolean {
-    for (const stranger of this.strangers) {
-      if (stranger.isKnown) this.strangers.delete(stranger)
+  /** Makes room for a new connection by closing the oldest one that has had no accepted request in its time. */
+  private dropUnverified(): boolean {
+    for (const connection of this.unverified) {
+      if (connection.isKnown) this.unverified.delete(connection)
       else {
-        if (stranger.unknownFor >= patience) stranger.socket.destroy()
-        return stranger.unknownFor >= patience
+        if (connection.unknownFor >= graceSeconds) connection.socket.destroy()
+        return connection.unknownFor >= graceSeconds
       }
     }
     return false

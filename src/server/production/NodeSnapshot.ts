@@ -15,9 +15,9 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../../model/Dialect.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import { none, type Past } from "../handoff/Past.js"
 import type { OnDrop } from "../node/Drops.js"
 import type { WriteLog } from "../node/Fences.js"
-import type { Past } from "../node/Handover.js"
 import * as Folders from "./Folders.js"
 import type { OffHeapKeyspace } from "./OffHeapKeyspace.js"
 import * as Snapshot from "./Snapshot.js"
@@ -49,7 +49,7 @@ export interface NodeSnapshot {
   readonly figures: () => SnapshotFigures
   /** What the node knows from its last run. */
   readonly past: Past
-  /** Must be told of each write. */
+  /** The node must record each write here. */
   readonly log: WriteLog
   /**
    * The node serves: from now on its entries are written, for the last time when the scope closes, with what it then
@@ -86,14 +86,18 @@ const decodeOwed = Schema.decodeUnknownOption(
 )
 
 /** What a snapshot says of a node's past. Earlier releases do not read `owed`, and must know that they lack it. */
-const aboutOf = ({ hints = [], ...past }: Past, now: number): object =>
-  hints.length === 0 ? past : { ...past, standsInSince: now, owed: { since: past.standsInSince, hints } }
+const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: number): object => ({
+  since,
+  era: epoch,
+  until: leftAt,
+  ...(hints.length === 0 ? { standsInSince: hintsSince } : { standsInSince: now, owed: { since: hintsSince, hints } })
+})
 
 /**
  * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
  *
- * Releases before handovers wrote none of these members. Their nodes neither listed writes for others nor were told of
- * any, so an upgrade loses no such list: the node claims no gap as a stand-in, and has no absence that must be covered.
+ * Releases before the handoff wrote none of these members. Their nodes neither kept hints nor got any, so an
+ * upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
  */
 const pastOf = (
   about: Readonly<Record<string, unknown>>,
@@ -101,13 +105,13 @@ const pastOf = (
   startedAt: number
 ): Past => {
   const time = (member: unknown) => (typeof member === "number" ? member : undefined)
-  const lostStamp = crash?.lostStamp === true
+  const lostTagVersion = crash?.lostTagVersion === true
   const owed = Option.getOrUndefined(decodeOwed(about.owed))
   return {
-    since: lostStamp ? startedAt : (time(about.since) ?? 0),
-    era: !lostStamp && typeof about.era === "string" ? about.era : undefined,
-    until: crash?.until ?? time(about.until),
-    standsInSince: crash?.hasAllHints === false ? startedAt : (owed?.since ?? time(about.standsInSince) ?? 0),
+    since: lostTagVersion ? startedAt : (time(about.since) ?? 0),
+    epoch: !lostTagVersion && typeof about.era === "string" ? about.era : undefined,
+    leftAt: crash?.until ?? time(about.until),
+    hintsSince: crash?.hasAllHints === false ? startedAt : (owed?.since ?? time(about.standsInSince) ?? 0),
     hints: owed?.hints
   }
 }
@@ -133,7 +137,7 @@ export const make = ({
     let figures: SnapshotFigures = { at: undefined, time: undefined, bytes: undefined, failures: 0 }
 
     const startedAt = yield* Clock.currentTimeMillis
-    let past: Past = { since: startedAt, standsInSince: startedAt }
+    let past = none(startedAt)
     let known = (_: number): Past => past
     /** From when on the node may have missed writes. Each record holds it, so that no number of crashes forgets it. */
     let behindSince: number | undefined
@@ -236,18 +240,18 @@ export const make = ({
       yield* Effect.promise(() => Snapshot.removeUnfinished(file))
       let crash: WrittenSince.Found | undefined
       const choose: Snapshot.Reading["choose"] = (about) => {
-        // Releases before handovers give a snapshot no name.
+        // Releases before the handoff give a snapshot no name.
         id = typeof about.id === "string" ? about.id : "0"
         crash = WrittenSince.read(file, id)
         past = pastOf(about, crash, startedAt)
-        behindSince = past.until
+        behindSince = past.leftAt
         return crash?.isWritten
       }
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
       if (restored === undefined) return
       const { nodes, problem } = restored
-      // A stamp may have been among what did not fit into less memory, or could not be read.
-      if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, era: undefined }
+      // A tag version may have been among what did not fit into less memory, or could not be read.
+      if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, epoch: undefined }
       for (const name of nodes) addOther(name)
       if (nodes.indexOf(node) > 0) {
         owner = nodes[0]
@@ -287,11 +291,11 @@ export const make = ({
         allWritten: () => {
           for (const record of records) record.allWritten()
         },
-        stamped: () => {
-          for (const record of records) record.stamped()
+        tagVersionChanged: () => {
+          for (const record of records) record.tagVersionChanged()
         },
-        stoodIn: () => {
-          for (const record of records) record.stoodIn()
+        hinted: () => {
+          for (const record of records) record.hinted()
         },
         behind: (since) => {
           behindSince = since

@@ -299,7 +299,7 @@ export class Pipeline {
       const valueBytes = typeof value === "string" ? Buffer.byteLength(value) : value.length
       replies.addAscii(jsonHead(beforeBytes + valueBytes + after.length))
       if (beforeBytes > pageSize) {
-        // Nothing but a short text may follow a long part.
+        // The text before the value exceeds a page, so the body is sent whole.
         replies.addBytes(bodyOf(answer))
         return
       }

@@ -12,7 +12,7 @@ import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
 import { KeyHash } from "../node/KeyHash.js"
-import { isStamp } from "../node/OwnKeys.js"
+import { isTagVersion } from "../node/TagEpochs.js"
 import * as Folders from "./Folders.js"
 
 const bits = 2 ** 23
@@ -20,35 +20,35 @@ const bits = 2 ** 23
 const decoder = new TextDecoder()
 
 /**
- * Whether all keys were written, and whether a stamp was; the node's {@link Standing}; the secret of the hash; the
+ * Whether all keys were written, and whether a tag version was; the node's {@link HandoffMarks}; the secret of the hash; the
  * machine's boot.
  */
-const header = { all: 0, stamp: 1, standing: 2, low: 8, high: 12, boot: 16 } as const
+const header = { all: 0, tagVersion: 1, marks: 2, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
 const size = headerBytes + bits / 8
 
 /** The bits of `header.all`, which say why all keys count as written. */
 const why = { flushed: 1, incomplete: 2 } as const
 
-/** What the node knew of the others. Earlier releases leave its bytes 0, which claims nothing. */
-interface Standing {
+/** What the node knew of its handoff. Earlier releases leave its bytes 0, which claims nothing. */
+interface HandoffMarks {
   /** From when on it may have missed writes, in milliseconds since the epoch; undefined if it has missed none. */
   readonly behindSince: number | undefined
   /** Whether it has written nothing for other nodes since the snapshot, whose hints are then complete. */
   readonly hasAllHints: boolean
 }
 
-/** A standing is one number: its lowest bit is `hasAllHints`, and the others are `behindSince + 1`. */
-const standingBytes = header.low - header.standing
+/** The marks are one number: its lowest bit is `hasAllHints`, and the others are `behindSince + 1`. */
+const marksBytes = header.low - header.marks
 
-const standingOf = (bytes: Buffer): Standing => {
-  const number = bytes.readUIntLE(header.standing, standingBytes)
+const marksOf = (bytes: Buffer): HandoffMarks => {
+  const number = bytes.readUIntLE(header.marks, marksBytes)
   return { behindSince: number < 2 ? undefined : Math.floor(number / 2) - 1, hasAllHints: number % 2 === 1 }
 }
 
-const putStanding = (bytes: Buffer, { behindSince, hasAllHints }: Standing): void => {
+const putMarks = (bytes: Buffer, { behindSince, hasAllHints }: HandoffMarks): void => {
   const time = behindSince === undefined ? 0 : Math.min(Math.max(Math.floor(behindSince), 0) + 1, 2 ** 46)
-  bytes.writeUIntLE(2 * time + Number(hasAllHints), header.standing, standingBytes)
+  bytes.writeUIntLE(2 * time + Number(hasAllHints), header.marks, marksBytes)
 }
 
 const bootIdBytes = headerBytes - header.boot
@@ -99,7 +99,7 @@ export class WrittenSince implements WriteLog {
   private readonly bytes: Buffer
   private readonly hash: KeyHash
   private readonly file: number
-  private standing: Standing
+  private marks: HandoffMarks
 
   /** Goes on with the file of a node that was killed. Throws if it cannot be written. */
   constructor(
@@ -111,8 +111,8 @@ export class WrittenSince implements WriteLog {
     const found = contentOf(this.path)
     this.bytes = found ?? Buffer.alloc(size)
     if (found === undefined) randomBytes(8).copy(this.bytes, header.low)
-    this.standing = { behindSince, hasAllHints: found === undefined || standingOf(found).hasAllHints }
-    putStanding(this.bytes, this.standing)
+    this.marks = { behindSince, hasAllHints: found === undefined || marksOf(found).hasAllHints }
+    putMarks(this.bytes, this.marks)
     bootId().copy(this.bytes, header.boot)
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
@@ -125,20 +125,20 @@ export class WrittenSince implements WriteLog {
     this.set(at, bit)
   }
 
-  stamped(): void {
-    this.set(header.stamp, 1)
+  tagVersionChanged(): void {
+    this.set(header.tagVersion, 1)
   }
 
   allWritten(): void {
     this.set(header.all, why.flushed)
   }
 
-  stoodIn(): void {
-    if (this.standing.hasAllHints) this.stand({ ...this.standing, hasAllHints: false })
+  hinted(): void {
+    if (this.marks.hasAllHints) this.mark({ ...this.marks, hasAllHints: false })
   }
 
   behind(behindSince: number | undefined): void {
-    if (behindSince !== this.standing.behindSince) this.stand({ ...this.standing, behindSince })
+    if (behindSince !== this.marks.behindSince) this.mark({ ...this.marks, behindSince })
   }
 
   /** Makes the file survive a loss of power. Without it, its snapshot would count as that of a clean stop. */
@@ -160,10 +160,10 @@ export class WrittenSince implements WriteLog {
     this.save(at, 1)
   }
 
-  private stand(standing: Standing): void {
-    this.standing = standing
-    putStanding(this.bytes, standing)
-    this.save(header.standing, standingBytes)
+  private mark(marks: HandoffMarks): void {
+    this.marks = marks
+    putMarks(this.bytes, marks)
+    this.save(header.marks, marksBytes)
   }
 
   private save(at: number, length: number): void {
@@ -183,8 +183,8 @@ export interface Found {
   readonly until: number
   /** Whether the snapshot lists all that the node has written for others. */
   readonly hasAllHints: boolean
-  /** Whether a stamp was written, which may be lost. */
-  readonly lostStamp: boolean
+  /** Whether a tag version was written, which may be lost. */
+  readonly lostTagVersion: boolean
   /** Whether writes may be missing from the record, so that all keys count as written. */
   readonly isIncomplete: boolean
   readonly isWritten: (key: Uint8Array, length: number) => boolean
@@ -195,18 +195,19 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   const bytes = contentOf(pathOf(snapshot, id))
   if (bytes === undefined) return undefined
   const hash = hashOf(bytes)
-  const { behindSince, hasAllHints } = standingOf(bytes)
-  const lostStamp = bytes[header.stamp] !== 0 || bytes[header.all] !== 0
+  const { behindSince, hasAllHints } = marksOf(bytes)
+  const lostTagVersion = bytes[header.tagVersion] !== 0 || bytes[header.all] !== 0
   return {
     until: behindSince ?? fs.statSync(pathOf(snapshot, id)).mtimeMs,
     hasAllHints,
-    lostStamp,
+    lostTagVersion,
     isIncomplete: ((bytes[header.all] ?? 0) & why.incomplete) !== 0,
     isWritten: (key, length) => {
       const { at, bit } = placeOf(hash, key, length)
       if (bytes[header.all] === 0 && ((bytes[at] ?? 0) & bit) === 0) return false
-      // If no stamp was written, this one only shares its bit with another key. Without it, what it ended would be back.
-      return lostStamp || !isStamp(decoder.decode(key.subarray(0, length)))
+      // If no tag version was written, this one only shares its bit with another key.
+      // Without it, what it invalidated would be back.
+      return lostTagVersion || !isTagVersion(decoder.decode(key.subarray(0, length)))
     }
   }
 }

@@ -150,57 +150,57 @@ export const bugs: ReadonlyArray<Bug> = [
   switchedOff("a node takes a fence that another one gave", "src/server/node/Fences.ts", "run !== this.#run || ", ""),
   switchedOff(
     "a node serves before it was told what it missed",
-    "src/server/CacheNode.ts",
-    "if (!handover.isSettled) return returned()\n      if (absent",
-    "if (absent"
+    "src/server/handoff/Handoff.ts",
+    'this.#state._tag === "Returning"',
+    "false"
   ),
   switchedOff(
     "a stand-in does not record writes",
-    "src/server/CacheNode.ts",
-    "handover.wroteFor(absent, key, now)",
+    "src/server/Commands.ts",
+    "handoff.fallback.written(request.absent, request.key, now)",
     "void 0"
   ),
   switchedOff(
     "a stand-in goes on after the owner's return",
-    "src/server/node/Absences.ts",
+    "src/server/handoff/Terms.ts",
     "owner.term !== term",
     "false"
   ),
   switchedOff(
     "a client takes up a new term without looking for the owner",
-    "src/cluster/Handover.ts",
+    "src/cluster/Absences.ts",
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
   switchedOff("tags go by the clocks", "src/cache/tags/SeenVersions.ts", "compare(record,", "compare(undefined,"),
   switchedOff(
     "a node drops its entries if another one cannot be asked",
-    "src/server/node/Handover.ts",
-    "this.await(awaited, since, now)",
-    'this.forgetAll("stand_in_lost", now)'
+    "src/server/handoff/HandoffState.ts",
+    'serve(awaited, "HideEntries")',
+    'serve(nobody, "DropAllEntries")'
   ),
   switchedOff(
     "a node serves its entries though another one could not be asked",
-    "src/server/node/Handover.ts",
-    "this.await(awaited, since, now)",
-    "void 0"
+    "src/server/handoff/HandoffState.ts",
+    'serve(awaited, "HideEntries")',
+    "serve(nobody)"
   ),
   switchedOff(
     "nobody makes up for a node that could not be asked",
-    "src/cluster/Handover.ts",
-    "source.isReached || isRefusing(other)",
+    "src/cluster/Handoff.ts",
+    "visited.isReached || ClusterState.isDown(peer)",
     "false"
   ),
   switchedOff(
     "a node goes on after a pause as if nothing had happened",
     "src/server/CacheNode.ts",
-    "handover.paused(sinceMillis, nowMillis)",
+    "handoff.paused(sinceMillis, nowMillis)",
     "void 0"
   ),
   switchedOff(
     "a stand-in serves the entries of an earlier outage",
-    "src/server/node/Absences.ts",
-    "mayHaveServed(owner, sighting)",
+    "src/server/handoff/Terms.ts",
+    "mayHaveServed(owner, sighting, now)",
     "false"
   ),
   switchedOff(

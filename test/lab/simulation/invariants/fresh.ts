@@ -1,5 +1,5 @@
 /** The promise about old values, of all processes together. */
-import { longPause } from "../../../../src/server/node/Handover.js"
+import { longPause } from "../../../../src/server/handoff/HandoffState.js"
 import { describe, Judge, type Old } from "../../fresh/judge.js"
 import type { Fault } from "../Scenario.js"
 import type { History } from "../World.js"

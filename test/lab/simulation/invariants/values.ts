@@ -1,5 +1,5 @@
 /** Promises about values that are read and written. */
-import { keptForOthers } from "../../../../src/server/node/OwnKeys.js"
+import { fallbackPrefix } from "../../../../src/server/handoff/Terms.js"
 import type { Execution } from "../SimulatedNode.js"
 import { isTroubled, troubles } from "../Troubles.js"
 import { attemptOf, type Entry, type History } from "../World.js"
@@ -85,7 +85,8 @@ const isHandedOver = (history: History, read: Entry, last: Entry, key: string): 
   return history.executions.some(({ handover, node, process, time }) => {
     if (handover === undefined || node !== served || time < from || time > until) return false
     const { IsBack, Known, Written } = handover
-    if (Written !== undefined) return Written?.some((one) => one === key || (standsIn && one === keptForOthers)) ?? true
+    if (Written !== undefined)
+      return Written?.some((one) => one === key || (standsIn && one === fallbackPrefix)) ?? true
     if (Known === undefined) return standsIn && IsBack === true
     const isUnsure = (other: string) =>
       other !== node && isTroubled(troubles(history.scenario), process, other, 0, time)

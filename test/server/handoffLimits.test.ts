@@ -1,23 +1,23 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
 import { CacheNode } from "effect-ghostdb"
-import { Absences } from "../../src/server/node/Absences.js"
-import { stampedAt } from "../../src/server/node/Handover.js"
+import { HintStore } from "../../src/server/handoff/HintStore.js"
+import { madeAt } from "../../src/server/node/TagEpochs.js"
 
 const put = (Key: string, Value: unknown) => JSON.stringify({ Gobj: { Key, Value, TTL: -1 } })
 
-describe("what a node does for absent ones takes bounded memory", () => {
-  for (const isLent of [false, true]) {
-    it(`however many they are${isLent ? ", and if nobody tells them" : ""}`, () => {
-      const absences = new Absences()
+describe("the hints of a fallback node take bounded memory", () => {
+  for (const isLeased of [false, true]) {
+    it(`however many they are${isLeased ? ", and if nobody confirms them" : ""}`, () => {
+      const hints = new HintStore()
       const key = "k".repeat(1_000_000)
       const owners = Array.from({ length: 50 }, (_, i) => `node-${i}:7991`)
       for (const owner of owners) {
-        absences.wrote(`${owner} 0`, key, 0)
-        if (isLent) absences.lend(owner, 0)
+        hints.add(owner, key, 0)
+        if (isLeased) hints.lease(owner, 0)
       }
-      const takeovers = owners.map((owner) => absences.lend(owner, 60_000))
-      const lists = takeovers.map((one) => one!.written)
+      const leases = owners.map((owner) => hints.lease(owner, 60_000))
+      const lists = leases.map((one) => one!.keys)
       expect(lists.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(8_000_000)
       expect(lists.every(({ filter, listed }) => listed === null || listed.has(key) || filter?.mayHave(key))).toBe(true)
       expect(lists.at(-1)?.listed).not.toBeNull()
@@ -25,12 +25,12 @@ describe("what a node does for absent ones takes bounded memory", () => {
   }
 
   it("and no owner's filter is given up while another one's list could become a filter", () => {
-    const absences = new Absences()
+    const hints = new HintStore()
     const owners = Object.entries({ a: 4500, b: 3000, c: 3000 })
     for (const [owner, count] of owners) {
-      for (let i = 0; i < count; i++) absences.wrote(`${owner} 0`, `${i}${"k".repeat(1000)}`, 0)
+      for (let i = 0; i < count; i++) hints.add(owner, `${i}${"k".repeat(1000)}`, 0)
     }
-    expect(owners.filter(([owner]) => absences.lend(owner, 0)?.written.listed === null)).toEqual([])
+    expect(owners.filter(([owner]) => hints.lease(owner, 0)?.keys.listed === null)).toEqual([])
   })
 
   it.effect(
@@ -52,12 +52,12 @@ describe("what a node does for absent ones takes bounded memory", () => {
       })
   )
 
-  it("a long value is not read as a stamp", () => {
-    expect(stampedAt("\u0001tag:a", '{"at":1}')).toBe(1)
-    expect(stampedAt("\u0001tag:a", JSON.stringify({ at: 1, more: Array(10_000).fill({}) }))).toBeUndefined()
+  it("a long value is not read as a tag version", () => {
+    expect(madeAt("\u0001tag:a", '{"at":1}')).toBe(1)
+    expect(madeAt("\u0001tag:a", JSON.stringify({ at: 1, more: Array(10_000).fill({}) }))).toBeUndefined()
   })
 
-  it.effect("a handover with too many parts to make objects of is refused as too large", () =>
+  it.effect("a message with too many values to parse is refused as too large", () =>
     Effect.gen(function* () {
       const node = yield* CacheNode.make()
       yield* node.handle("put", put("kept", 1))

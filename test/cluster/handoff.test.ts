@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule, TestClock } from "effect"
 import { CacheNode, Client, type Dialect, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
-import { Absences } from "../../src/server/node/Absences.js"
+import { HintStore } from "../../src/server/handoff/HintStore.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
@@ -98,7 +98,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("has no stamp that was replaced meanwhile, whatever the clocks said", () =>
+    it.effect("has no tag version that was replaced meanwhile, whatever the clocks said", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -150,7 +150,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("is emptied by such a flush too if its stand-ins have restarted, and forgotten its return", () =>
+    it.effect("is emptied by such a flush too if its fallback nodes have restarted, and forgotten its return", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -168,7 +168,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("drops them if a node that stood in has lost what it knew", () =>
+    it.effect("drops them if a fallback node has lost what it knew", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -208,27 +208,42 @@ it.scoped("a node learns from other clients what one wrote that could not reach 
   })
 )
 
+it.effect("a fallback node leaves no hint for a tag version that a load adds, but for one that is put or deleted", () =>
+  Effect.gen(function* () {
+    const node = yield* CacheNode.make()
+    const send = (command: string, Key: string, Fence = "") =>
+      node.handle(command, JSON.stringify({ Gobj: { Key, Value: 1, TTL: -1 }, Fence, Absent: "owner 0" }))
+    const [added, put, deleted] = ["\u0001tag:added", "\u0001tag:put", "\u0001tag:deleted"] as const
+    for (const key of [added, put, deleted]) yield* send("add", key, JSON.parse((yield* send("get", key)).body).Fence)
+    expect(yield* node.size).toBe(3)
+    yield* send("put", put)
+    yield* send("delete", deleted)
+    const { body } = yield* node.handle("handover", '{"Owner":"owner","IsBack":true}')
+    expect(JSON.parse(body).Written).toEqual([put, deleted])
+  })
+)
+
 describe("what a client has fetched for an owner, and has not passed on", () => {
-  const lent = (count: number) => {
-    const absences = new Absences()
-    for (let i = 0; i < count; i++) absences.wrote("a 0", `key:${i}`, 0)
-    return { absences, first: absences.lend("a", 0)! }
+  const leased = (count: number) => {
+    const hints = new HintStore()
+    for (let i = 0; i < count; i++) hints.add("a", `key:${i}`, 0)
+    return { hints, first: hints.lease("a", 0)! }
   }
 
   it("goes to the next client soon if it is little, and later if it is much", () => {
-    expect(lent(3).absences.lend("a", 100)).toBeUndefined()
-    expect(lent(3).absences.lend("a", 300)?.written.listed?.size).toBe(3)
-    expect(lent(90_000).absences.lend("a", 1500)).toBeUndefined()
-    expect(lent(90_000).absences.lend("a", 2500)?.written.listed?.size).toBe(90_000)
+    expect(leased(3).hints.lease("a", 100)).toBeUndefined()
+    expect(leased(3).hints.lease("a", 300)?.keys.listed?.size).toBe(3)
+    expect(leased(90_000).hints.lease("a", 1500)).toBeUndefined()
+    expect(leased(90_000).hints.lease("a", 2500)?.keys.listed?.size).toBe(90_000)
   })
 
-  it("counts as told when the slow client reports, unless more was fetched since", () => {
+  it("is forgotten when the slow client confirms it, unless more was fetched since", () => {
     for (const isMore of [false, true]) {
-      const { absences, first } = lent(3)
-      if (isMore) absences.wrote("a 0", "key:0", 10)
-      absences.lend("a", 3000)
-      absences.told("a", first.id)
-      expect(absences.isIdle).toBe(!isMore)
+      const { hints, first } = leased(3)
+      if (isMore) hints.add("a", "key:0", 10)
+      hints.lease("a", 3000)
+      hints.confirm("a", first.id)
+      expect(hints.owners(10)).toEqual(isMore ? ["a"] : [])
     }
   })
 })

@@ -1,44 +1,24 @@
-/**
- * How nodes of this package learn what was written while they were away. A request for a key whose owners cannot be
- * reached names them; `server/node/Absences.ts` says what a node does with that.
- */
+/** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
 
-import type { Fault } from "../model/GhostDBError.js"
+import { decodeRedirect } from "../model/Fallback.js"
 import * as Handoff from "../model/Handoff.js"
 import { parse, wrapped } from "../model/JsonCodec.js"
 import type { JsonText, Reply } from "../model/Wire.js"
 import { bad, notOk, ok } from "./Decode.js"
 import type { Protocol, ReplyReader, Request } from "./Protocol.js"
 
-/**
- * The refusal of a node, after which the request is sent again. `returned` is
- *
- * - empty if the node itself does not know yet what was written while it was away;
- * - {@link awaitedNodes} if it hides its entries until other nodes have reported, which the client may be able to reach;
- * - `<owner>` if it has written something that this owner has not been told;
- * - `<owner> <term> <its age in milliseconds>` if the request names another term: the owner has returned since.
- */
-export interface Returned extends Fault {
-  readonly returned: string
-}
+const redirectStart = '{"Returned":"'
 
-export const awaitedNodes = "?"
-
-export const isReturned = (fault: Fault): fault is Returned => "returned" in fault
-
-const refusal = '{"Returned":"'
-
-/** Reads a reply that may be such a refusal. */
-export const refusable =
+/** Reads a reply that may be a redirect. */
+export const redirectable =
   <A>(read: ReplyReader<A>): ReplyReader<A> =>
   (reply) => {
-    if (!reply.body.startsWith(refusal) || reply.status !== 200) return read(reply)
-    const fault: Returned = {
-      reason: "NotLeader",
-      detail: "another node serves the key again",
-      returned: reply.body.slice(refusal.length, reply.body.indexOf('"', refusal.length))
-    }
-    return { ok: false, fault }
+    const { body, status } = reply
+    if (!body.startsWith(redirectStart) || status !== 200) return read(reply)
+    const redirect = decodeRedirect(body.slice(redirectStart.length, body.indexOf('"', redirectStart.length)))
+    return redirect === undefined
+      ? bad("the redirect is malformed")
+      : { ok: false, fault: { reason: "Redirected", redirect } }
   }
 
 const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
@@ -52,11 +32,11 @@ const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): 
   earlier: request.earlier,
   encode: () => withAbsent(request.encode(), absent, seen()),
   whenTooLarge: request.whenTooLarge,
-  decode: refusable(request.decode)
+  decode: redirectable(request.decode)
 })
 
-/** The protocol of a node that stands in for these owners. `seen` has ages, so it is read when a request is sent. */
-export const standingIn = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
+/** The protocol of a fallback node of these owners. `seen` has ages, so it is read when a request is sent. */
+export const onFallback = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
   ...protocol,
   absent,
   get: (...args) => inPlaceOf(absent, seen, protocol.get(...args)),
@@ -78,10 +58,10 @@ const requestOf = <A>(message: Handoff.Message, read: (document: unknown) => A |
   }
 })
 
-/** The request of a message that a node answers with its status. */
-export const send = (
-  message: Exclude<Handoff.Message, { _tag: "Collect" | "TakeFences" }>
-): OwnRequest<Handoff.Status> => requestOf(message, Handoff.decodeStatus)
+/** The messages that a node answers with its status. */
+export type WithStatus = Exclude<Handoff.Message, { _tag: "Collect" | "TakeFences" }>
+
+export const send = (message: WithStatus): OwnRequest<Handoff.Status> => requestOf(message, Handoff.decodeStatus)
 
 export const collect = (owner: string, isBack: boolean): OwnRequest<Handoff.Hints | typeof Handoff.busy> =>
   requestOf({ _tag: "Collect", owner, isBack }, Handoff.decodeHints)

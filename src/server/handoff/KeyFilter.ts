@@ -2,7 +2,7 @@
  * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Of the
  * other keys it takes 0.03 % for added after 100,000 additions, 3 % after 500,000, and 14 % after a million.
  */
-import { KeyHash } from "./KeyHash.js"
+import { KeyHash } from "../node/KeyHash.js"
 
 const indexBits = 22
 

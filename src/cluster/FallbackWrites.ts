@@ -1,6 +1,6 @@
 /**
- * Tracks the writes of this client on nodes that stood in for a dead owner. They are deleted when the owner is back.
- * Otherwise the owner's next outage would bring back old values.
+ * Tracks the writes of this client on fallback nodes that know no handoff, such as GhostDB's published servers. They are
+ * deleted when the owner is back. Otherwise the owner's next outage would bring back old values.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -14,15 +14,15 @@ import * as Routing from "./Routing.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
 
-export interface StandIns {
-  /** Called before a write to a node that stands in for a dead owner. */
+export interface FallbackWrites {
+  /** Called before a write to a fallback node. */
   readonly writing: (key: string, node: string) => void
   /** For transports that isolate callers: deletes outdated copies in the caller's request. */
   readonly cleanInPassing: Effect.Effect<void>
 }
 
-/** A write on a stand-in. A later write of the key on the same node replaces it. */
-interface StandInWrite {
+/** A write on a fallback node. A later write of the key on the same node replaces it. */
+interface FallbackWrite {
   readonly node: string
 }
 
@@ -40,8 +40,8 @@ const concurrency = 64
 const strays = (
   self: ClusterState.ClusterState,
   key: string,
-  writes: ReadonlyArray<StandInWrite>
-): ReadonlyArray<StandInWrite> => {
+  writes: ReadonlyArray<FallbackWrite>
+): ReadonlyArray<FallbackWrite> => {
   const serving = Routing.route(self, key, false)
   if (typeof serving !== "object") return []
   return writes.filter(({ node }, at) => {
@@ -56,20 +56,20 @@ export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   connections: Connections,
   { attemptTimeout }: Settings
-): Effect.fn.Return<StandIns, never, Scope.Scope> {
+): Effect.fn.Return<FallbackWrites, never, Scope.Scope> {
   const clock = yield* Effect.clock
   /** For each key, the last write of each node that took one instead of the owner, the latest last. */
-  const written = new Map<string, ReadonlyArray<StandInWrite>>()
+  const written = new Map<string, ReadonlyArray<FallbackWrite>>()
 
   // Not a later write on the same node, which may have been sent while the deletion was in flight.
-  const forget = (key: string, write: StandInWrite) =>
+  const forget = (key: string, write: FallbackWrite) =>
     Effect.sync(() => {
       const others = written.get(key)?.filter((other) => other !== write) ?? []
       if (others.length === 0) written.delete(key)
       else written.set(key, others)
     })
 
-  const clean = (key: string, write: StandInWrite) =>
+  const clean = (key: string, write: FallbackWrite) =>
     Effect.suspend(() => {
       const state = ref.current
       const dialect = state.nodes.get(write.node)?.dialect

@@ -21,7 +21,7 @@ const getAll = Effect.forEach(keys, GhostDB.get)
 const is = (text: string) => Option.exists((value) => value === text)
 const client = { revive: Schedule.spaced("100 millis"), replicas: 10 } as const
 
-describe.concurrent("a stand-in's keys are deleted when the owner is back", () => {
+describe.concurrent("a fallback node's keys are deleted when the owner is back", () => {
   for (const onRevival of ["keep", "flush"] as const) {
     it.effect(`no old value reappears at the owner's next outage (onRevival: "${onRevival}")`, () =>
       Effect.gen(function* () {
@@ -111,7 +111,7 @@ const chain = Effect.gen(function* () {
 /** Lets the client find out which nodes are dead, and which are back. */
 const settle = Effect.zipRight(GhostDB.ping, TestClock.adjust("1 second"))
 
-describe("a write on a stand-in without fences", () => {
+describe("a write on a fallback node without fences", () => {
   it.effect("is deleted even if it was sent while an earlier one was being deleted", () =>
     Effect.gen(function* () {
       const { layer, owner, send, standIn, stopped } = yield* chain
@@ -161,7 +161,7 @@ describe("a write on a stand-in without fences", () => {
 })
 
 describe("a write whose key v1 refuses", () => {
-  it.effect("is not sent to the stand-in, nor is its deletion when the owner is back", () =>
+  it.effect("is not sent to the fallback node, nor is its deletion when the owner is back", () =>
     Effect.gen(function* () {
       const names = ["10.0.0.1", "10.0.0.2"]
       const owner = Ring.owner(Ring.make(names, { replicas: client.replicas }), "")
@@ -194,32 +194,34 @@ describe("a write whose key v1 refuses", () => {
 })
 
 describe("an upgrade from v2 to raft while an owner is away", () => {
-  it.effect("keys that a stand-in received as a v2 node are not deleted from the raft cluster that it joined", () =>
-    Effect.gen(function* () {
-      const names = ["10.0.0.1", "10.0.0.2", "10.0.0.3"] as const
-      const raftGroup = yield* RaftGroup.make({})
-      const up = new Map<string, CacheNode.CacheNode>()
-      for (const name of names) up.set(name, yield* CacheNode.make({ dialect: "v2" }))
-      const upgrade = (name: string) =>
-        Effect.map(CacheNode.make({ dialect: "raft", raftGroup, raftHost: name }), (node) => up.set(name, node))
-      const transport = FakeTransport.layer(
-        (node, command, body) =>
-          up.get(node)?.handle(command, body) ?? Effect.fail({ reason: "Refused", detail: "the node is stopped" })
-      )
-      const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.stop, nodes: names }), transport)
-      yield* Effect.gen(function* () {
-        yield* putAll("first")
-        up.delete(names[2])
-        yield* Effect.forEach(keys, GhostDB.get)
-        yield* putAll("second")
-        for (const name of [names[0], names[1]]) yield* upgrade(name)
-        yield* putAll("third")
-        expect((yield* topologyNow).placement).toBe("replicated")
-        yield* upgrade(names[2])
-        yield* TestClock.adjust("1 second")
-        expect((yield* topologyNow).dead).toEqual([])
-        expect((yield* getAll).every(is("third"))).toBe(true)
-      }).pipe(Effect.provide(layer))
-    }).pipe(Effect.scoped)
+  it.effect(
+    "keys that a fallback node received as a v2 node are not deleted from the raft cluster that it joined",
+    () =>
+      Effect.gen(function* () {
+        const names = ["10.0.0.1", "10.0.0.2", "10.0.0.3"] as const
+        const raftGroup = yield* RaftGroup.make({})
+        const up = new Map<string, CacheNode.CacheNode>()
+        for (const name of names) up.set(name, yield* CacheNode.make({ dialect: "v2" }))
+        const upgrade = (name: string) =>
+          Effect.map(CacheNode.make({ dialect: "raft", raftGroup, raftHost: name }), (node) => up.set(name, node))
+        const transport = FakeTransport.layer(
+          (node, command, body) =>
+            up.get(node)?.handle(command, body) ?? Effect.fail({ reason: "Refused", detail: "the node is stopped" })
+        )
+        const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.stop, nodes: names }), transport)
+        yield* Effect.gen(function* () {
+          yield* putAll("first")
+          up.delete(names[2])
+          yield* Effect.forEach(keys, GhostDB.get)
+          yield* putAll("second")
+          for (const name of [names[0], names[1]]) yield* upgrade(name)
+          yield* putAll("third")
+          expect((yield* topologyNow).placement).toBe("replicated")
+          yield* upgrade(names[2])
+          yield* TestClock.adjust("1 second")
+          expect((yield* topologyNow).dead).toEqual([])
+          expect((yield* getAll).every(is("third"))).toBe(true)
+        }).pipe(Effect.provide(layer))
+      }).pipe(Effect.scoped)
   )
 })

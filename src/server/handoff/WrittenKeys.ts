@@ -2,8 +2,9 @@
  * The keys that a node has written for one absent owner, in bounded memory. They are listed while they are few. Beyond
  * that they go into a filter, by which the owner also drops some entries that were not written.
  */
+import { isTagVersion } from "../node/TagEpochs.js"
 import { filterBytes, KeyFilter } from "./KeyFilter.js"
-import { isStamp, keptForOthers } from "./OwnKeys.js"
+import { fallbackPrefix } from "./Terms.js"
 
 /** The limits of the list. */
 const maxKeys = 100_000
@@ -14,9 +15,9 @@ export const sizeOf = (key: string): number => key.length + 32
 
 /**
  * Whether a key may go into a filter, by which the owner can only drop entries. That is not enough for a tag version,
- * which the owner must replace, nor for `keptForOthers`, at which it stops standing in for others.
+ * which the owner must replace, nor for `fallbackPrefix`, at which it drops its entries for others.
  */
-export const fitsFilter = (key: string): boolean => !isStamp(key) && !key.startsWith(keptForOthers)
+export const fitsFilter = (key: string): boolean => !isTagVersion(key) && !key.startsWith(fallbackPrefix)
 
 export class WrittenKeys {
   /** `null` if all keys count as written. */

@@ -1,0 +1,81 @@
+/**
+ * What commands on keys carry for the hinted handoff, which clients and nodes share: a request to a fallback node names
+ * the key's absent owners, and a node may answer with a redirect. `server/handoff/README.md` explains the whole.
+ */
+
+/** An owner that a client cannot reach. */
+export interface Absent {
+  readonly owner: string
+  /** The owner's term on the fallback node, as far as the client knows it. Each return of the owner begins a new one. */
+  readonly term: number
+}
+
+/** What a client has seen of an absent owner. The ages are in milliseconds. */
+export interface Sighting {
+  /** The time since the client began its last command that the owner answered. */
+  readonly sinceHeard: number
+  /** For how long the client has certainly been unable to reach the owner. */
+  readonly sinceLost: number
+  /** Whether the owner refuses connections. It then counts as down for everybody, so its return will end the term. */
+  readonly isDown: boolean
+}
+
+/** A node reads so many owners of one request, and so many characters of an address. */
+const maxOwners = 1024
+export const maxAddressLength = 300
+
+/** The member `Absent`, such as `10.0.0.1:7991 0`. The key's own owner comes first. */
+export const encodeAbsent = (owners: ReadonlyArray<Absent>): string =>
+  owners.map(({ owner, term }) => `${owner} ${term}`).join(",")
+
+export const decodeAbsent = (text: string): ReadonlyArray<Absent> =>
+  text.split(",", maxOwners).map((one) => {
+    const at = one.lastIndexOf(" ")
+    return { owner: one.slice(0, at).slice(0, maxAddressLength), term: Number(one.slice(at + 1)) }
+  })
+
+/** The member `Seen`, in the order of `Absent`. Clients of 0.1.0 send none. */
+export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
+  sightings
+    .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)
+    .join(",")
+
+export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
+  (text?.split(",", maxOwners) ?? []).map((one) => {
+    const [heard, lost, down] = one.split(" ", 3)
+    return { sinceHeard: Number(heard), sinceLost: Number(lost), isDown: down === "1" }
+  })
+
+/** A node has not carried a command out. The client does what the redirect asks for, and sends the command again. */
+export type Redirect =
+  /** The node has been away, and needs a handoff before it serves. */
+  | { readonly _tag: "Returning" }
+  /** The node awaits the hints of peers, which the client may be able to reach. Clients of 0.1.0 just ask again. */
+  | { readonly _tag: "Quarantined" }
+  /** The node has hints that nobody has passed on to this owner. */
+  | { readonly _tag: "HasHints"; readonly owner: string }
+  /** The request names an old term: the owner has returned, `age` milliseconds ago. */
+  | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
+
+/** The member `Returned`, which is all that such a reply has. */
+export const encodeRedirect = (redirect: Redirect): string => {
+  switch (redirect._tag) {
+    case "Returning":
+      return ""
+    case "Quarantined":
+      return "?"
+    case "HasHints":
+      return redirect.owner
+    case "NewTerm":
+      return `${redirect.owner} ${redirect.term} ${redirect.age}`
+  }
+}
+
+/** Returns undefined if the text is no redirect. */
+export const decodeRedirect = (text: string): Redirect | undefined => {
+  const [owner = "", term, age] = text.split(" ", 3)
+  if (owner === "") return { _tag: "Returning" }
+  if (owner === "?") return { _tag: "Quarantined" }
+  if (term === undefined) return { _tag: "HasHints", owner }
+  return Number.isFinite(Number(term)) ? { _tag: "NewTerm", owner, term: Number(term), age: Number(age) } : undefined
+}

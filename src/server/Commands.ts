@@ -1,0 +1,188 @@
+/** What each command does to a node's entries, and what it answers. */
+import type { Dialect } from "../model/Dialect.js"
+import { encodeRedirect, type Redirect } from "../model/Fallback.js"
+import { isForWrite, stillHolds } from "../model/Fence.js"
+import type { DataCommands } from "../model/GhostDBService.js"
+import type { JsonText } from "../model/Wire.js"
+import type { Handoff } from "./handoff/Handoff.js"
+import { fallbackPrefix, type Place } from "./handoff/Terms.js"
+import { count, countRequestOf, malformedCount } from "./node/Count.js"
+import * as Keyspace from "./node/Keyspace.js"
+import type { NodeMetrics } from "./node/NodeMetrics.js"
+import type { RecentWrites } from "./node/RecentWrites.js"
+import { membersOf, messageOf, replyWith } from "./node/Requests.js"
+import {
+  type Answer,
+  document,
+  located,
+  type NodeCommand,
+  type NodeRequest,
+  names,
+  ownMembers,
+  problemOf,
+  type ServerDialect,
+  withTimeLeft
+} from "./node/ServerDialect.js"
+import { isTagVersion, madeAt, nextVersion } from "./node/TagEpochs.js"
+import type { Membership } from "./RaftGroup.js"
+
+/** The parts of a node that its commands use. */
+export interface NodeParts {
+  readonly dialect: Dialect
+  readonly wire: ServerDialect
+  readonly entries: Keyspace.Keyspace
+  /** Gives a request's value in the form in which the entries keep it. */
+  readonly kept: (value: JsonText) => JsonText
+  readonly membership: Membership
+  readonly handoff: Handoff
+  readonly writes: RecentWrites
+  readonly metrics: NodeMetrics
+  /** Whether the node imitates GhostDB's published servers, which know nothing that this package adds to requests. */
+  readonly isImitation: boolean
+}
+
+export type Commands = {
+  readonly [Command in NodeCommand | keyof DataCommands | "count" | "locate" | "handover"]: (
+    body: JsonText,
+    now: number
+  ) => Answer
+}
+
+/** `place` is present if the node serves the request as a fallback node. `key` is the entry's key on this node. */
+type OnKey = (request: NodeRequest, now: number, key: string, place?: Place) => Answer
+
+const redirect = (to: Redirect): Answer => replyWith({ Returned: encodeRedirect(to) })
+
+export const make = (parts: NodeParts): Commands => {
+  const { dialect, entries, handoff, isImitation, kept, membership, metrics, wire, writes } = parts
+  const { fences } = membership
+
+  const onKey =
+    (needsValue: boolean, run: OnKey) =>
+    (body: JsonText, now: number): Answer => {
+      const request = wire.decode(body, needsValue)
+      const refusal = wire.validate(request, needsValue)
+      if (refusal !== undefined) return refusal
+      const { absent, fence, key, seen } = request
+      if (isImitation) return run({ key, value: request.value, ttl: request.ttl, problem: request.problem }, now, key)
+      // Other SDKs send no fence. They cannot bring a node up to date, so they are served in every state.
+      const admitted = fence === undefined ? undefined : handoff.admit(key, absent, seen, now)
+      if (admitted === undefined) return run(request, now, key)
+      return admitted._tag === "Place" ? run(request, now, admitted.key, admitted) : redirect(admitted)
+    }
+
+  /** Records a write, as opposed to the storing of a loaded value: it breaks fences, and may leave a hint. */
+  const recordWrite = (request: NodeRequest, key: string, now: number) => {
+    fences.written(key)
+    fences.epochs.written(request.key)
+    if (request.absent !== undefined) handoff.fallback.written(request.absent, request.key, now)
+    if (request.fence === undefined) handoff.fallback.writtenPlainly(request.key, now)
+  }
+
+  const holds = (fence: string, key: string, place: Place | undefined) =>
+    fences.holds(key, fence) && (place === undefined || fences.holds(fallbackPrefix, fence))
+
+  /** The fence of a miss. A tag version that is missing on a fallback node or in quarantine gets an epoch of its own. */
+  const fenceOf = (request: NodeRequest, key: string, place: Place | undefined): string => {
+    const interim = place ?? handoff.quarantine
+    const fence = fences.next(interim?.since)
+    return isTagVersion(request.key) ? `${fence}-${fences.epochs.of(key)}${interim?.name ?? ""}` : fence
+  }
+
+  const get: OnKey = (request, now, key, place) => {
+    const { fence } = request
+    const errand = fence === undefined || place !== undefined ? undefined : handoff.errand(now)
+    if (errand !== undefined) return redirect(errand)
+    if (fence) return holds(fence, key, place) ? wire.fenced(request, stillHolds) : wire.miss(request)
+    const entry = place === undefined && handoff.hides(key) ? undefined : entries.use(key, now)
+    if (entry !== undefined) return withTimeLeft(request, wire.hit(request, entry.value), entry.expiresAt - now)
+    metrics.record("miss")
+    return fence === undefined ? wire.miss(request) : wire.fenced(request, fenceOf(request, key, place))
+  }
+
+  const store =
+    (_tag: "Put" | "Add", reply: (request: NodeRequest) => Answer): OnKey =>
+    (request, now, key, place) => {
+      const { fence = "", ttl, value } = request
+      if (fence !== "" && !holds(fence, key, place)) {
+        metrics.record("notStored")
+        return wire.outdated
+      }
+      if (place === undefined) handoff.beforeWrite(key, now)
+      const at = _tag === "Put" && !isImitation ? madeAt(request.key, value) : undefined
+      const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now)?.value) ?? at)
+      // Release 0.1.0 writes tag versions again that it remembers. Others mean a new one, whatever their clocks say.
+      if (isOlder && request.fence === undefined) return reply(request)
+      const isFill = fence !== "" && !isForWrite(fence)
+      if (!isFill) recordWrite(request, key, now)
+      const entry = { value: kept(value), expiresAt: ttl === -1 ? Infinity : now + ttl * 1000 }
+      const isLoaded = isFill && !Keyspace.isState(request.key)
+      const write = isOlder ? nextVersion(dialect, entries, key, now) : { _tag, key, entry, isLoaded }
+      const done = membership.commit(write, now)
+      if (done || _tag === "Put") writes.written(request.key, now)
+      metrics.record(done ? "stored" : "notStored")
+      return done ? reply(request) : wire.notStored
+    }
+
+  return {
+    get: onKey(false, get),
+    put: onKey(true, store("Put", wire.put)),
+    add: onKey(
+      true,
+      store("Add", () => wire.stored)
+    ),
+    count: onKey(true, (request, now, key, place) => {
+      const counting = countRequestOf(dialect, request.value)
+      if (counting === undefined) return malformedCount
+      if (place === undefined) handoff.beforeWrite(key, now)
+      const { reply, writes } = count(dialect, counting, key, (key) => entries.use(key, now)?.value, now)
+      if (writes === undefined) return wire.hit(request, reply)
+      recordWrite(request, key, now)
+      const done = writes.every((write) => membership.commit(write, now))
+      metrics.record(done ? "stored" : "notStored")
+      return done ? wire.hit(request, reply) : wire.miss(request)
+    }),
+    delete: onKey(false, (request, now, key, place) => {
+      if (place === undefined) handoff.beforeWrite(key, now)
+      recordWrite(request, key, now)
+      const done = membership.commit({ _tag: "Delete", key }, now)
+      if (done) fences.epochs.removed(request.key, key)
+      // A near cache may still hold an entry that was evicted here.
+      writes.written(request.key, now)
+      metrics.record(done ? "removed" : "notFound")
+      return done ? wire.removed : wire.notFound
+    }),
+    flush: (body, now) => {
+      const { absent, seen } = !isImitation && problemOf(body) === undefined ? ownMembers() : {}
+      if (absent !== undefined) {
+        // The owners may have returned, and the client must flush them itself then.
+        const admitted = handoff.admit("", absent, seen, now)
+        if (admitted !== undefined && admitted._tag !== "Place") return redirect(admitted)
+        handoff.fallback.written(absent, undefined, now)
+      }
+      fences.flushed()
+      writes.allWritten()
+      const done = membership.commit({ _tag: "Flush" }, now)
+      metrics.record(done ? "flushed" : "notFlushed")
+      return done ? wire.flushed : wire.notFlushed
+    },
+    // This package's clients ask what the node can do, by members that others do not send.
+    ping: (body) => {
+      if (isImitation || problemOf(body) !== undefined || document.member(0, names.replaces) === 0) return wire.pong
+      return wire.replacing(ownMembers().fence === undefined ? undefined : fences.next())
+    },
+    locate: (body, now) => {
+      const { Key } = membersOf(body)
+      const entry = typeof Key === "string" && !handoff.hides(Key) ? entries.use(Key, now) : undefined
+      return located(entry && entry.expiresAt - now)
+    },
+    handover: (body, now) => {
+      const message = messageOf(body)
+      return "status" in message ? message : replyWith(handoff.receive(message, now))
+    },
+    nodeSize: (_, now) => wire.nodeSize(entries.size(now)),
+    systemMetrics: () => wire.metrics(metrics.systemRows()),
+    applicationMetrics: () => wire.metrics(metrics.applicationRows()),
+    getLeader: (_, now) => wire.leader(membership.leader(now))
+  }
+}

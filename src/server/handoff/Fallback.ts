@@ -1,0 +1,116 @@
+/**
+ * A node as the fallback node of owners that clients cannot reach. It serves their keys in places apart from its own
+ * (`Terms`), and notes which of them are written (`HintStore`).
+ */
+import { decodeAbsent, decodeSeen, type Redirect } from "../../model/Fallback.js"
+import { busy, type Hints } from "../../model/Handoff.js"
+import type { Fences } from "../node/Fences.js"
+import type { Keyspace } from "../node/Keyspace.js"
+import type { RecentWrites } from "../node/RecentWrites.js"
+import { isTagVersion } from "../node/TagEpochs.js"
+import { HintStore } from "./HintStore.js"
+import type { Past } from "./Past.js"
+import { fallbackPrefix, type Place, Terms } from "./Terms.js"
+
+/** The near caches of all clients are sent the owners that have hints again and again, so their number is limited. */
+const maxAnnounced = 50
+
+export class Fallback {
+  readonly #terms = new Terms(() => this.#endedServing())
+  readonly #hints = new HintStore()
+  readonly #hintsSince: number
+
+  constructor(
+    private readonly node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites },
+    { hints = [], hintsSince }: Past
+  ) {
+    this.#hintsSince = hintsSince
+    this.#hints.restore(hints, hintsSince)
+  }
+
+  get saved(): Pick<Past, "hints" | "hintsSince"> {
+    return { hints: this.#hints.saved, hintsSince: this.#hintsSince }
+  }
+
+  /** Some of the owners that have not got all their hints. */
+  get owed(): ReadonlyArray<string> {
+    return this.#hints.owners(maxAnnounced)
+  }
+
+  /** Where the entry of a key lies, given the request's members `Absent` and `Seen`. */
+  placeOf(key: string, absent: string, seen: string | undefined, now: number): Place | Redirect {
+    return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now)
+  }
+
+  /** The key of any entry on this node; undefined if the entry was given up. */
+  keyOf(place: string): string | undefined {
+    return this.#terms.keyOf(place)
+  }
+
+  /** A key of absent owners was written here. Without a key, all of them were. */
+  written(absent: string, key: string | undefined, now: number): void {
+    this.#addHint(
+      decodeAbsent(absent).map(({ owner }) => owner),
+      key,
+      now
+    )
+  }
+
+  /** Another SDK, which names no absent owner, has written a key. Copies for absent owners are old now, and so is theirs. */
+  writtenPlainly(key: string, now: number): void {
+    if (!this.#terms.isInUse) return
+    const { entries, fences } = this.node
+    for (const [place, owners] of this.#terms.placesOf(key)) {
+      fences.written(place)
+      if (!entries.apply({ _tag: "Delete", key: place }, now)) continue
+      if (isTagVersion(key)) fences.epochs.lost(place, now)
+      this.#addHint(owners, key, now)
+    }
+  }
+
+  /** Leases an owner's hints to a client. If the owner is back, its term ends, so that no key is served in two places. */
+  collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits"> | typeof busy {
+    const lease = this.#hints.lease(owner, now)
+    if (lease === undefined) return busy
+    if (isBack) this.#endedServing()
+    const { filter, listed } = lease.keys
+    return {
+      term: isBack ? this.#terms.returned(owner, now) : undefined,
+      id: lease.id,
+      age: now - this.#hintsSince,
+      keys: listed && [...listed],
+      filter: filter?.encode()
+    }
+  }
+
+  confirm(owner: string, id: number): void {
+    this.#hints.confirm(owner, id)
+    this.node.writes.release()
+  }
+
+  /** Asks a client from time to time to pass hints on: their writer may have ended, or be cut off from the owner. */
+  errand(now: number): Redirect | undefined {
+    const owner = this.#hints.takeReminder(now)
+    return owner === undefined ? undefined : { _tag: "HasHints", owner }
+  }
+
+  /** Gives up the entries for all owners. Their hints stay. */
+  dropAll(now: number): void {
+    this.#terms.endAll(now)
+    this.#endedServing()
+  }
+
+  /** The first owner has the key. The others may have been its fallback nodes, and must drop what they hold as such. */
+  #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number): void {
+    this.node.fences.log?.hinted()
+    for (const [at, owner] of owners.entries()) {
+      this.#hints.add(owner, key === undefined || at === 0 ? key : fallbackPrefix, now)
+    }
+  }
+
+  /** Loads that began on entries for others are refused, and near caches drop those entries. */
+  #endedServing(): void {
+    this.node.fences.written(fallbackPrefix)
+    this.node.writes.allWritten()
+  }
+}

@@ -1,0 +1,253 @@
+/**
+ * A node's part in the hinted handoff, which README.md explains. This file is the owner that returns: it answers the
+ * messages of `/handover`, and carries out what `HandoffState` decides. `Fallback` is the node's other role.
+ */
+import type { Dialect } from "../../model/Dialect.js"
+import { maxAddressLength, type Redirect } from "../../model/Fallback.js"
+import * as Messages from "../../model/Handoff.js"
+import { jsonText, stringOf } from "../../model/JsonCodec.js"
+import type { OnDrop, Reason } from "../node/Drops.js"
+import type { Fences } from "../node/Fences.js"
+import type { Keyspace, Write } from "../node/Keyspace.js"
+import type { RecentWrites } from "../node/RecentWrites.js"
+import { isTagVersion, nextVersion } from "../node/TagEpochs.js"
+import { Fallback } from "./Fallback.js"
+import * as HandoffState from "./HandoffState.js"
+import { KeyFilter } from "./KeyFilter.js"
+import * as Past from "./Past.js"
+import { Quarantine } from "./Quarantine.js"
+import { fallbackPrefix, type Place } from "./Terms.js"
+import { fitsFilter } from "./WrittenKeys.js"
+
+/** What the handoff needs of its node. */
+export interface HandoffNode {
+  readonly dialect: Dialect
+  readonly entries: Keyspace
+  readonly fences: Fences
+  readonly writes: RecentWrites
+  readonly onDrop: OnDrop
+}
+
+/** How many filters a node applies at a time. Each takes half a MiB until all entries have been compared with it. */
+const maxFilters = 32
+
+/** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
+const maxRescuedBytes = 32 * 1024 * 1024
+
+const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyArray<HandoffState.PeerReport> =>
+  peers
+    .slice(0, 2 * HandoffState.maxPeers)
+    .map(({ age, isReached, node }) => ({ node: node.slice(0, maxAddressLength), isReached, at: now - age }))
+
+export class Handoff {
+  fallback: Fallback
+  /** Which keys are hidden. It is present as long as the state awaits a peer. */
+  quarantine: Quarantine | undefined
+  #state: HandoffState.HandoffState
+  #filters = 0
+
+  /** A node with a past begins as `Returning`. */
+  constructor(
+    private readonly node: HandoffNode,
+    past: Past.Past | undefined,
+    now: number
+  ) {
+    this.#state = past === undefined ? HandoffState.initial : HandoffState.left(HandoffState.initial, past.leftAt)
+    this.fallback = new Fallback(node, past ?? Past.none(now))
+  }
+
+  // The node leaves and returns.
+
+  stopped(now: number): void {
+    this.#enter(HandoffState.left(this.#state, now))
+  }
+
+  paused(since: number, now: number): void {
+    this.#enter(HandoffState.paused(this.#state, since, now))
+  }
+
+  /** Without `keep`, the node has lost all that it knew. */
+  started(keep: boolean, now: number): void {
+    this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
+    if (keep) return
+    this.fallback = new Fallback(this.node, Past.none(now))
+    this.quarantine = undefined
+  }
+
+  /** What the node's next run has to know, if this one ends now. */
+  pastAt(now: number): Past.Past {
+    const leftAt = HandoffState.behindSince(this.#state) ?? now
+    return { leftAt, ...this.fallback.saved, ...this.node.fences.epochs.saved }
+  }
+
+  // A client brings it up to date.
+
+  /** Returns the document of the reply. */
+  receive(message: Messages.Message, now: number): object {
+    const lostAt = "away" in message && message.away !== undefined ? now - message.away : undefined
+    switch (message._tag) {
+      case "Collect": {
+        const hints = this.fallback.collect(message.owner, message.isBack, now)
+        return Messages.encodeHints(hints === Messages.busy ? hints : { ...hints, awaits: this.#awaits })
+      }
+      case "Confirm":
+        this.fallback.confirm(message.owner, message.id)
+        break
+      case "Invalidate":
+        this.node.onDrop("written_while_away", message.keys.filter((key) => this.#invalidate(key, now)).length)
+        break
+      case "InvalidateMatching":
+        this.#invalidateMatching(KeyFilter.decode(message.filter), now)
+        break
+      case "InvalidateAll":
+        this.#invalidateAll(now)
+        break
+      case "Settle":
+        this.#apply(HandoffState.settled(this.#state, reportsOf(message.peers, now), lostAt, now), now)
+        break
+      case "Report":
+        this.#apply(HandoffState.reported(this.#state, reportsOf(message.peers, now)), now)
+        break
+      case "Status":
+      case "TakeFences":
+      case "ReleaseFences":
+        break
+    }
+    return Messages.encodeStatus({ isBehind: HandoffState.isBehind(this.#state, lostAt), awaits: this.#awaits })
+  }
+
+  // Commands ask it.
+
+  /**
+   * Whether a command of this package's clients may run. Returns undefined for a key of the node's own, the entry's
+   * place for a key of `absent` owners, or a redirect.
+   */
+  admit(key: string, absent: string | undefined, seen: string | undefined, now: number): Place | Redirect | undefined {
+    if (this.#state._tag === "Returning") return { _tag: "Returning" }
+    return absent === undefined ? undefined : this.fallback.placeOf(key, absent, seen, now)
+  }
+
+  /** Nodes never call each other. So from time to time, a node asks a reader to fetch hints for it, or to pass its own on. */
+  errand(now: number): Redirect | undefined {
+    return this.fallback.errand(now) ?? (this.quarantine?.takeReminder(now) ? { _tag: "Quarantined" } : undefined)
+  }
+
+  hides(key: string): boolean {
+    return this.quarantine?.hides(key) === true
+  }
+
+  /** Comes before each write of a key of the node's own: a hidden entry must not influence it, or be served after it. */
+  beforeWrite(key: string, now: number): void {
+    const { quarantine } = this
+    if (quarantine === undefined || !quarantine.hides(key)) return
+    if (this.node.entries.apply({ _tag: "Delete", key }, now)) this.node.fences.epochs.removed(key)
+    quarantine.verify(key)
+    if (!quarantine.isOverdue(now)) return
+    this.#apply({ state: HandoffState.dropped(this.#state), actions: ["DropHiddenEntries"] }, now)
+  }
+
+  // What happens to the entries.
+
+  get #awaits(): ReadonlyArray<string> {
+    return [...HandoffState.awaitedOf(this.#state).keys()]
+  }
+
+  #enter(state: HandoffState.HandoffState): void {
+    this.node.fences.log?.behind(HandoffState.behindSince(state))
+    this.#state = state
+  }
+
+  #apply({ actions, state }: HandoffState.Transition, now: number): void {
+    for (const action of actions) this.#run(action, now)
+    this.#enter(state)
+  }
+
+  #run(action: HandoffState.Action, now: number): void {
+    const { fences, writes } = this.node
+    switch (action) {
+      case "HideEntries":
+        fences.breakAll()
+        this.quarantine = new Quarantine(now, (key) => fences.epochs.removed(key))
+        break
+      case "RevealEntries":
+        this.quarantine = undefined
+        // Near caches may hold the misses of the quarantine.
+        writes.allWritten()
+        break
+      case "DropHiddenEntries":
+        this.#dropAll("stand_in_lost", now, this.#verifiedEntries(now))
+        break
+      case "DropAllEntries":
+        this.#dropAll("stand_in_lost", now)
+        break
+      case "DropFallbackEntries":
+        this.fallback.dropAll(now)
+        break
+    }
+  }
+
+  /** A key was written on a fallback node. Returns whether an entry was dropped. */
+  #invalidate(key: string, now: number): boolean {
+    const { dialect, entries, fences, writes } = this.node
+    if (key === fallbackPrefix) {
+      this.fallback.dropAll(now)
+      return false
+    }
+    fences.written(key)
+    fences.epochs.written(key)
+    const write: Write = isTagVersion(key) ? nextVersion(dialect, entries, key, now) : { _tag: "Delete", key }
+    const isDone = entries.apply(write, now)
+    this.quarantine?.verify(key)
+    writes.written(key, now)
+    return isDone && write._tag === "Delete"
+  }
+
+  /** More keys were written than can be listed. If their filter cannot be used, they may be any. */
+  #invalidateMatching(filter: KeyFilter | undefined, now: number): void {
+    const { entries, fences, onDrop, writes } = this.node
+    if (filter === undefined || this.#filters === maxFilters) {
+      this.#invalidateAll(now)
+      return
+    }
+    fences.unlistedWritten()
+    writes.allWritten()
+    this.#filters++
+    entries.removeWhere(
+      (key) => fitsFilter(key) && filter.mayHave(key),
+      (removed) => {
+        this.#filters--
+        onDrop("written_while_away", removed)
+      }
+    )
+  }
+
+  #invalidateAll(now: number): void {
+    this.#dropAll("all_written_while_away", now)
+    this.#enter(HandoffState.dropped(this.#state))
+  }
+
+  /** Copies of the entries that were stored during the quarantine, the least recently used first. */
+  #verifiedEntries(now: number): ReadonlyArray<Write> {
+    const copies: Array<Write> = []
+    let bytes = 0
+    for (const key of this.quarantine?.verified ?? []) {
+      const entry = this.node.entries.use(key, now)
+      if (entry === undefined) continue
+      bytes += entry.value.length
+      if (bytes > maxRescuedBytes) break
+      copies.push({ _tag: "Put", key, entry: { value: jsonText(stringOf(entry.value)), expiresAt: entry.expiresAt } })
+    }
+    return copies.reverse()
+  }
+
+  #dropAll(reason: Reason, now: number, except: ReadonlyArray<Write> = []): void {
+    const { entries, fences, onDrop, writes } = this.node
+    onDrop(reason, entries.size(now) - except.length)
+    fences.flushed()
+    fences.epochs.lostUpTo(now)
+    writes.allWritten()
+    entries.apply({ _tag: "Flush" }, now)
+    this.quarantine = undefined
+    for (const write of except) entries.apply(write, now)
+  }
+}

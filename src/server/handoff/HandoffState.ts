@@ -1,0 +1,141 @@
+/**
+ * Whether a node may serve its own keys, as an immutable record, and all its transitions. They are pure: `Handoff`
+ * carries out their actions. README.md has the diagram. All times are milliseconds since the epoch, by this node's clock.
+ */
+
+/** The peers whose hints are missing, each with the time from which they must be complete. */
+type Awaited = ReadonlyMap<string, number>
+
+export type HandoffState = {
+  /** When a client last brought the node up to date. */
+  readonly settledAt: number
+} & (
+  | { readonly _tag: "Serving" }
+  /** The node has been away. It redirects this package's clients until one of them has tried all its peers. */
+  | {
+      readonly _tag: "Returning"
+      /** When the node left. This is unknown if it has started empty, or has paused only briefly. */
+      readonly leftAt: number | undefined
+      /** What is still missing of an earlier absence. */
+      readonly awaited: Awaited
+    }
+  /** The node serves, but hides the entries from before its return, since an awaited peer may have replaced them. */
+  | { readonly _tag: "Quarantined"; readonly awaited: Awaited }
+)
+
+/** What a transition asks of the node's entries. */
+export type Action =
+  /** A quarantine begins, or begins anew. */
+  | "HideEntries"
+  /** The quarantine ends well: all hints have come. */
+  | "RevealEntries"
+  /** The quarantine ends badly: some hints will never come. */
+  | "DropHiddenEntries"
+  /** Any entry may have been replaced. */
+  | "DropAllEntries"
+  /** What the node holds for other owners may be old, since it has missed their returns while it was away. */
+  | "DropFallbackEntries"
+
+export interface Transition {
+  readonly state: HandoffState
+  readonly actions: ReadonlyArray<Action>
+}
+
+/** What a client has learned from one peer. */
+export interface PeerReport {
+  readonly node: string
+  /** Whether the client has passed the peer's hints on. */
+  readonly isReached: boolean
+  /** Since when those hints are complete. If the peer was not reached: until when it may have taken writes. */
+  readonly at: number
+}
+
+/** After a pause of so many milliseconds, clients with the default timeouts have found a node dead. */
+export const longPause = 1500
+
+/** The most peers that a node awaits. */
+export const maxPeers = 10_000
+
+const nobody: Awaited = new Map()
+
+/** A node that has never run before, so that nobody can have missed it. */
+export const initial: HandoffState = { _tag: "Serving", settledAt: -Infinity }
+
+export const awaitedOf = (self: HandoffState): Awaited => (self._tag === "Serving" ? nobody : self.awaited)
+
+const leftAtOf = (self: HandoffState): number | undefined => (self._tag === "Returning" ? self.leftAt : undefined)
+
+/** From when on the node may have missed writes; undefined if it has missed none. */
+export const behindSince = (self: HandoffState): number | undefined => {
+  const since = Math.min(leftAtOf(self) ?? Infinity, ...awaitedOf(self).values())
+  return since === Infinity ? undefined : since
+}
+
+/** Whether the node needs a handoff: it is returning, or has had none since the asking client lost it at `lostAt`. */
+export const isBehind = (self: HandoffState, lostAt: number | undefined): boolean =>
+  self._tag === "Returning" || (lostAt !== undefined && self.settledAt <= lostAt)
+
+/** The node was out of reach, from `at` on if that is known. An absence that no handoff has ended goes on. */
+export const left = (self: HandoffState, at: number | undefined): HandoffState => ({
+  _tag: "Returning",
+  settledAt: self.settledAt,
+  leftAt: leftAtOf(self) ?? at,
+  awaited: awaitedOf(self)
+})
+
+/** The node's process did not run. After a short pause, the node takes hints, but awaits no peer that is out of reach. */
+export const paused = (self: HandoffState, since: number, now: number): HandoffState =>
+  left(self, now - since >= longPause ? Math.max(since, self.settledAt) : undefined)
+
+/** The node has started again without its entries. */
+export const wiped = ({ settledAt }: HandoffState): HandoffState => left({ _tag: "Serving", settledAt }, undefined)
+
+const awaiting = (self: HandoffState, awaited: Awaited): HandoffState => {
+  if (self._tag === "Returning") return { ...self, awaited }
+  const { settledAt } = self
+  return awaited.size === 0 ? { _tag: "Serving", settledAt } : { _tag: "Quarantined", settledAt, awaited }
+}
+
+/** The node has dropped the entries that missing hints could concern, so it awaits nobody. */
+export const dropped = (self: HandoffState): HandoffState => awaiting(self, nobody)
+
+/** A client has tried some peers. The wait ends for those that have answered, or were down before this node left. */
+export const reported = (self: HandoffState, peers: ReadonlyArray<PeerReport>): Transition => {
+  const awaited = new Map(awaitedOf(self))
+  if (awaited.size === 0) return { state: self, actions: [] }
+  if (peers.some(({ at, isReached, node }) => isReached && at > (awaited.get(node) ?? Infinity))) {
+    return { state: dropped(self), actions: ["DropHiddenEntries"] }
+  }
+  for (const { at, node } of peers) if (at <= (awaited.get(node) ?? -Infinity)) awaited.delete(node)
+  return { state: awaiting(self, awaited), actions: awaited.size === 0 ? ["RevealEntries"] : [] }
+}
+
+/**
+ * A client has tried all peers, and has passed on the hints of those that answered. `lostAt` is when it lost this node,
+ * if it did. The node serves from now on.
+ */
+export const settled = (
+  self: HandoffState,
+  peers: ReadonlyArray<PeerReport>,
+  lostAt: number | undefined,
+  now: number
+): Transition => {
+  const reached = peers.filter(({ isReached }) => isReached)
+  const earlier = reported(self, reached)
+  if (!isBehind(self, lostAt)) return earlier
+  const serve = (awaited: Awaited, ...actions: ReadonlyArray<Action>): Transition => ({
+    state: awaiting({ _tag: "Serving", settledAt: now }, awaited),
+    actions: [...earlier.actions, ...actions, "DropFallbackEntries"]
+  })
+
+  const leftAt = leftAtOf(self)
+  const since = Math.min(lostAt ?? now, leftAt ?? now)
+  // A peer whose hints begin later may have served this node's keys, and forgotten what was written.
+  if (reached.some(({ at }) => at > since)) return serve(nobody, "DropAllEntries")
+
+  const awaited = new Map(awaitedOf(earlier.state))
+  const missing = peers.filter(({ at, isReached }) => !isReached && at > since)
+  if (missing.length === 0 || (lostAt ?? leftAt) === undefined) return serve(awaited)
+  for (const { node } of missing) awaited.set(node, Math.min(awaited.get(node) ?? since, since))
+  return awaited.size > maxPeers ? serve(nobody, "DropAllEntries") : serve(awaited, "HideEntries")
+}

@@ -1,0 +1,133 @@
+/**
+ * The hints of a fallback node: for each owner, the keys that were written here in its place. A client leases them,
+ * passes them on, and confirms that. Only then does the node forget them.
+ */
+import * as Iterable from "effect/Iterable"
+import { maxAddressLength } from "../../model/Fallback.js"
+import { Lru } from "../../runtime/Lru.js"
+import { maxOwners } from "./Terms.js"
+import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.js"
+
+/** The limit for all owners together, which is checked whenever so many characters were added. */
+const maxOfAll = 1.5 * maxCharacters
+const checkedAfter = maxCharacters / 8
+
+/**
+ * How many milliseconds a client has to pass hints on, before another one may. If it fails or ends, the owner is not
+ * used for that long. If two clients pass them on, the owner only drops those keys again.
+ */
+const leaseTime = (characters: number): number => 200 + (2000 * characters) / maxCharacters
+
+/** How often the node asks a client to pass an owner's hints on, in milliseconds. */
+const reminderInterval = 500
+
+export interface Lease {
+  readonly id: number
+  readonly keys: WrittenKeys
+}
+
+interface OwnersHints {
+  /** The keys that no client has collected. */
+  pending: WrittenKeys
+  leased: (Lease & { readonly until: number }) | undefined
+}
+
+/** The unconfirmed hints of each owner, as a snapshot holds them. `null` stands for all keys. */
+export type SavedHints = ReadonlyArray<readonly [owner: string, keys: ReadonlyArray<string> | null]>
+
+export class HintStore {
+  readonly #byOwner = new Lru<string, OwnersHints>(maxOwners)
+  /** The owners with unconfirmed hints, in the order in which clients are reminded of them. */
+  readonly #owed = new Set<string>()
+  #remindAt = 0
+  #lastId = 0
+  #unchecked = 0
+
+  /** Without a key, all keys of the owner count as written. */
+  add(owner: string, key: string | undefined, now: number): void {
+    if (this.#owed.size === 0) this.#remindAt = now + reminderInterval
+    if (!this.#owed.has(owner) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(owner))
+    const { pending } = this.#of(owner)
+    if (key === undefined) pending.addEveryKey()
+    else pending.add(key)
+    this.#unchecked += sizeOf(key ?? "")
+    if (this.#unchecked > checkedAfter) this.#makeRoom()
+  }
+
+  /** Returns undefined while another client holds the lease. */
+  lease(owner: string, now: number): Lease | undefined {
+    const hints = this.#of(owner)
+    const { leased, pending: keys } = hints
+    if (leased !== undefined && now < leased.until) return undefined
+    // The earlier client may only be slow. If nothing was written since, the id stays, so that its confirmation counts.
+    const id = leased !== undefined && keys.isEmpty ? leased.id : ++this.#lastId
+    if (leased !== undefined) keys.addAll(leased.keys)
+    hints.leased = keys.isEmpty ? undefined : { id, until: now + leaseTime(keys.size), keys }
+    hints.pending = new WrittenKeys()
+    return { id, keys }
+  }
+
+  /** The owner has received the lease with this id. */
+  confirm(owner: string, id: number): void {
+    const hints = this.#of(owner)
+    if (hints.leased?.id !== id) return
+    hints.leased = undefined
+    if (hints.pending.isEmpty) this.#owed.delete(owner)
+  }
+
+  /** Returns an owner with unconfirmed hints, if it is time to remind a client. The owners take turns. */
+  takeReminder(now: number): string | undefined {
+    if (this.#owed.size === 0 || now < this.#remindAt) return undefined
+    this.#remindAt = now + reminderInterval / Math.min(this.#owed.size, 10)
+    const [owner = ""] = this.#owed
+    this.#owed.delete(owner)
+    this.#owed.add(owner)
+    return owner
+  }
+
+  /** The first owners with unconfirmed hints. */
+  owners(most: number): ReadonlyArray<string> {
+    return Array.from(Iterable.take(this.#owed, most))
+  }
+
+  get saved(): SavedHints {
+    return Array.from(this.#owed, (owner) => {
+      const lists = listsOf(this.#of(owner))
+      const isListed = lists.every(({ filter, listed }) => listed !== null && filter === undefined)
+      return [owner, isListed ? lists.flatMap(({ listed }) => [...(listed ?? [])]) : null]
+    })
+  }
+
+  restore(saved: SavedHints, now: number): void {
+    for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now)
+  }
+
+  /** If all lists together are too large, the long ones become filters. Only then are any given up, the oldest first. */
+  #makeRoom(): void {
+    this.#unchecked = 0
+    const lists = [...this.#byOwner].flatMap(([, hints]) => listsOf(hints))
+    let excess = lists.reduce((sum, { size }) => sum + size, -maxOfAll)
+    for (const shrink of ["compact", "addEveryKey"] as const) {
+      for (const keys of lists) {
+        if (excess <= 0) return
+        const before = keys.size
+        keys[shrink]()
+        excess -= before - keys.size
+      }
+    }
+  }
+
+  #of(named: string): OwnersHints {
+    const owner = named.slice(0, maxAddressLength)
+    let hints = this.#byOwner.use(owner)
+    if (hints === undefined) {
+      hints = { pending: new WrittenKeys(), leased: undefined }
+      // The address is copied, since a slice would keep all of its request in memory.
+      this.#byOwner.set(structuredClone(owner), hints)
+    }
+    return hints
+  }
+}
+
+const listsOf = ({ leased, pending }: OwnersHints): ReadonlyArray<WrittenKeys> =>
+  leased === undefined ? [pending] : [leased.keys, pending]

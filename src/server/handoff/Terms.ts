@@ -1,0 +1,175 @@
+/**
+ * Where a fallback node keeps the entries of absent owners, and for how long it trusts them.
+ *
+ * The time between two returns of an owner is a term. A request names the term that its client knows. After a return,
+ * the node serves nobody for the old term, and redirects whoever has not noticed. So no key is served in two places.
+ *
+ * The entries of a term lie in a namespace, which is part of their keys. To give them up, the node takes another
+ * namespace, and leaves them to eviction. It also does that within a term, if the owner may have served in between: a
+ * term outlives its outage if the clients that saw the outage end before the owner is back.
+ */
+import {
+  type Absent,
+  decodeAbsent,
+  encodeAbsent,
+  maxAddressLength,
+  type Redirect,
+  type Sighting
+} from "../../model/Fallback.js"
+import { Lru } from "../../runtime/Lru.js"
+
+/** Begins the keys of all entries for other owners. As a hint or a written key, it stands for all of them. */
+export const fallbackPrefix = "\u0001absent:"
+
+/** The most owners that a node remembers. */
+export const maxOwners = 10_000
+
+/** The room for the combinations of absent owners that have entries here, in characters. Beyond it, all are given up. */
+const maxPrefixCharacters = 1024 * 1024
+
+/** The size of a prefix with its place in a map. */
+const sizeOf = (prefix: string): number => prefix.length + 32
+
+interface Owner {
+  /** About when the term began, in milliseconds since the epoch. */
+  term: number
+  namespace: number
+  /** When the first request in this namespace came; undefined without one. */
+  since: number | undefined
+  /** When the last one came. */
+  usedAt: number
+  /** Whether the client of the first request had no proof that the owner's process had ended. */
+  mayRun: boolean
+}
+
+/** Where an entry of absent owners lies. */
+export interface Place {
+  readonly _tag: "Place"
+  /** The entry's key on this node. */
+  readonly key: string
+  /** For `TagEpochs`: since when the node serves all those owners, in milliseconds since the epoch. */
+  readonly since: number
+  /** For `TagEpochs`: their namespaces, in one word. */
+  readonly name: string
+}
+
+/**
+ * Whether the owner may have taken writes since the entries in its namespace were stored. Unless it has refused
+ * connections then and now, they are trusted only while one client's outage overlaps with the next one's.
+ */
+const mayHaveServed = ({ mayRun, since, usedAt }: Owner, seen: Sighting, now: number): boolean =>
+  since !== undefined && (now - seen.sinceHeard > since || (seen.isDown ? mayRun : now - seen.sinceLost > usedAt))
+
+export class Terms {
+  readonly #owners = new Lru<string, Owner>(maxOwners)
+  /** The prefixes of the keys that are in use: `fallbackPrefix`, each owner with its namespace, and a bar. */
+  readonly #prefixes = new Set<string>()
+  #prefixCharacters = 0
+  /** The term of an owner that has not returned since this node did. */
+  #firstTerm = 0
+  #lastTerm = 0
+
+  /** `onGiveUp` is called when entries are given up within a term. */
+  constructor(private readonly onGiveUp: () => void) {}
+
+  /** Whether the node may hold entries for others. */
+  get isInUse(): boolean {
+    return this.#prefixes.size > 0
+  }
+
+  placeOf(key: string, absent: ReadonlyArray<Absent>, seen: ReadonlyArray<Sighting>, now: number): Place | Redirect {
+    const owners: Array<readonly [address: string, owner: Owner]> = []
+    for (const { owner: address, term } of absent) {
+      const owner = this.#owner(address)
+      if (owner.term !== term) return { _tag: "NewTerm", owner: address, term: owner.term, age: now - owner.term }
+      owners.push([address, owner])
+    }
+    if (this.#prefixCharacters > maxPrefixCharacters) {
+      this.#giveUp(
+        Array.from(this.#owners, ([, owner]) => owner),
+        now
+      )
+    }
+    let since = -Infinity
+    let name = ""
+    for (const [at, [, owner]] of owners.entries()) {
+      const sighting = seen[at]
+      if (sighting !== undefined && mayHaveServed(owner, sighting, now)) this.#giveUp([owner], now)
+      if (owner.since === undefined) owner.mayRun = sighting?.isDown === false
+      owner.since ??= now
+      owner.usedAt = now
+      since = Math.max(since, owner.since)
+      name += `.${owner.namespace.toString(36)}`
+    }
+    const prefix = `${fallbackPrefix}${encodeAbsent(owners.map(([owner, { namespace }]) => ({ owner, term: namespace })))}|`
+    if (!this.#prefixes.has(prefix)) {
+      this.#prefixes.add(prefix)
+      this.#prefixCharacters += sizeOf(prefix)
+    }
+    return { _tag: "Place", key: prefix + key, since, name }
+  }
+
+  /** Every place where this node may hold a key for others, with those owners. */
+  placesOf(key: string): ReadonlyArray<readonly [place: string, owners: ReadonlyArray<string>]> {
+    return Array.from(this.#prefixes, (prefix) => [prefix + key, ownersIn(prefix).map(({ owner }) => owner)])
+  }
+
+  /** The key whose place on this node this is; undefined if its namespace was given up. */
+  keyOf(place: string): string | undefined {
+    if (!place.startsWith(fallbackPrefix)) return place
+    const prefix = place.slice(0, place.indexOf("|") + 1)
+    return this.#isCurrent(prefix) ? place.slice(prefix.length) : undefined
+  }
+
+  /** An owner is back. Returns its next term. */
+  returned(address: string, now: number): number {
+    const owner = this.#owner(address)
+    // The term ends even if it had no request: the first one may yet come from a client that has not noticed the return.
+    owner.term = this.#nextTerm(now)
+    this.#move([owner], owner.term)
+    return owner.term
+  }
+
+  /** Ends the terms of all owners, also of those that no request has named yet. */
+  endAll(now: number): void {
+    this.#firstTerm = this.#nextTerm(now)
+    const owners = Array.from(this.#owners, ([, owner]) => owner)
+    for (const owner of owners) owner.term = this.#firstTerm
+    this.#move(owners, this.#firstTerm)
+  }
+
+  #giveUp(owners: ReadonlyArray<Owner>, now: number): void {
+    this.#move(owners, this.#nextTerm(now))
+    this.onGiveUp()
+  }
+
+  #move(owners: ReadonlyArray<Owner>, namespace: number): void {
+    for (const owner of owners) Object.assign(owner, { namespace, since: undefined })
+    for (const prefix of this.#prefixes) {
+      if (!this.#isCurrent(prefix) && this.#prefixes.delete(prefix)) this.#prefixCharacters -= sizeOf(prefix)
+    }
+  }
+
+  #isCurrent(prefix: string): boolean {
+    return ownersIn(prefix).every(({ owner, term: namespace }) => this.#owner(owner).namespace === namespace)
+  }
+
+  #nextTerm(now: number): number {
+    this.#lastTerm = Math.max(this.#lastTerm + 1, Math.floor(now))
+    return this.#lastTerm
+  }
+
+  #owner(named: string): Owner {
+    const address = named.slice(0, maxAddressLength)
+    let owner = this.#owners.use(address)
+    if (owner === undefined) {
+      owner = { term: this.#firstTerm, namespace: this.#firstTerm, since: undefined, usedAt: 0, mayRun: false }
+      // The address is copied, since a slice would keep all of its request in memory.
+      this.#owners.set(structuredClone(address), owner)
+    }
+    return owner
+  }
+}
+
+/** A prefix is written like the member `Absent`, with namespaces for terms. */
+const ownersIn = (prefix: string): ReadonlyArray<Absent> => decodeAbsent(prefix.slice(fallbackPrefix.length, -1))
