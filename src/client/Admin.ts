@@ -68,14 +68,15 @@ const metrics = <Row>(
   Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
 
 /**
- * Whether a flush without failover has left out a dead node. Others may reach that node and read its entries until it
- * is told, which is what the user of `failover: "none"` has chosen to rule out. A raft member follows its leader.
+ * Whether a flush has left out a node from which the client does not fail over. Others may reach that node, and read its
+ * entries until it gets the hint. A raft member follows its leader.
  */
 const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
   const { counts, nodes } = cluster.state.current
-  if (settings.failover !== "none" || ClusterState.placement(counts) === "replicated") return false
+  if (settings.failover === "standIn" || ClusterState.placement(counts) === "replicated") return false
   const flushed = new Set(answered.map(({ node }) => node))
-  return nodes.states.some(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
+  const missed = nodes.states.filter(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
+  return missed.some((state) => settings.failover === "none" || !ClusterState.isDown(state))
 }
 
 export const admin = (env: Environment): Admin => {

@@ -19,6 +19,7 @@ import * as Telemetry from "../telemetry/Telemetry.js"
 import { type Environment, now } from "./Command.js"
 import { routeKey, runKeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
+import { leavingHints } from "./SilentOwners.js"
 
 export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
   const recorders = {
@@ -44,12 +45,17 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
     return Batch.ofOne(runKeyed(env, recorders[operation], key, access, (protocol) => toRequest(protocol, 0)))
   }
 
+  const replace = <A>(env: Environment, command: ManyCommand<A>): Results<A> =>
+    leavingHints(env, command.keys, (env) => run(env, command))
+
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
       const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
       // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
       const text = AsyncContext.bind(({ key, value }: Entry) => stringify(key, value))
-      return run<Written>(toWrite(options), {
+      // An `add` and the storing of a loaded value replace nothing that the owner must drop.
+      const replaces = operation === "put" && options?.fill !== "load"
+      return (replaces ? replace : run)<Written>(toWrite(options), {
         operation,
         access: "write",
         keys: entries.map(({ key }) => key),
@@ -76,7 +82,7 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
     put: (entries, options) => store("put", entries, options),
     add: (entries, options) => store("add", entries, options),
     delete: (keys, options) =>
-      run(toWrite(options), {
+      replace(toWrite(options), {
         operation: "delete",
         access: "write",
         keys,

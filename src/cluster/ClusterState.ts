@@ -228,6 +228,14 @@ export const died = (self: ClusterState, node: string, { detail, reason }: Fault
     : updateReset(self, state, { ...state, consecutiveFailures: 0, death: { node, reason, detail }, since: now })
 }
 
+/** An attempt to use a dead node again has failed. The failure is kept if it changes whether the node {@link isDown}. */
+export const stillDead = (self: ClusterState, node: string, { detail, reason }: Fault): ClusterState => {
+  const state = self.nodes.get(node)
+  if (state?.death === undefined) return self
+  const next = { ...state, death: { node, reason, detail } }
+  return isDown(next) === isDown(state) ? self : viewed(update(self, state, next))
+}
+
 /** {@link update} for a node that may have been restarted and lost its entries. */
 const updateReset = (self: ClusterState, previous: NodeState, next: NodeState): ClusterState => {
   const resetAt = self.epoch + 1

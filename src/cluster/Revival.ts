@@ -76,6 +76,9 @@ export const make = Effect.fnUntraced(function* (
         (fault) => settings.onRevival === "keep" && ClusterState.classify(fault) === "refusal",
         () => Effect.succeed(ref.current.nodes.get(node)?.dialect)
       ),
+      Effect.tapError((fault) =>
+        settings.failover === "whenDown" ? ref.update((self) => ClusterState.stillDead(self, node, fault)) : Effect.void
+      ),
       Effect.flatMap((dialect) =>
         ref.update((self, now) => ClusterState.revived(self, node, dialect, settings.failureThreshold, now))
       ),

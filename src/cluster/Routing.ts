@@ -1,4 +1,5 @@
 /** Chooses the node for a command, from the state of the cluster. Pure. */
+import type { Settings } from "../model/GhostDBConfig.js"
 import * as Ring from "../ring/Ring.js"
 import * as ClusterState from "./ClusterState.js"
 
@@ -7,9 +8,6 @@ import * as ClusterState from "./ClusterState.js"
  * is live; `"gone"`: the only node that may serve the command is dead or not in the cluster.
  */
 export type Route = ClusterState.NodeState | "no leader" | "no node" | "gone"
-
-/** Which nodes serve a key: `"standIn"` lets the next live node stand in for a dead owner. */
-export type Failover = "standIn" | "none"
 
 /** The node at a position of the ring, if it is live. */
 const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): ClusterState.NodeState | undefined => {
@@ -27,11 +25,13 @@ export const route = (
   key: string,
   wantsLeader: boolean,
   now = -Infinity,
-  failover: Failover = "standIn"
+  failover: Settings["failover"] = "standIn"
 ): Route => {
   const owner = self.counts.live === 0 ? undefined : Ring.find(self.ring, key, (position) => liveAt(self, position))
   if (owner === undefined) return "no node"
-  if (failover === "none" && isFallback(self, key, owner)) return "gone"
+  if (failover !== "standIn" && isFallback(self, key, owner) && (failover === "none" || hasSilentOwner(self, key))) {
+    return "gone"
+  }
   return wantsLeader && owner.dialect === "raft" ? routeToLeader(self, now) : owner
 }
 
@@ -50,6 +50,10 @@ export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: st
   })
   return dead
 }
+
+/** Whether one of the key's dead owners may still run, and serve the key to other clients. */
+const hasSilentOwner = (self: ClusterState.ClusterState, key: string): boolean =>
+  deadOwnersOf(self, key).some((node) => !ClusterState.isDown(self.nodes.get(node)))
 
 /**
  * Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key.

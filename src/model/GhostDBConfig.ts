@@ -125,11 +125,16 @@ export interface GhostDBOptions {
    */
   readonly leaderLease?: DurationLike | ShortText | undefined
   /**
-   * Which node serves a dead node's keys. `"standIn"`: the next live node of the ring, as with the other SDKs.
-   * `"none"`: no node; commands on these keys fail with a `NoMoreServers` that names their node, and an entry is never
-   * on another node than its own. It does not apply to raft members, which all hold every key. Default `"standIn"`.
+   * Which node serves a dead node's keys. It does not apply to raft members, which all hold every key. Default
+   * `"standIn"`.
+   *
+   * - `"standIn"`: the next live node of the ring, as with the other SDKs.
+   * - `"whenDown"`: that node too, but only while the dead one refuses connections. One that is merely silent may serve
+   *   other clients, so commands on its keys fail, and stores load without it. Since 0.3.0.
+   * - `"none"`: no node; commands on these keys fail with a `NoMoreServers` that names their node, and an entry is never
+   *   on another node than its own.
    */
-  readonly failover?: "standIn" | "none" | undefined
+  readonly failover?: "standIn" | "whenDown" | "none" | undefined
   /**
    * How often a `GhostDBLive` fetches the URL of its nodes, longer than 0. A nodes file is read as often, and also at
    * each file system event: some file systems send none. Default 30 seconds.
@@ -190,7 +195,7 @@ export interface Settings {
   readonly dialect: Dialect | "auto"
   readonly readFrom: "leaderPreferred" | "leader" | "any"
   readonly leaderLease: number
-  readonly failover: "standIn" | "none"
+  readonly failover: "standIn" | "whenDown" | "none"
   readonly pollInterval: number
   readonly nodesTimeout: number
   readonly election: Schedule.Schedule<unknown>
@@ -288,7 +293,7 @@ const rules: ReadonlyArray<Rule> = [
   oneOf("onRevival", "keep", "flush"),
   oneOf("dialect", "auto", ...Dialect.literals),
   oneOf("readFrom", "leaderPreferred", "leader", "any"),
-  oneOf("failover", "standIn", "none"),
+  oneOf("failover", "standIn", "whenDown", "none"),
   oneOf("spans", "auto", "always", "never"),
   ["true or false", (value) => typeof value === "boolean", ["failOpen", "metrics", "keysInSpans", "overwrites"]],
   ["a Schedule", Schedule.isSchedule, ["retry", "revive", "election"]]

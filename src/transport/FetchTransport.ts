@@ -35,7 +35,8 @@ export interface FetchTransportOptions {
   readonly concurrency?: number | undefined
   /**
    * Finds out whether a node accepts connections, if `fetch` fails without saying why: pass `connect` of
-   * `cloudflare:sockets` on Workers, and a refused connection is `Refused`. Default: such failures are `Reset`.
+   * `cloudflare:sockets` on Workers. A connection that cannot be made is then `Unreachable`, or `Refused` if the error
+   * says so. Default: such failures are `Reset`.
    */
   readonly connect?:
     | ((address: { readonly hostname: string; readonly port: number }) => {
@@ -173,7 +174,10 @@ const faultOf = (error: unknown): Fault | undefined => {
   return undefined
 }
 
-/** Tries a separate connection: `Refused` if that fails. Otherwise `Reset`, and the client's ping finds out more. */
+/**
+ * Tries a separate connection. If that works, the fault is `Reset`, and the client's ping finds out more. A failure is
+ * `Refused` only if its error says so, because clients take a refusal as proof that the node serves nobody.
+ */
 const faultOfConnecting = async (url: string, connect: FetchTransportOptions["connect"]): Promise<Fault> => {
   const reset: Fault = { reason: "Reset", detail: "fetch failed" }
   if (connect === undefined) return reset
@@ -184,6 +188,6 @@ const faultOfConnecting = async (url: string, connect: FetchTransportOptions["co
     await socket.close()
     return reset
   } catch (error) {
-    return { reason: "Refused", detail: error instanceof Error ? error.message : String(error) }
+    return faultOf(error) ?? { reason: "Unreachable", detail: error instanceof Error ? error.message : String(error) }
   }
 }

@@ -235,7 +235,7 @@ describe("GhostDBConfig", () => {
       ["onRevival", "keep, flush"],
       ["dialect", "auto, v1, v2, raft"],
       ["readFrom", "leaderPreferred, leader, any"],
-      ["failover", "standIn, none"],
+      ["failover", "standIn, whenDown, none"],
       ["spans", "auto, always, never"]
     ] as const) {
       it(name, () => {

@@ -210,7 +210,8 @@ describe("FetchTransport", () => {
   )
 
   it.scoped.each<[what: string, opened: () => Promise<unknown>, reason: Fault["reason"]]>([
-    ["there is none", () => Promise.reject(new Error("cannot connect to the specified address")), "Refused"],
+    ["there is none", () => Promise.reject(new Error("cannot connect to the specified address")), "Unreachable"],
+    ["it is refused", () => Promise.reject(new Error("connection refused")), "Refused"],
     ["there is one", () => Promise.resolve({}), "Reset"]
   ])("a runtime that does not report why fetch failed, but can open connections: %s", ([, opened, reason]) =>
     Effect.gen(function* () {

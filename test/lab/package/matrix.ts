@@ -268,13 +268,14 @@ const workers = async ({ edition, served }: Project) => {
       `runtimes, Effect ${edition}`,
       `workerd, ten requests at once that share a client, nodes ${name}`,
       async () => {
-        const failures = name === "live" ? [] : ["Refused", "Refused"]
+        const failures = name === "live" ? [] : ["Unreachable", "Unreachable"]
         const answers = await worker(served, "shared.mjs", { NODES: nodes }, ten)
         ok(
-          answers.every((answer) => answer === JSON.stringify({ value: 7, failures })),
+          // Whether workerd names a refusal as such depends on its version.
+        answers.every((answer) => answer.replaceAll("Refused", "Unreachable") === JSON.stringify({ value: 7, failures })),
           answers.join("\n")
         )
-        return name === "live" ? "answers" : "each says that the nodes refuse"
+        return name === "live" ? "answers" : "each says that no connection can be made"
       }
     )
   }

@@ -24,7 +24,7 @@ export interface ClientPlan {
   readonly readFrom: "leaderPreferred" | "leader" | "any"
   readonly leaderLease: number
   readonly idleTimeout: number
-  readonly failover: "standIn" | "none"
+  readonly failover: "standIn" | "whenDown" | "none"
 }
 
 /** How a lookup computes a missing value. */

@@ -233,3 +233,9 @@ export const generate = (seed: number): Scenario => {
     closedAt: worksAt + 10_000
   }
 }
+
+/** The same world with `failover: "whenDown"` in all clients, for which no partition excuses an old value. */
+export const whenDown = (seed: number): Scenario => {
+  const scenario = generate(seed)
+  return { ...scenario, clients: scenario.clients.map((plan) => ({ ...plan, failover: "whenDown" })) }
+}

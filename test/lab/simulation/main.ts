@@ -29,13 +29,14 @@ const { values } = parseArgs({
     "keep-going": { type: "boolean", default: false },
     brief: { type: "boolean", default: false },
     fresh: { type: "boolean", default: false },
+    "when-down": { type: "boolean", default: false },
     plant: { type: "boolean", default: false },
     scale: { type: "boolean", default: false },
     balance: { type: "boolean", default: false }
   }
 })
 
-const generate = values.fresh ? Freshness.generate : Scenario.generate
+const generate = values["when-down"] ? Freshness.whenDown : values.fresh ? Freshness.generate : Scenario.generate
 
 /** Runs a seed and prints the promises that it breaks. Returns true if there are none. */
 const check = (seed: number): boolean => {

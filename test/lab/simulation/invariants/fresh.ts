@@ -11,7 +11,7 @@ const hiding: ReadonlySet<Fault["_tag"]> = new Set(["cut", "lossy", "frozen", "s
 /** The times in which a client used other nodes in place of one that ran. */
 const divisionsOf = ({ scenario: { clients, faults }, views }: History, client: string) => {
   const all = views.get(client) ?? []
-  if (clients.some(({ failover, name }) => name === client && failover === "none")) return []
+  if (clients.some(({ failover, name }) => name === client && failover !== "standIn")) return []
   return all.flatMap(({ time, topology }, at) =>
     topology.dead.flatMap(({ node }) => {
       const until = all[at + 1]?.time ?? Number.POSITIVE_INFINITY

@@ -1,0 +1,106 @@
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Either, Fiber, Option, Schema, TestClock } from "effect"
+import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
+import * as FakeTransport from "../support/FakeTransport.js"
+
+const names = ["a", "b"] as const
+const ring = Ring.make(names)
+const [key = "", second = ""] = Array.from({ length: 100 }, (_, i) => `key:${i}`).filter(
+  (key) => Ring.owner(ring, key) === "a"
+)
+
+/** Two nodes, of which `a` owns the keys. Each client has its own way to `a`. */
+const world = Effect.gen(function* () {
+  const nodes = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
+  const client = Effect.gen(function* () {
+    const way: { fault?: "Refused" | "ConnectTimeout" | undefined } = {}
+    const transport = FakeTransport.layer((node, command, body) =>
+      node === "a" && way.fault !== undefined
+        ? Effect.fail({ reason: way.fault, detail: "" })
+        : nodes[node === "a" ? "a" : "b"].handle(command, body)
+    )
+    return { way, db: yield* Effect.provide(Client.make({ nodes: names, failover: "whenDown" }), transport) }
+  })
+  const [one, other] = [yield* client, yield* client]
+  yield* one.db.put(key, "old")
+  return { nodes, one, other }
+})
+
+/** Lets the time of the retries pass. */
+const retried = <A, E>(command: Effect.Effect<A, E>) =>
+  Effect.flatMap(Effect.fork(Effect.either(command)), (fiber) =>
+    Effect.zipRight(TestClock.adjust("200 millis"), Fiber.join(fiber))
+  )
+
+describe(`failover: "whenDown"`, () => {
+  it.scoped("fails over from a node that refuses connections, which gets the hints when it is back", () =>
+    Effect.gen(function* () {
+      const { nodes, one } = yield* world
+      yield* nodes.a.stop
+      one.way.fault = "Refused"
+      expect(yield* retried(one.db.put(key, "new"))).toEqual(Either.right("STORED"))
+      expect(yield* one.db.get(key)).toEqual(Option.some("new"))
+      yield* nodes.a.start({ keep: true })
+      one.way.fault = undefined
+      yield* TestClock.adjust("2 seconds")
+      expect(yield* one.db.get(key)).toEqual(Option.none())
+      expect(yield* nodes.a.size).toBe(0)
+    })
+  )
+
+  it.scoped("does not serve the keys of a silent node elsewhere, and stores load without it", () =>
+    Effect.gen(function* () {
+      const { nodes, one } = yield* world
+      one.way.fault = "ConnectTimeout"
+      const read = yield* retried(one.db.get(key))
+      expect(Either.isLeft(read) && read.left).toMatchObject({ failures: [{ node: "a", reason: "ConnectTimeout" }] })
+      const load = (value: string) =>
+        Effect.provideService(GhostDB.forSchema(Schema.String).getOrElse(key, Effect.succeed(value)), GhostDB, one.db)
+      expect([yield* load("first"), yield* load("second")]).toEqual(["first", "second"])
+      expect(Either.isLeft(yield* Effect.either(one.db.add(key, "new")))).toBe(true)
+      expect(yield* nodes.b.size).toBe(0)
+      expect(JSON.parse((yield* nodes.b.handle("handover", '{"Owner":"a"}')).body).Written).toEqual([])
+      expect(yield* one.db.flush).toBe("ERR_FLUSH")
+    })
+  )
+
+  it.scoped("fails writes to a silent node, and leaves their hints but no value", () =>
+    Effect.gen(function* () {
+      const { nodes, one, other } = yield* world
+      yield* one.db.put(second, "old")
+      one.way.fault = "ConnectTimeout"
+      expect(Either.isLeft(yield* retried(one.db.put(key, "new")))).toBe(true)
+      expect(Either.isLeft(yield* Effect.either(one.db.delete(second)))).toBe(true)
+      expect([yield* nodes.a.size, yield* nodes.b.size]).toEqual([2, 0])
+      // Any reader of the fallback node passes the hints on.
+      yield* TestClock.adjust("1 second")
+      yield* other.db.getMany(Array.from({ length: 20 }, (_, i) => `other:${i}`))
+      yield* TestClock.adjust("1 second")
+      expect(yield* nodes.a.size).toBe(0)
+    })
+  )
+
+  it.scoped("follows a dead node that falls silent, and one that begins to refuse", () =>
+    Effect.gen(function* () {
+      const { one } = yield* world
+      for (const fault of ["Refused", "ConnectTimeout", "Refused"] as const) {
+        one.way.fault = fault
+        yield* TestClock.adjust("2 seconds")
+        expect(Either.isRight(yield* retried(one.db.put(key, fault)))).toBe(fault === "Refused")
+      }
+    })
+  )
+
+  it.scoped("stops failing over as soon as another client has found the node again", () =>
+    Effect.gen(function* () {
+      const { nodes, one, other } = yield* world
+      yield* nodes.a.stop
+      one.way.fault = "Refused"
+      yield* retried(one.db.put(key, "during"))
+      yield* nodes.a.start({ keep: true })
+      one.way.fault = "ConnectTimeout"
+      yield* other.db.put(key, "after")
+      expect(Either.isLeft(yield* Effect.either(one.db.get(key)))).toBe(true)
+    })
+  )
+})
