@@ -211,7 +211,9 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     address = format(host, listener.port)
     yield* Fibers.forkScoped(lookAfter(listener, entries))
     yield* Fibers.forkScoped(Certificates.warnDaily(() => credentials.tls))
-    if (snapshot !== undefined) yield* snapshot.begin(node.unsafePast)
+    if (snapshot !== undefined) {
+      yield* Effect.mapError(snapshot.begin(node.unsafePast), (cause) => new ServeError({ host, port, cause }))
+    }
     return {
       address,
       port: listener.port,

@@ -74,7 +74,7 @@ describe(`failover: "whenDown"`, () => {
       expect([yield* nodes.a.size, yield* nodes.b.size]).toEqual([2, 0])
       // Any reader of the fallback node passes the hints on.
       yield* TestClock.adjust("1 second")
-      yield* other.db.getMany(Array.from({ length: 20 }, (_, i) => `other:${i}`))
+      for (let i = 0; i < 20; i++) yield* other.db.get(`other:${i}`)
       yield* TestClock.adjust("1 second")
       expect(yield* nodes.a.size).toBe(0)
     })

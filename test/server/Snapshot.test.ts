@@ -59,7 +59,14 @@ describe("a snapshot", () => {
       const written = yield* Snapshot.write(file, source, "v2", { nodes: ["a"] })
       expect(written).toEqual({ entries: 301, bytes: statSync(file).size })
       const all = yield* read(file)
-      expect(all.restored).toEqual({ entries: 301, outdated: 0, unread: 0, problem: undefined, nodes: ["a"] })
+      expect(all.restored).toEqual({
+        entries: 301,
+        outdated: 0,
+        unread: 0,
+        problem: undefined,
+        nodes: ["a"],
+        origin: "unsuspected"
+      })
       expect(contents(all.entries)).toEqual(contents(source))
       const later = yield* read(file, 5000)
       expect(later.restored).toMatchObject({ entries: 201, problem: undefined })
@@ -165,7 +172,8 @@ describe("a snapshot", () => {
         outdated: 0,
         unread: undefined,
         problem: "it has the entries of another node, a",
-        nodes: ["a", "b"]
+        nodes: ["a", "b"],
+        origin: "unsuspected"
       })
     })
   )

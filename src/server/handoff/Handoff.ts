@@ -153,8 +153,8 @@ export class Handoff {
   }
 
   #enter(state: HandoffState.HandoffState): void {
-    this.node.fences.log?.behind(HandoffState.behindSince(state))
     this.#state = state
+    this.node.fences.log?.behind(HandoffState.behindSince(state))
   }
 
   #apply({ actions, state }: HandoffState.Transition, now: number): void {

@@ -14,6 +14,7 @@ const explanations = {
   record_lost:
     "the node did not stop cleanly, and its record of writes may be incomplete: " +
     "the machine has restarted, the system does not tell whether it has, or the record is damaged",
+  snapshot_restored: "the snapshot was restored from a copy, and their keys may have been written since",
   snapshot_unreadable: "the snapshot could not be read whole"
 } as const
 

@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from "node:crypto"
-import { access, constants, mkdir, rm } from "node:fs/promises"
+import { access, constants, mkdir, stat } from "node:fs/promises"
 import { hostname } from "node:os"
 import { dirname } from "node:path"
 import * as Clock from "effect/Clock"
@@ -18,7 +18,6 @@ import * as Fibers from "../../runtime/Fibers.js"
 import { none, type Past } from "../handoff/Past.js"
 import type { OnDrop } from "../node/Drops.js"
 import type { WriteLog } from "../node/Fences.js"
-import * as Folders from "./Folders.js"
 import type { OffHeapKeyspace } from "./OffHeapKeyspace.js"
 import * as Snapshot from "./Snapshot.js"
 import * as SnapshotOwner from "./SnapshotOwner.js"
@@ -53,9 +52,9 @@ export interface NodeSnapshot {
   readonly log: WriteLog
   /**
    * The node serves: from now on its entries are written, for the last time when the scope closes, with what it then
-   * knows.
+   * knows. Fails if the node must not serve, because a later run would take the file for current.
    */
-  readonly begin: (known: (now: number) => Past) => Effect.Effect<void, never, Scope.Scope>
+  readonly begin: (known: (now: number) => Past) => Effect.Effect<void, Error, Scope.Scope>
 }
 
 /**
@@ -116,7 +115,15 @@ const pastOf = (
   }
 }
 
-/** Reads the file if it is the node's own. Whatever is wrong with it or with its folder, the node starts. */
+const gaveUp = "gave up the snapshot, since the writes that make it old cannot be recorded"
+
+const staysBehind = (file: string, why: string): Error =>
+  new Error(
+    `${file} would bring back old values at a later start, since this node can neither keep it up to date nor remove it ` +
+      `(${why}). Make its folder writable, or remove it`
+  )
+
+/** Reads the file if it is the node's own. */
 export const make = ({
   dialect,
   entries,
@@ -143,6 +150,8 @@ export const make = ({
     let behindSince: number | undefined
     /** The name of the snapshot that is there. */
     let id: string | undefined
+    /** Why a file stays that this node has not read, and for which it can record no writes. */
+    let obstacle: string | undefined
     /** What was written since that snapshot, and since any that may have taken its place. */
     const records = new Set<WrittenSince.WrittenSince>()
 
@@ -222,18 +231,19 @@ export const make = ({
         yield* Effect.logDebug("wrote the snapshot").pipe(Effect.annotateLogs({ file, entries: written.entries }))
       }).pipe(logged)
 
-    /** Removes the snapshot if no writes are recorded for it: after a crash it would bring back old values. */
-    const discard = Effect.promise(async () => {
-      await rm(file, { force: true }).catch(() => {})
-      await Folders.sync(dirname(file))
-    })
+    /** Gives the snapshot up if no writes are recorded for it: at the next start it would bring back old values. */
+    const discard = Effect.try({ try: () => Snapshot.discard(file), catch: messageOf })
 
     /** Keeps a file that was not read whole for the operator. */
-    const setAside = Effect.fnUntraced(function* (problem: string, unread: number | undefined) {
+    const setAside = Effect.fnUntraced(function* (problem: string, { origin, unread }: Snapshot.Restored) {
       const kept = yield* Snapshot.keep(file)
-      if (id === undefined && kept !== undefined) yield* discard
-      const warning = Effect.logWarning(`read what is whole of the snapshot: ${problem}`)
-      yield* Effect.annotateLogs(warning, { kept, lost: unread ?? "unknown" })
+      if (id === undefined) {
+        if (kept !== undefined) yield* Effect.ignore(discard)
+        const left = yield* Effect.promise(() => stat(file).catch(() => undefined))
+        if (left?.isFile() === true && left.size > 0) obstacle = problem
+      }
+      const what = origin === "restored" ? "did not read the snapshot" : "read what is whole of the snapshot"
+      yield* Effect.annotateLogs(Effect.logWarning(`${what}: ${problem}`), { kept, lost: unread ?? "unknown" })
     })
 
     const restore = Effect.gen(function* () {
@@ -249,18 +259,25 @@ export const make = ({
       }
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
       if (restored === undefined) return
-      const { nodes, problem } = restored
+      const { nodes, origin, problem } = restored
       // A tag version may have been among what did not fit into less memory, or could not be read.
       if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, epoch: undefined }
-      for (const name of nodes) addOther(name)
-      if (nodes.indexOf(node) > 0) {
+      // The writer is no other node unless it knew this one as such. It is this node under its earlier host or name.
+      const isForeign = nodes.indexOf(node) > 0
+      for (const name of isForeign ? nodes : nodes.slice(1)) addOther(name)
+      if (isForeign) {
         owner = nodes[0]
         return yield* unmark
       }
-      const report = problem === undefined ? Effect.logInfo("read the snapshot") : setAside(problem, restored.unread)
+      const report = problem === undefined ? Effect.logInfo("read the snapshot") : setAside(problem, restored)
       yield* Effect.annotateLogs(report, { file, entries: restored.entries })
       onDrop(crash?.isIncomplete === true ? "record_lost" : "written_since_snapshot", restored.outdated)
-      onDrop("snapshot_unreadable", restored.unread ?? 0)
+      onDrop(origin === "restored" ? "snapshot_restored" : "snapshot_unreadable", restored.unread ?? 0)
+      if (origin === "moved") {
+        const warning =
+          "the snapshot is a copy from elsewhere: if a node has run on the original since, flush the cache"
+        yield* Effect.annotateLogs(Effect.logWarning(warning), { file })
+      }
     })
 
     yield* logged(ready)
@@ -276,7 +293,15 @@ export const make = ({
           WrittenSince.removeOthers(file, id)
         },
         catch: (error) => error
-      }).pipe(Effect.tapError(() => discard))
+      }).pipe(
+        Effect.catchAll((error) =>
+          discard.pipe(
+            Effect.mapError((why) => staysBehind(file, why)),
+            Effect.zipRight(logged(Effect.fail(error))),
+            Effect.zipRight(Effect.annotateLogs(Effect.logWarning(gaveUp), { file }))
+          )
+        )
+      )
 
     let hasServed = false
     // Where it cannot serve, the file may be that of a node that does.
@@ -298,14 +323,15 @@ export const make = ({
           for (const record of records) record.hinted()
         },
         behind: (since) => {
-          behindSince = since
           for (const record of records) record.behind(since)
+          behindSince = since
         }
       },
       begin: Effect.fnUntraced(function* (what) {
         known = what
+        if (obstacle !== undefined) return yield* Effect.fail(staysBehind(file, obstacle))
+        if (owner === undefined && id !== undefined) yield* record(id)
         hasServed = true
-        if (owner === undefined && id !== undefined) yield* logged(record(id))
         yield* Effect.addFinalizer(() => Effect.sync(() => mark?.end()))
         const next = Effect.suspend(() => (owner === undefined ? save() : Effect.zipRight(takeOver, save())))
         yield* Fibers.forkScoped(Effect.forever(Effect.delay(next, interval)))

@@ -5,7 +5,7 @@
 
 import { Buffer } from "node:buffer"
 import { randomUUID } from "node:crypto"
-import { constants } from "node:fs"
+import { closeSync, constants, fsyncSync, openSync, unlinkSync } from "node:fs"
 import * as fs from "node:fs/promises"
 import { basename, dirname, join } from "node:path"
 import { crc32 } from "node:zlib"
@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import type { Dialect } from "../../model/Dialect.js"
 import * as Folders from "./Folders.js"
 import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.js"
+import * as SnapshotOrigin from "./SnapshotOrigin.js"
 
 const magic = Buffer.from("GDBSNAP")
 
@@ -47,6 +48,8 @@ export interface Restored {
   readonly problem: string | undefined
   /** The nodes that keep their entries there, or wanted to; the first one wrote the file. */
   readonly nodes: ReadonlyArray<string>
+  /** Whether the file is a copy. No entry of a `restored` one is used. */
+  readonly origin: SnapshotOrigin.Verdict
 }
 
 /** What was written. */
@@ -162,7 +165,8 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
   const file = await fs.open(unfinished, "wx", 0o600)
   try {
     try {
-      const written = await writeAll(file, writing)
+      const origin = SnapshotOrigin.of(path, await file.stat())
+      const written = await writeAll(file, { ...writing, about: { ...writing.about, origin } })
       await file.close()
       // A snapshot without its record of writes counts as that of a clean stop. So the new one's record must be on the
       // disk before the rename, and the rename before the caller removes the old one's record.
@@ -237,16 +241,17 @@ export interface Reading {
 /** Whether an entry is outdated, by the first `length` bytes of its key. */
 type Outdated = (key: Uint8Array, length: number) => boolean
 
-const readAll = async (file: fs.FileHandle, reading: Reading): Promise<Restored> => {
+const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Promise<Restored> => {
   const { choose, dialect, entries, node = "" } = reading
   const stat = await file.stat()
   let nodes: ReadonlyArray<string> = []
+  let origin: SnapshotOrigin.Verdict = "unsuspected"
   const counts: Counts = { read: 0, outdated: 0 }
   /** The last block says how many entries the file has. The first one says about how many, in case the end is lost. */
   let total: unknown
   const result = (problem?: string): Restored => {
     const unread = typeof total === "number" ? Math.max(0, total - counts.read) : undefined
-    return { entries: entries.length, outdated: counts.outdated, unread, problem, nodes }
+    return { entries: entries.length, outdated: counts.outdated, unread, problem, nodes, origin }
   }
   if (!stat.isFile()) return result("it is not a file")
   let memory = Buffer.alloc(0)
@@ -284,6 +289,8 @@ const readAll = async (file: fs.FileHandle, reading: Reading): Promise<Restored>
       if (Array.isArray(about.nodes)) nodes = about.nodes.map(String)
       if (nodes.indexOf(node) > 0) return result(`it has the entries of another node, ${nodes[0]}`)
       total = about.entries
+      origin = SnapshotOrigin.judge(about.origin, path, stat)
+      if (origin === "restored") return result("it was restored from a copy, which lacks all later writes")
       isOtherDialect = about.values !== valuesOf(dialect)
       if (!isOtherDialect) isOutdated = choose?.(about) ?? (() => false)
     } else if (content[0] === kinds.entries) {
@@ -304,16 +311,35 @@ export const read = (path: string, reading: Reading): Effect.Effect<Restored | u
     try {
       // Otherwise a named pipe would be waited for.
       file = await fs.open(path, constants.O_RDONLY | constants.O_NONBLOCK)
-      return await readAll(file, reading)
+      return await readAll(path, file, reading)
     } catch (error) {
       if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined
       const problem = error instanceof Error ? error.message : String(error)
-      return { entries: entries.length, outdated: 0, unread: undefined, problem, nodes: [] }
+      return { entries: entries.length, outdated: 0, unread: undefined, problem, nodes: [], origin: "unsuspected" }
     } finally {
       entries.sortByUse()
       await file?.close()
     }
   })
+
+/**
+ * Makes sure that no later run reads the file. Where its folder cannot be written, the file is emptied instead of
+ * removed. Throws if neither is possible.
+ */
+export const discard = (path: string): void => {
+  try {
+    unlinkSync(path)
+    Folders.syncBlocking(dirname(path))
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return
+    const file = openSync(path, constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+    try {
+      fsyncSync(file)
+    } finally {
+      closeSync(file)
+    }
+  }
+}
 
 /** Removes what a node that was killed while it wrote has left. */
 export const removeUnfinished = async (path: string): Promise<void> => {

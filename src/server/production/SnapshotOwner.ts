@@ -92,7 +92,11 @@ export const mark = async (file: string, self: string, onAsked: (node: string) =
   )
   const { ino } = await fs.stat(made)
   // In one step, whatever an earlier owner has left there.
-  await fs.rename(made, markOf(file))
+  await fs.rename(made, markOf(file)).catch(async (error) => {
+    server.close()
+    await fs.rm(made, { force: true })
+    throw error
+  })
   const holds = () =>
     fs.stat(markOf(file)).then(
       (found) => found.ino === ino,

@@ -14,6 +14,7 @@ import type { WriteLog } from "../node/Fences.js"
 import { KeyHash } from "../node/KeyHash.js"
 import { isTagVersion } from "../node/TagEpochs.js"
 import * as Folders from "./Folders.js"
+import * as Snapshot from "./Snapshot.js"
 
 const bits = 2 ** 23
 
@@ -116,8 +117,15 @@ export class WrittenSince implements WriteLog {
     bootId().copy(this.bytes, header.boot)
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
-    // Takes its place on the disk, which may be full later.
-    fs.writeSync(this.file, this.bytes, 0, size, 0)
+    try {
+      // The file takes its place on the disk now, which may be full later.
+      if (fs.writeSync(this.file, this.bytes, 0, size, 0) < size) throw new Error("the disk has no room left")
+    } catch (error) {
+      fs.closeSync(this.file)
+      // The record of a run that was killed must stay as long as its snapshot does.
+      if (found === undefined) fs.rmSync(this.path, { force: true })
+      throw error
+    }
   }
 
   written(key: Uint8Array, length: number): void {
@@ -156,24 +164,25 @@ export class WrittenSince implements WriteLog {
   private set(at: number, bit: number): void {
     const byte = this.bytes[at] ?? 0
     if ((byte & bit) !== 0) return
-    this.bytes[at] = byte | bit
-    this.save(at, 1)
+    this.save(at, Buffer.of(byte | bit))
   }
 
   private mark(marks: HandoffMarks): void {
+    const next = Buffer.alloc(headerBytes)
+    putMarks(next, marks)
+    this.save(header.marks, next.subarray(header.marks, header.low))
     this.marks = marks
-    putMarks(this.bytes, marks)
-    this.save(header.marks, marksBytes)
   }
 
-  private save(at: number, length: number): void {
+  /** Throws if the snapshot stays without this change. Nothing is noted then, so that the next write tries again. */
+  private save(at: number, changed: Buffer): void {
     try {
-      fs.writeSync(this.file, this.bytes, at, length, at)
+      fs.writeSync(this.file, changed, 0, changed.length, at)
     } catch {
       // Without the record, the snapshot could bring back old values.
-      fs.rmSync(this.snapshot, { force: true })
-      Folders.syncBlocking(dirname(this.snapshot))
+      Snapshot.discard(this.snapshot)
     }
+    this.bytes.set(changed, at)
   }
 }
 

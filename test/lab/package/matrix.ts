@@ -272,7 +272,9 @@ const workers = async ({ edition, served }: Project) => {
         const answers = await worker(served, "shared.mjs", { NODES: nodes }, ten)
         ok(
           // Whether workerd names a refusal as such depends on its version.
-        answers.every((answer) => answer.replaceAll("Refused", "Unreachable") === JSON.stringify({ value: 7, failures })),
+          answers.every(
+            (answer) => answer.replaceAll("Refused", "Unreachable") === JSON.stringify({ value: 7, failures })
+          ),
           answers.join("\n")
         )
         return name === "live" ? "answers" : "each says that no connection can be made"

@@ -1,0 +1,40 @@
+/**
+ * Whether a snapshot is the file that its node wrote, or a copy. A copy may lack any number of later writes, and nothing
+ * in it says so. The time at which the file system made the file tells them apart, since copying does not keep it.
+ */
+import { realpathSync, type Stats, statSync } from "node:fs"
+import { hostname } from "node:os"
+import { basename, dirname, join } from "node:path"
+import { isRecord } from "../../model/JsonCodec.js"
+
+export interface Origin {
+  /** The machine, the device and the path. */
+  readonly place: string
+  readonly bornAt: number
+}
+
+/** The origin of a file that has this path, or will be renamed to it. */
+export const of = (path: string, { birthtimeMs, dev }: Stats): Origin => ({
+  place: `${hostname()} ${dev} ${join(realpathSync(dirname(path)), basename(path))}`,
+  bornAt: birthtimeMs
+})
+
+/**
+ * `restored`: a copy has taken the place of the original. `moved`: a copy lies elsewhere, which is right if no node has
+ * run on the original since. `unsuspected`: it is the original, or nothing tells.
+ */
+export type Verdict = "restored" | "moved" | "unsuspected"
+
+/** Where a file system keeps no times of birth, Node.js gives 0 or the time of the last change. */
+const hasBirthTimes = (folder: string): boolean => {
+  const { birthtimeMs, ctimeMs } = statSync(folder)
+  return birthtimeMs > 0 && birthtimeMs !== ctimeMs
+}
+
+/** Compares a file with the origin that it records. Snapshots before 0.3.0 record none. */
+export const judge = (recorded: unknown, path: string, stats: Stats): Verdict => {
+  if (!isRecord(recorded) || !hasBirthTimes(dirname(path))) return "unsuspected"
+  const { bornAt, place } = of(path, stats)
+  if (recorded.bornAt === bornAt) return "unsuspected"
+  return recorded.place === place ? "restored" : "moved"
+}
