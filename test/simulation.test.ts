@@ -48,6 +48,13 @@ describe("the simulation", () => {
     expect(reads).toBeGreaterThan(1000)
   }, 900_000)
 
+  it(`needs no partition as an excuse with failover: "whenDown"`, async () => {
+    for (let seed = 1; seed <= 6; seed++) {
+      expect(violations(World.run(Freshness.whenDown(seed))), `seed ${seed}`).toEqual([])
+      await setImmediate()
+    }
+  }, 900_000)
+
   it("repeats the same history for the same seed, to the last event", () => {
     const [one, two] = [1, 2].map(() => World.run(Scenario.generate(7), { trace: true }))
     expect(one?.trace.length).toBeGreaterThan(50)
