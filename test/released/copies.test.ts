@@ -142,3 +142,29 @@ describe.each([
     )
   }
 })
+
+describe.each([
+  { name: "0.2.0 in one of the sources", outer: sources, inner: newest },
+  { name: "the sources in one of 0.2.0", outer: newest, inner: sources }
+])("a transaction of $name", ({ inner, outer }) => {
+  it.effect("leaves its removals to the outer one", () =>
+    Effect.gen(function* () {
+      const [one, other] = [storeOf(inner), storeOf(outer)]
+      const stored = Effect.map(outer.Transactions.outside(other.getSomes(["a", "b"])), ({ size }) => size)
+      yield* Effect.all([one.put("a", 1), one.put("b", 2)])
+      const nested = inner.Transactions.around(Effect.all([one.delete("a"), other.delete("b")]))
+      expect(yield* outer.Transactions.around(Effect.zipRight(nested, stored))).toBe(2)
+      expect(yield* stored).toBe(0)
+    }).pipe(Effect.provide(outer.GhostDBTest))
+  )
+})
+
+it.effect("awaitIdle waits for a reload of the sources on a client of 0.2.0", () =>
+  Effect.gen(function* () {
+    const store = sources.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
+    yield* Effect.zipRight(store.put("a", 1), store.expire("a", { keepStale: true }))
+    expect(yield* store.getOrElse("a", Effect.as(settle, 2))).toBe(1)
+    yield* sources.GhostDB.awaitIdle
+    expect(yield* store.get("a")).toEqual(Option.some(2))
+  }).pipe(Effect.provide(newest.GhostDBTest))
+)

@@ -120,7 +120,7 @@ const sendStep = (step: Removal, later: () => ReadonlyArray<Removal>): Effect.Ef
       .pipe(Effect.zipRight(Outage.warn(step.backend.context, message, failed.reason)), Effect.as(false))
   })
 
-const sendSteps = Effect.fnUntraced(function* (steps: ReadonlyArray<Removal>) {
+const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (steps: ReadonlyArray<Removal>) {
   for (const [at, step] of steps.entries()) {
     const later = () => steps.slice(at + 1)
     if (yield* sendStep(step, later)) continue
