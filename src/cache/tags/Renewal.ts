@@ -4,6 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import type { Backend, FillKind } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import * as Fill from "../flight/Fill.js"
@@ -62,6 +63,6 @@ const write = Effect.fnUntraced(function* (backend: Backend, needs: ReadonlyArra
   const answers = yield* fill.store(entries, { strict: true })
   return fenced.filter(({ key }) => {
     const answer = answers.get(key)
-    return answer?._tag === "Right" && answer.right === "REFUSED"
+    return answer !== undefined && Either.isRight(answer) && answer.right === "REFUSED"
   })
 })
