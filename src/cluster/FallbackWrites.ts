@@ -9,7 +9,7 @@ import * as Dialects from "../protocol/Dialects.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Connections } from "../transport/Transport.js"
 import type * as ClusterState from "./ClusterState.js"
-import { patience } from "./Handshake.js"
+import { headroom } from "./Handshake.js"
 import * as Routing from "./Routing.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
@@ -74,7 +74,7 @@ export const make = Effect.fnUntraced(function* (
       const state = ref.current
       const dialect = state.nodes.get(write.node)?.dialect
       if (dialect === undefined || !strays(state, key, written.get(key) ?? []).includes(write)) return Effect.void
-      const deadline = Fibers.now(clock) + attemptTimeout * patience
+      const deadline = Fibers.now(clock) + attemptTimeout * headroom
       return request(connections, write.node, Dialects.protocols[dialect].delete(key), deadline).pipe(
         Effect.zipRight(forget(key, write)),
         Effect.ignore

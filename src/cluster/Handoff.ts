@@ -78,7 +78,7 @@ export const make = (
   { attemptTimeout, deadline: commandTime }: Settings,
   clock: Clock.Clock
 ): Handoff => {
-  const attemptTime = attemptTimeout * Handshake.patience
+  const attemptTime = attemptTimeout * Handshake.headroom
   const deadline = () => Fibers.now(clock) + attemptTime
   const ask = <A>(node: string, own: Requests.OwnRequest<A>, until?: number) =>
     Effect.suspend(() => request(connections, node, own, until ?? deadline()))

@@ -37,7 +37,7 @@ export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Handshake, never, Scope.Scope> {
   const { attemptTimeout, dialect: configured } = settings
-  const grace = attemptTimeout * (patience - 1)
+  const grace = attemptTimeout * (headroom - 1)
   const timeout = pingTimeout(settings)
   const replies = repliesOf(connections)
   const pingFault = (node: string, before: number, fault: Fault): PingFault => ({
@@ -114,14 +114,14 @@ export const repliesOf =
     replyCount?.(node) ?? 0
 
 /** The client ends an attempt itself after `attemptTimeout` times this factor, in case the transport does not. */
-export const patience = 1.25
+export const headroom = 1.25
 
 /**
  * The maximum duration of a ping, in milliseconds. The transport ends the attempt, which may first have to wait for an
  * earlier one that also times out.
  */
 export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
-  Math.max(attemptTimeout * patience * 2, deadline) + attemptTimeout * (patience - 1)
+  Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)
 
 const silent = (attemptTimeout: number): Fault => ({
   reason: "AttemptTimeout",

@@ -10,7 +10,7 @@ import * as Fibers from "../runtime/Fibers.js"
 import * as SharedWork from "../runtime/SharedWork.js"
 import type { Connections } from "../transport/Transport.js"
 import * as ClusterState from "./ClusterState.js"
-import { type Handshake, patience } from "./Handshake.js"
+import { type Handshake, headroom } from "./Handshake.js"
 import * as RaftMembers from "./RaftMembers.js"
 import type { Revival } from "./Revival.js"
 import { request } from "./request.js"
@@ -92,20 +92,20 @@ export const make = Effect.fnUntraced(function* (
   })
   const searches = yield* SharedWork.make<Option.Option<string>, never>({
     work: (_, endsAt) => search(endsAt),
-    timeout: attemptTimeout * patience * sequentialRequests,
+    timeout: attemptTimeout * headroom * sequentialRequests,
     isolated: connections.isolatesCallers === true,
     late: Exit.succeed(Option.none())
   })
 
   const isNamed = Effect.suspend(() => {
     const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: new Map() }
-    return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * patience)
+    return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
   })
 
   /** Asks the leader by a leader-only command, which writes an entry into the log, and then for its address. */
   const prove = Effect.fnUntraced(function* (leader: string) {
     const askedAt = now()
-    const endsAt = askedAt + attemptTimeout * patience
+    const endsAt = askedAt + attemptTimeout * headroom
     const protocol = yield* handshake.handshake(leader, endsAt)
     yield* request(connections, leader, protocol.nodeSize, endsAt)
     const address = yield* Effect.orElseSucceed(request(connections, leader, protocol.getLeader, endsAt), Option.none)

@@ -15,7 +15,7 @@ import type { Connections } from "../transport/Transport.js"
 import type { Absences } from "./Absences.js"
 import * as ClusterState from "./ClusterState.js"
 import type { Handoff } from "./Handoff.js"
-import { type Handshake, patience } from "./Handshake.js"
+import { type Handshake, headroom } from "./Handshake.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
 
@@ -57,7 +57,7 @@ export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
   const clock = yield* Effect.clock
-  const deadline = () => Fibers.now(clock) + settings.attemptTimeout * patience
+  const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
 
   // Whatever a server says that it has counted, it is empty.
   const flush = (node: string, dialect: Dialect) =>
@@ -89,7 +89,7 @@ export const make = Effect.fnUntraced(function* (
   const shared = <E>(requests: number, work: (key: string) => Effect.Effect<void, E>) =>
     SharedWork.make<void, E>({
       work,
-      timeout: settings.attemptTimeout * patience * requests,
+      timeout: settings.attemptTimeout * headroom * requests,
       isolated: connections.isolatesCallers === true,
       late: Exit.void
     })
