@@ -42,7 +42,15 @@ export interface Commands {
    * for them, and other loads of the keys keep their fences.
    */
   readonly release: (unused: ReadonlyArray<Fenced>) => Effect.Effect<void>
+  /** Counts a rate limit on the server. An outage is always an error. A wrapper has none, since it may rename keys. */
+  readonly count?: Counter | undefined
 }
+
+/**
+ * The commands with none left out. A new one is optional in {@link Commands}, because a back end of another copy of the
+ * package may lack it. Back ends and middleware of this copy have this type, so the compiler asks each what it does.
+ */
+export type EveryCommand = { readonly [Name in keyof Required<Commands>]: Commands[Name] }
 
 /** A key with the fence that was taken for it. */
 export interface Fenced {
@@ -69,8 +77,6 @@ export interface Backend extends Commands {
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
     | undefined
-  /** Counts a rate limit on the server. An outage is always an error. A wrapper has none, since it may rename keys. */
-  readonly count?: Counter | undefined
   /** Opens more connections to the nodes for long polls, since commands must not queue behind those. */
   readonly connect?:
     | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)

@@ -8,7 +8,7 @@ import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Backend, KeyResult, Options, Read, Results } from "./Backend.js"
-import { aroundWrites } from "./Middleware.js"
+import { aroundWrites, withMiddleware } from "./Middleware.js"
 import { originOf } from "./Origins.js"
 import * as Outage from "./Outage.js"
 
@@ -39,8 +39,7 @@ export const failOpen = (backend: Backend): Backend => {
     command: Results<A>
   ): Results<A> =>
     options?.strict === true ? command : Effect.flatMap(command, (results) => orElse(backend, answer, results))
-  return {
-    ...backend,
+  return withMiddleware(backend, {
     failsOpen: true,
     get: (key, options) =>
       options?.strict === true
@@ -52,6 +51,10 @@ export const failOpen = (backend: Backend): Backend => {
     put: (entries, options) => eachOrElse<Written>(() => "NOT_STORED", options, backend.put(entries, options)),
     add: (entries, options) => eachOrElse<Written>(() => "NOT_STORED", options, backend.add(entries, options)),
     delete: (keys, options) => eachOrElse<DeleteResult>(() => "NOT_FOUND", options, backend.delete(keys, options)),
+    fences: backend.fences,
+    holds: backend.holds,
+    release: backend.release,
+    count: backend.count,
     admin: {
       ...admin,
       flush: otherwise<FlushResult, never>("ERR_FLUSH", admin.flush),
@@ -59,14 +62,18 @@ export const failOpen = (backend: Backend): Backend => {
       getSnitchMetrics: otherwise<Metrics<SnitchMetrics>, never>({ metrics: [] }, admin.getSnitchMetrics),
       getWatchdogMetrics: otherwise<Metrics<WatchdogMetrics>, never>({ metrics: [] }, admin.getWatchdogMetrics)
     }
-  }
+  })
 }
 
 /** The back end whose commands on keys are all `strict`, for work that has to know whether a server has answered. */
-export const strict = (backend: Backend): Backend => ({
-  ...backend,
-  failsOpen: false,
-  get: (key, options) => backend.get(key, { ...options, strict: true }),
-  getMany: (keys, options) => backend.getMany(keys, { ...options, strict: true }),
-  ...aroundWrites(backend, (_, options, write) => write({ ...options, strict: true }))
-})
+export const strict = (backend: Backend): Backend =>
+  withMiddleware(backend, {
+    failsOpen: false,
+    get: (key, options) => backend.get(key, { ...options, strict: true }),
+    getMany: (keys, options) => backend.getMany(keys, { ...options, strict: true }),
+    ...aroundWrites(backend, (_, options, write) => write({ ...options, strict: true })),
+    fences: backend.fences,
+    holds: backend.holds,
+    release: backend.release,
+    count: backend.count
+  })

@@ -19,6 +19,7 @@ import type {
   Backend,
   CommandError,
   Entry,
+  EveryCommand,
   Options,
   Origin,
   Read,
@@ -49,7 +50,7 @@ const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
   const get = (key: string, options?: ReadOptions) => read(service, context, spreads, key, options)
-  const backend: Backend = {
+  const backend: Backend & EveryCommand = {
     context,
     admin: adminOf(service),
     failsOpen: spreads?.failsOpen ?? false,
@@ -87,7 +88,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
         { concurrency }
       ),
     holds: (fenced) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence), { concurrency }),
-    release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads)))
+    release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads))),
+    count: undefined
   }
   // Before the wrapper has run, nobody knows which of the entries that a key stands for a write will reach.
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))

@@ -2,8 +2,14 @@
 import * as Effect from "effect/Effect"
 import type { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, Commands, Results, WriteOptions } from "./Backend.js"
+import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.js"
 import type { ClientContext, Spares } from "./ClientContext.js"
+
+/** What middleware puts in the place of a back end's members. It also lists the commands that it only passes on. */
+export type Middleware = EveryCommand & Partial<Omit<Backend, keyof Commands>>
+
+/** The back end with this middleware. Spreading a back end instead would let a new command pass by unseen. */
+export const withMiddleware = (backend: Backend, middleware: Middleware): Backend => ({ ...backend, ...middleware })
 
 /** Runs around a write of any kind. `write` sends it, with the options given. */
 export type AroundWrite = <A extends string>(
@@ -24,27 +30,33 @@ export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Comman
 })
 
 /** Tells the write listeners of each write and flush. Every client has this middleware, beneath all others. */
-export const announcingWrites = (backend: Backend, spares?: Spares): Backend => ({
-  ...backend,
-  ...aroundWrites(backend, (targets, options, write) =>
-    options?.fill === undefined
-      ? announce(
-          backend.context,
-          targets.map(({ key }) => key),
-          options,
-          write,
-          spares
-        )
-      : write(options)
-  ),
-  admin: {
-    ...backend.admin,
-    flush: Effect.suspend(() => {
-      for (const listener of backend.context.writeListeners) listener.beforeFlush()
-      return backend.admin.flush
-    })
-  }
-})
+export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
+  withMiddleware(backend, {
+    get: backend.get,
+    getMany: backend.getMany,
+    ...aroundWrites(backend, (targets, options, write) =>
+      options?.fill === undefined
+        ? announce(
+            backend.context,
+            targets.map(({ key }) => key),
+            options,
+            write,
+            spares
+          )
+        : write(options)
+    ),
+    fences: backend.fences,
+    holds: backend.holds,
+    release: backend.release,
+    count: backend.count,
+    admin: {
+      ...backend.admin,
+      flush: Effect.suspend(() => {
+        for (const listener of backend.context.writeListeners) listener.beforeFlush()
+        return backend.admin.flush
+      })
+    }
+  })
 
 /** Runs a write after the listeners have heard of it. If they make it wait, that time counts towards its deadline. */
 export const announce = <A, E, R>(

@@ -11,7 +11,15 @@ import { checkTtl, logWarnings } from "../model/misuse.js"
 import { perProcess } from "../model/perProcess.js"
 import { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
-import { type Backend, type Entry, type KeyResult, type Read, type Results, version } from "./Backend.js"
+import {
+  type Backend,
+  type Entry,
+  type EveryCommand,
+  type KeyResult,
+  type Read,
+  type Results,
+  version
+} from "./Backend.js"
 import * as Batch from "./Batch.js"
 import * as ClientContext from "./ClientContext.js"
 import * as FailOpen from "./FailOpen.js"
@@ -29,7 +37,7 @@ interface Derived {
 
 /** Makes the service of a new client, with the middleware that its options ask for. */
 export const ofClient = (
-  parts: Omit<Backend, "failsOpen" | "isNear">,
+  parts: Omit<Backend, "failsOpen" | "isNear"> & EveryCommand,
   options: { readonly failOpen: boolean }
 ): GhostDBService => {
   const backend = announcingWrites({ ...parts, failsOpen: false, isNear: false })

@@ -9,6 +9,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../backend/Backend.js"
 import * as ClientContext from "../backend/ClientContext.js"
+import { withMiddleware } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import { GhostDB } from "../GhostDB.js"
@@ -260,14 +261,13 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     tier.dropAll()
     return invalidations.all
   })
-  const near: Backend = {
-    ...backend,
+  const near = withMiddleware(backend, {
     ...NearCommands.make(backend, { ...tier, publish: invalidations.keys }),
     admin: { ...admin, flush },
     isNear: true,
     // The near cache may answer differently from the client that a wrapper beneath it spreads.
     wrapper: backend.wrapper && { spreads: undefined }
-  }
+  })
   return { near, nearCache: tier.nearCache }
 })
 

@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
-import type { Backend, Options, Read, ReadOptions } from "../backend/Backend.js"
-import { aroundWrites } from "../backend/Middleware.js"
+import type { Backend, EveryCommand, Options, Read, ReadOptions } from "../backend/Backend.js"
+import { aroundWrites, withMiddleware } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import type { Ttl } from "../model/Ttl.js"
 import * as NearReads from "./NearReads.js"
@@ -16,7 +16,7 @@ export interface Tier extends NearReads.Tier {
   readonly dropAll: () => void
 }
 
-type Commands = NearReads.Reads & Pick<Backend, "put" | "add" | "delete">
+type Commands = EveryCommand & NearReads.Reads
 
 export const make = (backend: Backend, tier: Tier): Commands =>
   backend.wrapper === undefined ? onClient(backend, tier) : onWrapper(backend, tier)
@@ -37,7 +37,11 @@ const onClient = (backend: Backend, tier: Tier): Commands => ({
       }
       return tier.publish(keys)
     })
-  )
+  ),
+  fences: backend.fences,
+  holds: backend.holds,
+  release: backend.release,
+  count: backend.count
 })
 
 /**
@@ -55,16 +59,19 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
   const beneathWrapper: Options["beneathWrapper"] = (client, isRenamed) => {
     if (isRenamed) moveBeneath()
     if (!isBeneath) return client
-    first ??= { client, near: { ...client, ...make(client, tier) } }
+    first ??= { client, near: withMiddleware(client, make(client, tier)) }
     return first.client === client ? first.near : client
   }
   const withOption = <O extends ReadOptions>(options: O | undefined) => ({ ...options, beneathWrapper })
-  const wrapper: Backend = {
-    ...backend,
+  const wrapper = withMiddleware(backend, {
     get: (key, options) => backend.get(key, withOption(options)),
     getMany: (keys, options) => backend.getMany(keys, withOption(options)),
-    ...aroundWrites(backend, (_, options, write) => write({ ...options, beneathWrapper }))
-  }
+    ...aroundWrites(backend, (_, options, write) => write({ ...options, beneathWrapper })),
+    fences: backend.fences,
+    holds: backend.holds,
+    release: backend.release,
+    count: backend.count
+  })
   const above = onClient(wrapper, {
     ...tier,
     hold: (key, read, options, sentAt) => {
