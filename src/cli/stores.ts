@@ -15,23 +15,20 @@ const enough = 20
 /** About what a lookup over a network takes. */
 const lookupMillis = 1
 
-/** Rounded down, so that 100 % means all. */
-const percent = (part: number, all: number): string => `${Math.floor((100 * part) / all)} %`
-
+/** The conclusion has no figures, since those stand beside it. */
 export const conclusionOf = ({ hits, loadMillis, loads, misses, reloads, unchanged }: StoreStats): string => {
   const lookups = hits + misses
   if (reloads >= enough && unchanged >= 0.9 * reloads) {
-    return `${percent(unchanged, reloads)} of reloads found the same value: a longer TTL would do`
+    return "Reloads hardly ever found a new value: a longer TTL would do"
   }
   if (reloads >= enough && unchanged <= 0.1 * reloads) {
-    return `${percent(reloads - unchanged, reloads)} of reloads found a new value: if old ones matter, shorten the TTL or use tags`
+    return "Reloads hardly ever found the same value: if old ones matter, shorten the TTL or use tags"
   }
   if (lookups < enough) return "Too few lookups to tell"
-  if (hits < misses)
-    return `${percent(misses, lookups)} of lookups missed: few keys are asked for again while they are cached`
+  if (hits < misses) return "Most lookups missed: few keys are asked for again while they are cached"
   if (loads >= enough && loadMillis < lookupMillis * loads)
     return "A load is as fast as a lookup: the cache saves little time"
-  return `${percent(hits, lookups)} of lookups hit: the cache does its job`
+  return "Most lookups hit: the cache does its job"
 }
 
 /** In the order of their names. */

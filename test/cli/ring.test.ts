@@ -23,6 +23,18 @@ describe("ring", () => {
     })
   )
 
+  live("points at a starved node, and the number of replicas that it advises evens the shares out", () =>
+    Effect.gen(function* () {
+      const { ghostdb, json } = cliFor(fileOf("10.0.0.1\n10.0.0.2\n10.0.0.3"))
+      const advice = /^(\S+) is starved: it gets 3\.7% of the keys, and an even share is 33\.3%\. Set replicas: 40 /m
+      const [, node] = advice.exec((yield* ghostdb(["ring"])).stdout) ?? assert.fail("no advice")
+      assert.deepInclude((yield* json(["ring"])).document, { starved: [node] })
+      assert.include((yield* ghostdb(["ring", "--add", "10.0.0.4"])).stdout, "is starved")
+      assert.notInclude((yield* ghostdb(["ring", "--replicas", "40"])).stdout, "starved")
+      assert.deepInclude((yield* json(["ring", "--replicas", "40"])).document, { starved: [] })
+    })
+  )
+
   live("a thousand nodes with many replicas take time in proportion", () =>
     Effect.gen(function* () {
       // If the time grew with the square of the nodes, this would take several minutes.

@@ -171,10 +171,10 @@ describe("get --explain", () => {
 })
 
 it.each([
-  [{ reloads: 50, unchanged: 49 }, "98 % of reloads found the same value: a longer TTL would do"],
-  [{ reloads: 50, unchanged: 1 }, "98 % of reloads found a new value"],
-  [{ reloads: 3, unchanged: 3 }, "90 % of lookups hit"],
-  [{ hits: 25 }, "80 % of lookups missed"],
+  [{ reloads: 50, unchanged: 49 }, "Reloads hardly ever found a new value: a longer TTL would do"],
+  [{ reloads: 50, unchanged: 1 }, "Reloads hardly ever found the same value"],
+  [{ reloads: 3, unchanged: 3 }, "Most lookups hit"],
+  [{ hits: 25 }, "Most lookups missed"],
   [{ loadMillis: 10 }, "the cache saves little time"],
   [{ hits: 0, misses: 0 }, "Too few"]
 ])("concludes from %j", (numbers, conclusion) => {

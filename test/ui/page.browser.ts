@@ -1,5 +1,4 @@
 import { createServer, get } from "node:http"
-import { fileURLToPath } from "node:url"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
@@ -63,19 +62,6 @@ const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]
 
 const rowOf = (page: Page, node: string) => page.locator("#nodes tbody tr", { hasText: node })
 
-/** With `SCREENSHOTS=1`, the pictures of the command's manual are taken, of nodes that have had a load for a while. */
-const screenshots =
-  process.env.SCREENSHOTS === undefined ? undefined : fileURLToPath(new URL("../../.github/", import.meta.url))
-
-/** Reads and writes at a rate that rises and falls. */
-const load = Effect.gen(function* () {
-  for (let i = 0; ; i++) {
-    const key = `user:${Math.floor(2000 * Math.abs(Math.sin(i)))}`
-    yield* i % 4 === 0 ? GhostDB.put(key, { visits: i }) : GhostDB.get(key)
-    yield* Effect.sleep(4 + 3 * Math.sin(i / 400))
-  }
-})
-
 /** A process that has reloaded a value 20 times, and then hit it 40 times. It reports until the end. */
 const lookUp = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
@@ -113,12 +99,28 @@ describe("the page", () => {
         return page.locator("#stores-rows td").allTextContents()
       })
       const [name, ...numbers] = yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" })
-      assert.strictEqual(name, "<img src=x>100 % of reloads found the same value: a longer TTL would do")
+      assert.strictEqual(name, "<img src=x>Reloads hardly ever found a new value: a longer TTL would do")
       assert.match(numbers.join(), /^65\.6 %,80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,2$/)
       yield* run(() => page.getByText(/^65\.6 % of the stores' lookups hit · 2 of 2 live/).waitFor())
       assert.strictEqual(yield* run(() => page.locator("h2").first().textContent()), "Stores")
       assert.isTrue(yield* run(() => page.evaluate("document.documentElement.scrollWidth <= innerWidth")))
       assert.deepStrictEqual(problems, [])
+    })
+  )
+
+  live("points at a starved node, and not once more replicas have evened the ring out", () =>
+    Effect.gen(function* () {
+      const nodes = (yield* NodeServer.cluster({ nodes: 1 })).map(({ address }) => address)
+      const { page } = yield* open((yield* ui(nodes)).url)
+      const whatIf = run(() => page.getByRole("button", { name: "What if" }).click())
+      yield* run(() => page.getByLabel("Remove nodes").fill(nodes.join()))
+      yield* run(() => page.getByLabel("Add nodes").fill("10.0.0.1,10.0.0.2,10.0.0.3"))
+      yield* whatIf
+      yield* run(() => page.getByText(/^10\.0\.0\.3 is starved: .* replicas: 40/).waitFor())
+      assert.strictEqual(yield* run(() => page.locator("#shares tr.slow").count()), 1)
+      yield* run(() => page.getByLabel("Replicas").fill("40"))
+      yield* whatIf
+      yield* run(() => page.locator("#starved").waitFor({ state: "hidden" }))
     })
   )
 
@@ -246,13 +248,6 @@ describe("the page", () => {
       const [stopped] = servers
       const nodes = servers.map(({ address }) => address)
       const { url } = yield* ui(nodes)
-      if (screenshots !== undefined) {
-        const client = Client.layer({ nodes }).pipe(Layer.provide(SocketTransport.layer))
-        yield* Effect.forkScoped(Effect.provide(load, client))
-        yield* lookUp(nodes, "products", () => 1)
-        yield* lookUp(nodes, "quotes", (round) => round)
-        yield* Effect.sleep("25 seconds")
-      }
       for (const [name, colorScheme] of [
         ["light", "light"],
         ["dark", "dark"]
@@ -279,9 +274,6 @@ describe("the page", () => {
           setTimeout(() => resolve(sum), 1500)
         })`
         assert.strictEqual(yield* run(() => page.evaluate(shift)), 0)
-        if (screenshots !== undefined) {
-          yield* run(() => page.screenshot({ path: `${screenshots}ui-${name}.png`, fullPage: true }))
-        }
         assert.deepStrictEqual(problems, [])
       }
       const { page: phone } = yield* open(url, { viewport: { width: 390, height: 800 } })

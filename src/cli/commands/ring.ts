@@ -12,6 +12,7 @@ import * as Ring from "../../ring/Ring.js"
 import { type ConnectionOptions, withProbe } from "../connection.js"
 import { NoAnswer, UsageError } from "../exit.js"
 import { noteSameServer, readNodes } from "../nodes.js"
+import { replicasTried, starved } from "../starved.js"
 import {
   bar,
   type Cell,
@@ -36,8 +37,6 @@ export interface RingOptions {
 }
 
 const barWidth = 40
-
-const replicasTried = [1, 10, 50, 100, 200] as const
 
 /** Larger rings are not tried: a million points take half a second. */
 const pointsTried = 2_000_000
@@ -174,6 +173,7 @@ export const ring = (options: RingOptions) =>
     else if (Option.isSome(options.key)) yield* showKey(after ?? ring, options.key.value, options.json)
     else if (after !== undefined) yield* showChange(ring, after, options.json)
     else yield* showShares(ring, options.json)
+    if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
     if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
     yield* noteSameServer(nodes, options.connection.port)
   })
@@ -202,6 +202,13 @@ const showKey = (ring: Ring.Ring, key: string, json: boolean) =>
     )
   })
 
+const showStarved = (ring: Ring.Ring) =>
+  Effect.gen(function* () {
+    const paint = yield* outputPaint
+    const advice = starved(ring, percent)?.advice
+    if (advice !== undefined) yield* print(`\n${paint("yellow", advice)}`)
+  })
+
 const times = (ratio: number): string => `${ratio.toFixed(2)}x`
 
 const showShares = (ring: Ring.Ring, json: boolean) =>
@@ -220,6 +227,7 @@ const showShares = (ring: Ring.Ring, json: boolean) =>
           replicas: ring.replicas,
           maxOverMean: RingPlan.imbalance(ring),
           nodes: shares.map(([node, share], i) => ({ node, share, onDeath: deaths[i] })),
+          starved: starved(ring, percent)?.nodes ?? [],
           evenness
         })
       )

@@ -20,9 +20,11 @@ import { type ConnectionOptions, withCluster } from "../../connection.js"
 import { signal, UsageError } from "../../exit.js"
 import { parseValue } from "../../line/value.js"
 import * as values from "../../line/values.js"
+import { replicasTried, starved } from "../../starved.js"
 import { noReports, summarize } from "../../stores.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import { print, printNote, toJson } from "../../terminal/output.js"
+import { share } from "./page/format.js"
 import * as Server from "./server.js"
 import type { KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
 
@@ -66,8 +68,6 @@ const addressesIn = (body: unknown, name: string) => {
       )
 }
 
-const replicasTried = [1, 10, 50, 100, 200] as const
-
 /**
  * The most points of a ring that a page may ask for, unless the cluster itself has more: they take some tenths of a
  * second.
@@ -108,10 +108,12 @@ const planHandler =
       const before = Ring.make(nodes, { replicas: connection.replicas })
       const after = Ring.make(left, { replicas })
       const change = RingPlan.compare(before, after)
+      const placement = Monitor.placement(state)
       const plan: Plan = {
         ...change,
         moves: change.moves.slice(0, mostMoves),
-        placement: Monitor.placement(state),
+        placement,
+        starved: placement === "ring" ? (starved(after, share) ?? null) : null,
         imbalance: RingPlan.imbalance(after),
         evenness: RingPlan.evenness(
           left,

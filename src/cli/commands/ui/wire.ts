@@ -1,6 +1,7 @@
 /** The messages between the page and the server of `ghostdb ui`, besides snapshots. */
 import type { Placement } from "../../../model/Topology.js"
 import type { Change, Evenness } from "../../../operator/RingPlan.js"
+import type { Starved } from "../../starved.js"
 import type { StoreSummary } from "../../stores.js"
 
 export type { Evenness } from "../../../operator/RingPlan.js"
@@ -19,6 +20,8 @@ export interface Plan extends Change {
   /** The largest share over the mean, after the change. */
   readonly imbalance: number
   readonly evenness: ReadonlyArray<Evenness>
+  /** The nodes that get hardly any keys, after the change; null if there is none. */
+  readonly starved: Starved | null
 }
 
 /** The numbers that programs report of their stores. */

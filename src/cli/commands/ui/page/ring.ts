@@ -35,7 +35,7 @@ const evennessText = (evenness: ReadonlyArray<Evenness>): string =>
   evenness.map(({ imbalance, replicas }) => `${replicas}: ${imbalance.toFixed(2)}x`).join(", ")
 
 /** Shows the answer to a what-if, or the ring as it is. */
-export const showPlan = ({ evenness, imbalance, moved, moves, placement, shares }: Plan): void => {
+export const showPlan = ({ evenness, imbalance, moved, moves, placement, shares, starved }: Plan): void => {
   const changes = shares.some(({ after, before }) => after !== before)
   const most = Math.max(...shares.flatMap(({ after, before }) => [after, before]))
   const raft = placement === "ring" ? "" : " In a raft cluster every node holds every key."
@@ -45,10 +45,16 @@ export const showPlan = ({ evenness, imbalance, moved, moves, placement, shares 
       ? `${share(moved)} of the keys move, and are misses until they are stored again. The largest share becomes ${imbalance.toFixed(2)}x the mean.${raft}`
       : `The largest share is ${imbalance.toFixed(2)}x the mean. By replicas: ${evennessText(evenness)}. All clients must use the same number.${raft}`
   )
+  setText(byId("starved"), starved?.advice ?? "")
+  byId("starved").hidden = starved === null
   const tables = [
     tableOf(
       changes ? ["Node", "Before", "After", ""] : ["Node", "Share", ""],
-      shares.map(({ after, before, node }) => shareRow(node, before, changes ? after : undefined, most))
+      shares.map(({ after, before, node }) => {
+        const row = shareRow(node, before, changes ? after : undefined, most)
+        row.classList.toggle("slow", starved?.nodes.includes(node) === true)
+        return row
+      })
     )
   ]
   if (changes) {
