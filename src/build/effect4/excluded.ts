@@ -13,6 +13,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/lab/effect4/": "tests this program",
   "test/cli/": "the command is the main line's",
   "test/ui/": "the command is the main line's",
+  "test/lab/picture/": "the command is the main line's",
   "test/lab/bench/": "compares the main line with other clients",
   "test/lab/real/": "runs the main line on real servers",
   "test/lab/package/": "packs the main line",
