@@ -3,8 +3,8 @@
  * is given, and a client opens connections only when it needs them. A client shared by requests would remember dead
  * nodes. A stale quote is answered at once, and the client stays open until it has been reloaded.
  *
- * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:10.0.0.1,10.0.0.2`. It imports the entry points
- * that load no module of Node.js, and its bundle has only the commands that it uses.
+ * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:cache-1.example,cache-2.example`. It imports
+ * the entry points that load no module of Node.js, and its bundle has only the commands that it uses.
  */
 import { Cause, Clock, Effect, Exit, Layer, ManagedRuntime, Schema } from "effect"
 import * as Client from "effect-ghostdb/Client"
@@ -12,7 +12,7 @@ import * as FetchTransport from "effect-ghostdb/FetchTransport"
 import * as GhostDB from "effect-ghostdb/GhostDB"
 
 interface Env {
-  /** Addresses, separated by commas. */
+  /** Host names, separated by commas. A deployed Worker cannot fetch an IP address. */
   readonly GHOSTDB_NODES: string
 }
 

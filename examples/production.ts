@@ -37,6 +37,8 @@ const config = Config.all({
 
 const Cache = Effect.map(config, ({ attemptTimeout, nodesFile, token }) =>
   GhostDBLive(nodesFile, {
+    // Spreads the keys evenly. All clients of the cluster must have the same number.
+    replicas: 40,
     attemptTimeout,
     deadline: "1 second",
     // During an outage, every read is a miss.

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
+import { importingRoot } from "../../src/build/programs.js"
 import { published, root } from "./snippets.js"
 
 const below = (folder: string) =>
@@ -31,6 +32,18 @@ describe("the guide", () => {
       published().filter((file) => file.startsWith("examples") && !text("README.md").includes(`](${file})`)),
       []
     )
+  })
+})
+
+describe("the README", () => {
+  it("shows a test that runs", () => {
+    assert.include(importingRoot(text("README.md")), `\`\`\`typescript\n${text("examples/vitest/prices.test.ts")}\`\`\``)
+  })
+
+  it("shows pictures that exist", () => {
+    const pictures = [...text("README.md").matchAll(/ src(?:set)?="(.*?)"/g)].map(([, file = ""]) => file)
+    assert.isNotEmpty(pictures)
+    for (const file of pictures) assert.isTrue(existsSync(join(root, file)), file)
   })
 })
 

@@ -16,12 +16,9 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     ],
     [/^npm install --allow-git=all .*/m, `npm install effect-ghostdb-${manifest.version}.tgz`],
     [/^Only npm builds a git URL.*\n\n/m, ""],
-    [/\/v4" \/\/.*/, '"'],
+    [/\/v4" \/\/.*/g, '"'],
     [/v4\/Redis"` \(.*\)/, 'Redis"`'],
-    [
-      "## Speed\n\n",
-      "## Speed\n\nThese figures are of the edition for Effect 3; `src/build/effect4/README.md` in the repository compares the two.\n\n"
-    ],
+    ["For a record of 1 KB on Redis,", "In the edition for Effect 3, for a record of 1 KB on Redis,"],
     [/, or 3\.17\.1 or a later 3\.x: .*?\)/, ""]
   ],
   "CHANGELOG.md": [[/(?<=^## )0(?=\.)/m, "1"]],
@@ -38,6 +35,7 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
   "examples/guide/rate-limits.md": [
     [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."]
   ],
+  "examples/guide/speed.md": [["## Results\n\n", "## Results\n\nThese figures are of the edition for Effect 3.\n\n"]],
   "examples/guide/adapters.md": [["`layerResult`", "`layerGhostDB`"]],
   "examples/guide/runtimes.md": [
     [" With Effect 3, this needs 3.20.", ""],

@@ -1,6 +1,6 @@
 /**
  * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them. Without `--all` or `--only`, it
- * prints the table of the project's README.
+ * prints the tables of the guide's page on speed.
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
@@ -11,7 +11,7 @@
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
- *   --page        writes the table into the project's README, or the scenarios' results into the one beside this file
+ *   --page        writes the tables into that page, or the scenarios' results into the README beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
  * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
@@ -122,7 +122,7 @@ const runTable = Effect.gen(function* () {
   const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}.`
   // Each of these rounds takes five seconds a server.
   const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))
-  const text = [Calls.legend, table, ofNode, `${machine} The method is in \`test/lab/bench/README.md\`.`].join("\n\n")
+  const text = [Calls.legend, table, ofNode, machine].join("\n\n")
   yield* Console.log(text)
   if (args.page) yield* Effect.sync(() => Page.writeCalls(text))
 }).pipe(Effect.scoped)

@@ -11,9 +11,9 @@ const change = (path: string, part: RegExp, text: string) => {
   )
 }
 
-/** Replaces the section on speed in the project's README. */
+/** Replaces the results on the guide's page on speed. The README rounds a few of them. */
 export const writeCalls = (printed: string): void =>
-  change("../../../README.md", /(?<=^## Speed\n).*?(?=^## )/ms, `\n${printed}\n\n`)
+  change("../../../examples/guide/speed.md", /(?<=^## Results\n).*?(?=^## )/ms, `\n${printed}\n\n`)
 
 /** Replaces the results on the benchmark's page. */
 export const writeResults = (printed: string): void => change("README.md", /(?<=^## Results\n).*/ms, `\n${printed}\n`)

@@ -47,13 +47,13 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
 }
 
 await install(alone, `./${filename}`)
-const [first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
+const [, first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
 writeFileSync(join(alone, "quote.ts"), first?.blocks[0] ?? "")
 await support.compile(alone, ["quote.ts"])
 await support.serving(alone, ["--port", "0"], async () =>
   match(await support.succeed(process.execPath, ["quote.js"], alone), support.firstOutput)
 )
-console.log(`${filename}: README's first program runs`)
+console.log(`${filename}: README's program with a store runs`)
 
 /** What the guide's programs import besides Effect. */
 const imported = [

@@ -155,8 +155,8 @@ const programs = async () => {
   await support.compile(folder, ["typed.ts"])
   for (const file of ["first.js", "typed.js"]) {
     match(await succeed(process.execPath, [file]), support.firstOutput)
-    await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
-    await prints(["delete", "quote:AMZN"], 0, /^REMOVED$/m)
+    await prints(["get", "quote:AMZN", "--json", "--replicas", "40"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
+    await prints(["delete", "quote:AMZN", "--replicas", "40"], 0, /^REMOVED$/m)
   }
 }
 

@@ -5,6 +5,7 @@ import { once } from "node:events"
 import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
+import { importingRoot, programsOf } from "../../../src/build/programs.js"
 import { type Edition, editions } from "./editions.js"
 import * as support from "./support.js"
 import * as tools from "./tools.js"
@@ -18,8 +19,14 @@ const fromReadme = (pattern: RegExp): string => {
   return text
 }
 
-/** The commands of README's first session, each with what it prints. */
-const session = [...fromReadme(/^```console\n(.*?)^```$/ms).matchAll(/^\$ (.*)\n((?:[^$].*\n)+)/gm)]
+/** The commands of README's sessions, each with what it prints. */
+const session = [...readme.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)]
+
+/** README's programs, each with the name of its file. */
+const files = programsOf(readme).map(({ blocks }, at) => ({
+  file: [...readme.matchAll(/write `(\S+\.mts)`/g)][at]?.[1] ?? "",
+  code: blocks.join("\n")
+}))
 
 /** npm puts the project's own tools on the `PATH` of its scripts, and a newcomer has none of them. */
 const systemPath = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"))
@@ -75,13 +82,15 @@ const follow = (edition: Edition, install: string, programs: ReadonlyArray<strin
     deepStrictEqual(support.versionOf(folder, "effect"), effect, "the command has changed the project's Effect")
     // A newcomer gets tsx by agreeing to a question of npx.
     symlinkSync(join(support.root, "node_modules", ".bin", "tsx"), join(folder, "node_modules", ".bin", "tsx"))
-    const file = fromReadme(/write `(\S+)` beside that file/)
-    writeFileSync(join(folder, file), support.firstProgram(edition))
-    await support.compile(folder, ["--noEmit", file])
+    for (const { code, file } of files) writeFileSync(join(folder, file), edition === 3 ? importingRoot(code) : code)
+    await support.compile(folder, ["--noEmit", ...files.map(({ file }) => file)])
     ok(session.some(([, , output = ""]) => support.firstOutput.test(output)))
     await serving(folder, env, async () => {
+      // Each command has a shell of its own, which must know what the session has exported.
+      let exported = ""
       for (const [, command = "", output = ""] of session) {
-        deepStrictEqual(await shell(command), output, command)
+        if (command.startsWith("export ")) exported += `${command}\n`
+        else deepStrictEqual(await shell(exported + command), output, command)
       }
     })
     const seconds = ((performance.now() - started) / 1000).toFixed(0)

@@ -1,4 +1,4 @@
-/** The rows of README's table: the calls that applications make, and the libraries that each is compared with. */
+/** The rows of the guide's table: the calls that applications make, and the libraries that each is compared with. */
 import type { shapes } from "./values.js"
 
 /** The other libraries, by the headings of their columns. */

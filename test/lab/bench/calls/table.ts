@@ -1,4 +1,4 @@
-/** Measures the calls that applications make, beside other libraries, and makes README's table of them. */
+/** Measures the calls that applications make, beside other libraries, and makes the guide's table of them. */
 import { Array as Arr, Effect } from "effect"
 import { type Script, script } from "../processes.js"
 import { median, table } from "../report.js"
