@@ -22,6 +22,7 @@ export const files: Readonly<Record<string, string>> = {
     "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
   "test/docs/deploy.test.ts": "the files name the main line's version",
   "test/docs/check.ts": "type-checks the main line's documents",
+  "test/docs/commands.test.ts": "the main line's scripts",
   "test/docs/effect4.test.ts": "the main line's documents",
   "test/docs/links.test.ts": "the main line's documents",
   "test/docs/public.ts": "the main line's reference",

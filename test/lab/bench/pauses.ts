@@ -1,5 +1,5 @@
 /**
- * The longest pauses of a full node for production, without HTTP: `npm run bench:pauses -- [MIB...]`, for a `--memory` of
+ * The longest pauses of a full node for production, without HTTP: `npm run lab -- pauses [MIB...]`, for a `--memory` of
  * 256 and 4096 MiB by default.
  *
  * The node is filled with entries of 100 bytes, and they are read in an order that has nothing to do with their places.
@@ -15,7 +15,7 @@ import { randomOf } from "./workloads.js"
 
 const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [256, 4096]
 if (!sizes.every((size) => size >= 256)) {
-  console.error("usage: npm run bench:pauses -- [MIB...], each 256 or more")
+  console.error("usage: npm run lab -- pauses [MIB...], each 256 or more")
   process.exit(2)
 }
 

@@ -1,6 +1,6 @@
 /**
  * Replays traces of keys through the entries of a node for production, and prints its hits beside those of LRU:
- * `npm run bench:replay -- [--sizes 1%,10%,5000] [TRACE...]`
+ * `npm run lab -- replay [--sizes 1%,10%,5000] [TRACE...]`
  *
  * A trace is a text file, which may be compressed with gzip. Each line is a read, and its first word is the key. A size
  * is a number of entries, or a share of the trace's keys. Without a file, it replays `workloads.ts` in 8 MiB.

@@ -1,6 +1,7 @@
 /**
- * What does a rule cost the writers of its table? `npm run outbox:cost`, with the PostgreSQL whose `initdb` comes first
- * on the PATH. Each figure is a ratio to the same work without a rule: the median of rounds that take turns.
+ * What does a rule cost the writers of its table? `npm run lab -- outbox-cost`, with the PostgreSQL whose `initdb`
+ * comes first on the PATH. Each figure is a ratio to the same work without a rule: the median of rounds that take
+ * turns.
  *
  *   --rounds N   default 5
  *   --seconds N  of each run of `pgbench`, default 10. With 0 it is left out

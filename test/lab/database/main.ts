@@ -1,6 +1,6 @@
 /**
  * Do stores in front of PostgreSQL return rows that it never committed, or no longer has?
- * `npm run database -- MODE...`, where `all` stands for every mode; without a mode it lists them.
+ * `npm run lab -- database MODE...`, where `all` stands for every mode; without a mode it lists them.
  *
  *   --cache nodes|redis  default nodes
  *   --seconds N          for each mode, default 10

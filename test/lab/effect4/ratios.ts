@@ -1,7 +1,7 @@
 /**
- * Runs both editions in turns against one node in a third process: `npm run ratios:effect4`, after `npm run build:effect4`. For
- * each scenario, prints the rate and the CPU time of Effect 4 divided by those of Effect 3, as medians over the pairs of
- * processes.
+ * Runs both editions in turns against one node in a third process: `npm run lab -- editions`, after
+ * `npm run build:effect4`. For each scenario, prints the rate and the CPU time of Effect 4 divided by those of Effect
+ * 3, as medians over the pairs of processes.
  */
 import { execFile } from "node:child_process"
 import { cpSync } from "node:fs"

@@ -1,5 +1,6 @@
 /**
- * Does a read ever get what a finished write had replaced, in any process? `npm run fresh -- MODE`; without a mode it lists them.
+ * Does a read ever get what a finished write had replaced, in any process? `npm run lab -- fresh MODE`; without a mode
+ * it lists them.
  *
  *   --seconds N     how long, default 40
  *   --seed N        of what the processes do, default 1

@@ -1,7 +1,7 @@
 /**
- * Tests the package as users get it; `npm run smoke`. It follows README's first steps word for word, with each package
- * manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program in
- * JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
+ * Tests the package as users get it; `npm run lab -- smoke`. It follows README's first steps word for word, with each
+ * package manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program
+ * in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
  * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"

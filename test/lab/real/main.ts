@@ -1,6 +1,6 @@
 /**
  * Tests the client against real servers and the package's own nodes, each in its own network namespace:
- * `GHOSTDB_BINS=<folder> npm run test:real`, where the folder has `ghostdb-v1`, `ghostdb-v2` and `ghostdb-raft`.
+ * `GHOSTDB_BINS=<folder> npm run lab -- real`, where the folder has `ghostdb-v1`, `ghostdb-v2` and `ghostdb-raft`.
  * Reports missing binaries, and skips their tests. Needs root and iproute2, on Linux.
  */
 import { execFileSync, spawn } from "node:child_process"

@@ -15,6 +15,6 @@ export const story = (scenario: Scenario, invariant: string): string => {
     ...history.trace.slice(0, 200).map((line) => `  ${line}`),
     `${invariant}:`,
     ...details.slice(0, 5).map((line) => `  ${line}`),
-    `replay all of it: npm run simulate -- --seed ${scenario.seed} --trace`
+    `replay all of it: npm run lab -- simulate --seed ${scenario.seed} --trace`
   ].join("\n")
 }

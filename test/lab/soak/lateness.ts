@@ -1,6 +1,6 @@
 /**
- * How late a near cache with `Invalidations.throughNodes` is: `npm run soak:near`. From the answer to a write until the
- * first read begins that does not get the old value. The nodes have their own process. Fails beyond a second.
+ * How late a near cache with `Invalidations.throughNodes` is: `npm run lab -- soak-near`. From the answer to a write
+ * until the first read begins that does not get the old value. The nodes have their own process. Fails beyond a second.
  */
 import { spawn } from "node:child_process"
 import { once } from "node:events"

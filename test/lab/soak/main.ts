@@ -1,6 +1,7 @@
 /**
- * Mixed commands at full speed over five nodes that are stopped and started at random; `npm run soak`. Fails when a
- * wrong value is read, a command is lost, or the heap grows. An overload of a node follows, for a third of that time.
+ * Mixed commands at full speed over five nodes that are stopped and started at random; `npm run lab -- soak`. Fails
+ * when a wrong value is read, a command is lost, or the heap grows. An overload of a node follows, for a third of that
+ * time.
  *
  *   --seconds N   how long, default 60, at least 10: nodes have to die and come back meanwhile
  *   --tls         over TLS

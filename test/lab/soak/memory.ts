@@ -1,6 +1,6 @@
 /**
- * The requests that take the most memory, all at once, to a node with a limit: `npm run soak:memory`. Fails when its
- * process takes more than the documentation allows, ends, or gives a wrong value.
+ * The requests that take the most memory, all at once, to a node with a limit: `npm run lab -- soak-memory`. Fails when
+ * its process takes more than the documentation allows, ends, or gives a wrong value.
  *
  *   --enforce         the system kills a node that takes more: needs the right to make a cgroup
  *   --rest N          seconds without requests after each 10 with them, default 0

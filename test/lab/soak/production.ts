@@ -1,6 +1,6 @@
 /**
- * Two nodes for production under load and trouble: `npm run soak:production`. The second is killed again and again
- * while it writes a snapshot; the disk is full at times, and as root too small for all snapshots; a thousand
+ * Two nodes for production under load and trouble: `npm run lab -- soak-production`. The second is killed again and
+ * again while it writes a snapshot; the disk is full at times, and as root too small for all snapshots; a thousand
  * connections are idle, more than the nodes may open; clients send requests and never read. Fails when a wrong value is
  * read, a command is lost, a node does not come back, or the memory of the first grows.
  *

@@ -1,6 +1,6 @@
 /**
  * Random connections get the same bytes from a node's own listener as from `node:http`, in every dialect:
- * `npm run soak:requests`.
+ * `npm run lab -- soak-requests`.
  *
  *   --seconds N   how long, default 60
  *   --pause N     milliseconds between two connections, default 0

@@ -1,8 +1,9 @@
 /**
  * A stampede: many processes read one hot key whose value expires again and again. How often does its effect run?
  *
- * `npm run stampede -- --processes 20 --reads 1000 --seconds 12` (reads per second of all processes together). It fails if the
- * lock lets two processes run at one expiry, if a lookup finds no value although it is refreshed ahead, or if a read fails.
+ * `npm run lab -- stampede --processes 20 --reads 1000 --seconds 12` (reads per second of all processes together). It
+ * fails if the lock lets two processes run at one expiry, if a lookup finds no value although it is refreshed ahead, or
+ * if a read fails.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { join } from "node:path"

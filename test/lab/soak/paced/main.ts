@@ -1,6 +1,6 @@
 /**
- * Is the cache as useful as before after each trouble? `npm run soak:paced` runs programs on three nodes and on Redis,
- * side by side. Each minute but the first two begins with a trouble, and its last seconds are calm.
+ * Is the cache as useful as before after each trouble? `npm run lab -- soak-paced` runs programs on three nodes and on
+ * Redis, side by side. Each minute but the first two begins with a trouble, and its last seconds are calm.
  *
  *   --minutes N  how long, default 30
  *   --pace N     reads in a second by each program, default 50
