@@ -1,7 +1,7 @@
 /**
  * Reads the JSON reports of vitest for `.ci/run`.
  *
- * `reports.mjs skipped REPORT` prints the files in which a test was skipped.
+ * `reports.mjs left REPORT...` reads the names of test files, and prints those that no report has without a skipped test.
  * `reports.mjs count REPORT...` prints `N passed, M failed`, and exits with 1 if a test has failed or none has passed.
  */
 import { readFileSync } from "node:fs"
@@ -27,8 +27,14 @@ const hasRun = ({ status }) => status === "passed" || status === "failed"
 const [command, ...reports] = process.argv.slice(2)
 const [first = [], ...later] = reports.map(testsOf)
 
-if (command === "skipped") {
-  for (const file of new Set(first.filter((test) => !hasRun(test)).map(({ file }) => file))) console.log(file)
+if (command === "left") {
+  const isWhole = (file, tests) => {
+    const own = tests.filter((test) => test.file === file)
+    return own.length > 0 && own.every(hasRun)
+  }
+  for (const file of readFileSync(0, "utf8").split("\n")) {
+    if (file !== "" && ![first, ...later].some((tests) => isWhole(file, tests))) console.log(file)
+  }
 } else {
   const all = [first, ...later].flat()
   const ran = new Set(all.filter(hasRun).map(({ id }) => id))

@@ -21,7 +21,10 @@ Server.pipe(
   Layer.tap(() => Effect.log(`try: curl 127.0.0.1:${port}/products/1`)),
   Layer.provide([Products.Default, ProductsOutbox]),
   Layer.provide(Database.Default),
-  Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf", { replicas: 40 }) : GhostDBTest]),
+  Layer.provide([
+    Sql.FromEnvironment,
+    existsSync("gdb.conf") ? GhostDBLive("gdb.conf", { replicas: 40 }) : GhostDBTest
+  ]),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),
   Layer.launch,
   NodeRuntime.runMain

@@ -37,7 +37,10 @@ describe("the guide", () => {
 
 describe("the README", () => {
   it("shows a test that runs", () => {
-    assert.include(importingRoot(text("README.md")), `\`\`\`typescript\n${text("examples/vitest/prices.test.ts")}\`\`\``)
+    assert.include(
+      importingRoot(text("README.md")),
+      `\`\`\`typescript\n${text("examples/vitest/prices.test.ts")}\`\`\``
+    )
   })
 
   it("shows pictures that exist", () => {

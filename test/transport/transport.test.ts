@@ -1,11 +1,5 @@
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { Layer } from "effect"
-import { FetchTransport, HttpClientTransport, SocketTransport } from "effect-ghostdb"
+/** The contract of a transport, once. `transport.more.test.ts` has the other transports. */
+import { SocketTransport } from "effect-ghostdb"
 import { contract } from "./transport.contract.js"
 
 contract("SocketTransport", SocketTransport.layer)
-contract("FetchTransport", FetchTransport.layer)
-contract("HttpClientTransport over fetch", HttpClientTransport.layer.pipe(Layer.provide(FetchHttpClient.layer)))
-contract("HttpClientTransport over undici", HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layerUndici)))
-contract("HttpClientTransport over node:http", HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layer)))

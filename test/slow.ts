@@ -1,0 +1,54 @@
+/**
+ * The test files that `npm test` leaves to `npm run test:all`, by the start of their paths. This list alone draws the
+ * line: `.ci/run` runs whatever `npm test` has not.
+ */
+export const slow: ReadonlyArray<string> = [
+  // These need Redis or PostgreSQL.
+  "test/redis/",
+  "test/database/",
+  "test/outbox/",
+  "test/cache/servers.",
+  "examples/web-service/",
+
+  // These run a compiler, earlier releases, or programs in processes of their own.
+  "test/types.",
+  "test/entry-points.",
+  "test/docs/effect4.",
+  "test/docs/readme.",
+  "test/docs/reference.",
+  "test/lab/effect4/",
+  "test/released/",
+  "test/cli/",
+
+  // These wait for real sockets and files, or put them under load.
+  "test/pressure/",
+  "test/growth.",
+  "test/cache/stampede.",
+  "test/client/blocked.",
+  "test/client/endless-replies.",
+  "test/client/hostile-nodes.",
+  "test/client/interruption.",
+  "test/client/oversized.",
+  "test/discovery/watch-file.",
+  "test/http/ReplyParser.against-undici.",
+  "test/raft/leader-stopped-under-load.",
+  "test/raft/leadership-over-http.",
+  "test/transport/flow-control.",
+  "test/transport/recovery.",
+  "test/transport/slow.",
+  "test/transport/SocketTransport.",
+
+  // These fill the memory or the disk of a node for production.
+  "test/server/eviction.",
+  "test/server/Listener.",
+  "test/server/NodeSnapshot.",
+  "test/server/OffHeapKeyspace.",
+  "test/server/sizing.",
+  "test/server/StandaloneNode.",
+  "test/server/WrittenSince.",
+
+  // These repeat a quick file with more seeds, or a contract on other implementations.
+  "test/simulation.",
+  "test/client/service.more.",
+  "test/transport/transport.more."
+]
