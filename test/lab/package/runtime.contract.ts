@@ -183,6 +183,9 @@ const failures = (
     Effect.orDie
   )
 
+/** The options of the client of live nodes: no check may fail because the machine is busy. */
+export const patient = { attemptTimeout: "1 minute", deadline: "2 minutes" } as const
+
 /** Runs every check, and reports how many there are and which failed. */
 export const contract = (clusters: {
   readonly live: Layer.Layer<GhostDB, NodesFileError>

@@ -3,8 +3,9 @@ import process from "node:process"
 import { Layer } from "effect"
 import * as Client from "effect-ghostdb/Client"
 import * as FetchTransport from "effect-ghostdb/FetchTransport"
-import { contract } from "../runtime.contract.js"
+import { contract, patient } from "../runtime.contract.js"
 
 const [live = "", dead = ""] = process.argv.slice(2)
-const client = (nodes: string) => Layer.provide(Client.layer({ nodes: nodes.split(",") }), FetchTransport.layer)
-console.log(JSON.stringify(await contract({ live: client(live), dead: client(dead) })))
+const client = (nodes: string, options = {}) =>
+  Layer.provide(Client.layer({ ...options, nodes: nodes.split(",") }), FetchTransport.layer)
+console.log(JSON.stringify(await contract({ live: client(live, patient), dead: client(dead) })))

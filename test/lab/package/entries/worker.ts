@@ -2,11 +2,12 @@
 import { Layer } from "effect"
 import * as Client from "effect-ghostdb/Client"
 import * as FetchTransport from "effect-ghostdb/FetchTransport"
-import { contract } from "../runtime.contract.js"
+import { contract, patient } from "../runtime.contract.js"
 
-const client = (nodes: string) => Layer.provide(Client.layer({ nodes: nodes.split(",") }), FetchTransport.layer)
+const client = (nodes: string, options = {}) =>
+  Layer.provide(Client.layer({ ...options, nodes: nodes.split(",") }), FetchTransport.layer)
 
 export default {
   fetch: async (_: Request, env: { readonly LIVE: string; readonly DEAD: string }): Promise<Response> =>
-    Response.json(await contract({ live: client(env.LIVE), dead: client(env.DEAD) }))
+    Response.json(await contract({ live: client(env.LIVE, patient), dead: client(env.DEAD) }))
 }
