@@ -7,7 +7,7 @@ export const slow: ReadonlyArray<string> = [
   "test/redis/",
   "test/database/",
   "test/outbox/",
-  "test/cache/servers.",
+  "test/cache/store-contract.more.",
   "examples/web-service/",
 
   // These run a compiler, earlier releases, or programs in processes of their own.
@@ -48,7 +48,7 @@ export const slow: ReadonlyArray<string> = [
   "test/server/WrittenSince.",
 
   // These repeat a quick file with more seeds, or a contract on other implementations.
-  "test/simulation.",
+  "test/simulation.more.",
   "test/client/service.more.",
   "test/transport/transport.more."
 ]

@@ -73,7 +73,7 @@ const counted = (dialect: OwnDialect): ReadonlyArray<Route> => {
   ]
 }
 
-/** What nodes add since 0.2.0. `handover.test.ts` has the filter of written keys. */
+/** What nodes add since 0.2.0. `handoff.test.ts` has the filter of written keys. */
 const addedLater = (dialect: OwnDialect): ReadonlyArray<Route> => [
   ...counted(dialect),
   ["handover", { Away: 0 }, '"Awaits":[]'],
