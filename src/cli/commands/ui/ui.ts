@@ -24,7 +24,6 @@ import { replicasTried, starved } from "../../starved.js"
 import { noReports, summarize } from "../../stores.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import { print, printNote, toJson } from "../../terminal/output.js"
-import { share } from "./page/format.js"
 import * as Server from "./server.js"
 import type { KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
 
@@ -79,6 +78,9 @@ const pointsOfNode = 20
 
 const costOf = (nodes: number, replicas: number): number => nodes * Math.max(replicas, pointsOfNode)
 
+/** Writes a share as the page does, whose modules the command does not load. */
+const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
+
 /** The moves that the page shows. */
 const mostMoves = 20
 
@@ -113,7 +115,7 @@ const planHandler =
         ...change,
         moves: change.moves.slice(0, mostMoves),
         placement,
-        starved: placement === "ring" ? (starved(after, share) ?? null) : null,
+        starved: placement === "ring" ? (starved(after, percent) ?? null) : null,
         imbalance: RingPlan.imbalance(after),
         evenness: RingPlan.evenness(
           left,
