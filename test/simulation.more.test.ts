@@ -5,24 +5,12 @@ import { violations } from "./lab/simulation/invariants.js"
 import * as Scenario from "./lab/simulation/Scenario.js"
 import * as World from "./lab/simulation/World.js"
 import { run } from "./support/program.js"
-
-/** The first `count` seeds whose worlds have `from` to `to` operations. */
-const seedsOf = (count: number, from: number, to: number): ReadonlyArray<number> => {
-  const seeds: Array<number> = []
-  for (let seed = 1; seeds.length < count; seed++) {
-    const { length } = Scenario.generate(seed).operations
-    if (length >= from && length <= to) seeds.push(seed)
-  }
-  return seeds
-}
-
-/** The cost of a world grows with its operations: many small ones, and some with bursts. */
-const seeds = [...seedsOf(190, 0, 16), ...seedsOf(10, 80, 250)]
+import { worldSeeds } from "./support/worlds.js"
 
 describe("the simulation", () => {
-  it("breaks no invariant in 200 worlds", async () => {
+  it("breaks no invariant in 180 further worlds", async () => {
     const broken: Array<string> = []
-    for (const seed of seeds) {
+    for (const seed of worldSeeds.more) {
       const history = World.run(Scenario.generate(seed))
       for (const { details, invariant } of violations(history)) {
         broken.push(...details.map((detail) => `seed ${seed}, ${invariant}: ${detail}`))
@@ -54,13 +42,6 @@ describe("the simulation", () => {
       await setImmediate()
     }
   }, 900_000)
-
-  it("repeats the same history for the same seed, to the last event", () => {
-    const [one, two] = [1, 2].map(() => World.run(Scenario.generate(7), { trace: true }))
-    expect(one?.trace.length).toBeGreaterThan(50)
-    expect(two?.trace).toEqual(one?.trace)
-    expect(two?.digest).toBe(one?.digest)
-  })
 
   it("runs the same with and without a trace", () => {
     for (const seed of [7, 11, 134]) {

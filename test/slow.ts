@@ -7,7 +7,6 @@ export const slow: ReadonlyArray<string> = [
   "test/redis/",
   "test/database/",
   "test/outbox/",
-  "test/cache/store-contract.more.",
   "examples/web-service/",
 
   // These run a compiler, earlier releases, or programs in processes of their own.
@@ -49,6 +48,7 @@ export const slow: ReadonlyArray<string> = [
 
   // These repeat a quick file with more seeds, or a contract on other implementations.
   "test/simulation.more.",
+  "test/cache/store-contract.more.",
   "test/client/service.more.",
   "test/transport/transport.more."
 ]

@@ -1,3 +1,4 @@
+/** Services that a user has decorated or written by hand, beside the client's own. */
 import { expect, it } from "@effect/vitest"
 import { Context, Deferred, Effect, Exit, Layer, Metric, Option, Schema, Scope, Stream, TestClock } from "effect"
 import { ClientMetrics, GhostDB, type GhostDBService, GhostDBTest, TestCluster } from "effect-ghostdb"

@@ -1,25 +1,25 @@
-/** What happens to a call, in any order. */
+/** The transitions of a flight, which is a lookup or a load that callers share, in any order. */
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "effect/FastCheck"
 import * as FlightState from "../../src/cache/flight/FlightState.js"
 
 const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = FlightState
 
-/** The states that a call passes through. */
+/** The states that a flight passes through. */
 const story = (
   begin: FlightState.FlightState,
   ...steps: ReadonlyArray<(self: FlightState.FlightState) => FlightState.FlightState>
 ) => steps.reduce((state, step) => step(state), begin)
 const ended = (self: FlightState.FlightState) => end(self, "value")
 
-describe("a call", () => {
-  it("a lookup ends with what was read, a load once its value is stored", () => {
+describe("a flight", () => {
+  it("a lookup ends with what it has read, and a load ends once its value is stored", () => {
     expect(story(looking(1), ended)).toEqual({ _tag: "ended", result: "value", isOutdated: false })
     expect(story(loading(), store)._tag).toBe("storing")
     expect(story(loading(), store, ended)).toEqual({ _tag: "ended", result: "value", isOutdated: false })
   })
 
-  it("a value that was loaded before a write of its key is only for callers from before", () => {
+  it("a value that was loaded before a write of its key goes only to callers who began before the write", () => {
     for (const write of [detach, refuse]) {
       expect(story(loading(), store, write, ended)).toEqual({ _tag: "ended", result: "value", isOutdated: true })
     }
@@ -33,7 +33,7 @@ describe("a call", () => {
     expect([isWanted(late), isStoring(late)]).toEqual([false, true])
   })
 
-  it("a value that nobody joins any more is still stored", () => {
+  it("a load that is closed to new callers still stores its value", () => {
     expect(story(loading(5), retire)).toBe(alone)
     expect(isWanted(story(loading(), retire))).toBe(true)
     expect(story(loading(), retire, store)._tag).toBe("storing")

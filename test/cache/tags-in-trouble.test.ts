@@ -1,4 +1,4 @@
-/** Tags between processes whose clocks differ, and when servers lose stamps or do not answer. */
+/** Tags between processes whose clocks differ, and when servers lose tag versions or do not answer. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
@@ -10,7 +10,7 @@ const fixed = GhostDB.forSchema(Schema.Number, { prefix: "f:", expiry: "exact", 
 const computed = GhostDB.forSchema(Schema.Number, { prefix: "c:", expiry: "exact", tags: () => ["tag"] })
 const expire = GhostDB.expireTags(["tag"])
 const soften = GhostDB.expireTags(["tag"], { keepStale: true })
-const stampKey = ReservedKeys.tag("tag")
+const versionKey = ReservedKeys.tag("tag")
 
 const client = Effect.flatMap(TestCluster, (cluster) => cluster.client())
 const oneNode = (emulateQuirks = false) => Effect.provide(TestCluster.layer({ nodes: 1, emulateQuirks }))
@@ -41,10 +41,10 @@ for (const emulateQuirks of [false, true]) {
       )
     }
 
-    it.effect("a process that remembers a stamp does not bring back what a later, lost one has ended", () =>
+    it.effect("a process that remembers a tag version does not bring back what a later, lost one has ended", () =>
       Effect.gen(function* () {
         yield* Effect.zip(expire, fixed.put("a", 1))
-        yield* at(hour, Effect.zip(expire, GhostDB.delete(stampKey)))
+        yield* at(hour, Effect.zip(expire, GhostDB.delete(versionKey)))
         expect(yield* fixed.get("a")).toEqual(Option.none())
         expect(yield* at(hour, fixed.get("a"))).toEqual(Option.none())
       }).pipe(oneNode(emulateQuirks))
@@ -52,35 +52,35 @@ for (const emulateQuirks of [false, true]) {
   })
 }
 
-it.effect("a stamp that a node has evicted still ends its entries", () =>
+it.effect("a tag version that a node has evicted still ends its entries", () =>
   Effect.gen(function* () {
     yield* at(2 * hour, fixed.put("a", 1))
     yield* at(hour, expire)
     for (const key of "vwxyz") yield* Effect.zip(GhostDB.get("f:a"), GhostDB.put(key, 0))
-    expect([yield* GhostDB.get("f:a"), yield* GhostDB.get(stampKey)].map(Option.isSome)).toEqual([true, false])
+    expect([yield* GhostDB.get("f:a"), yield* GhostDB.get(versionKey)].map(Option.isSome)).toEqual([true, false])
     expect(yield* fixed.get("a")).toEqual(Option.none())
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, keyspaceSize: 3 })))
 )
 
-it.scoped("a stamp that was deleted, as a client with a dialect does before a put, still ends its entries", () =>
+it.scoped("a tag version that was deleted, as a client with a dialect does before a put, still ends its entries", () =>
   Effect.gen(function* () {
     yield* fixed.put("a", 1)
     yield* at(hour, expire)
-    expect(yield* (yield* client).delete(stampKey)).toBe("REMOVED")
+    expect(yield* (yield* client).delete(versionKey)).toBe("REMOVED")
     expect(yield* at(hour, fixed.get("a"))).toEqual(Option.none())
   }).pipe(oneNode())
 )
 
-/** An entry on another node than its stamp, whose node can be stopped. */
+/** An entry on another node than its tag version, whose node can be stopped. */
 const apart = Effect.gen(function* () {
   const { nodes, start, stop } = yield* TestCluster
   const ownerOf = (key: string) => Ring.owner(Ring.make(nodes), key)!
-  const key = [..."abcdefghijklmnop"].find((key) => ownerOf(`f:${key}`) !== ownerOf(stampKey))!
+  const key = [..."abcdefghijklmnop"].find((key) => ownerOf(`f:${key}`) !== ownerOf(versionKey))!
   yield* fixed.put(key, 1)
-  return { key, stop: stop(ownerOf(stampKey)), start: (keep: boolean) => start(ownerOf(stampKey), { keep }) }
+  return { key, stop: stop(ownerOf(versionKey)), start: (keep: boolean) => start(ownerOf(versionKey), { keep }) }
 })
 
-it.effect("what was loaded while the node of its stamp was away stays when that returns", () =>
+it.effect("what was loaded while the node of its tag version was away stays when that returns", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart
     yield* stop
@@ -90,7 +90,7 @@ it.effect("what was loaded while the node of its stamp was away stays when that 
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.effect("a stamp that a node has lost in a restart still ends its entries", () =>
+it.effect("a tag version that a node has lost in a restart still ends its entries", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart
     yield* Effect.all([at(0, expire), stop, start(false)])
@@ -112,7 +112,7 @@ it.scoped("keepStale does not undo what another process expires between its read
   }).pipe(oneNode())
 )
 
-it.effect("a near cache that holds an old stamp does not hide a newer entry", () =>
+it.effect("a near cache that holds an old tag version does not hide a newer entry", () =>
   Effect.gen(function* () {
     yield* Effect.zip(fixed.put("a", 1), fixed.get("a"))
     yield* at(0, Effect.zip(expire, fixed.put("b", 2)))

@@ -30,10 +30,10 @@ describe.each([
   const [one, other] = [storeOf(before), storeOf(sources)]
 
   for (const [who, mine, theirs] of [
-    ["what the release writes", one, other],
-    ["what the sources write", other, one]
+    ["the release", one, other],
+    ["the sources", other, one]
   ] as const) {
-    it.effect(`${who} or end is so for both`, () =>
+    it.effect(`both copies see the writes and invalidations of ${who}`, () =>
       Effect.gen(function* () {
         yield* mine.put("a", 1)
         expect(yield* theirs.getOrElse("a", Effect.succeed(100))).toEqual(1)
@@ -113,7 +113,7 @@ describe.each([
     ["the release", release, sources],
     ["the sources", sources, release]
   ] as const) {
-    it.effect(`a function's result that ${who} refreshed or deleted is so for both`, () =>
+    it.effect(`both copies see a refresh or delete of a function's result by ${who}`, () =>
       Effect.gen(function* () {
         const returning = ({ GhostDB }: Release, result: number) =>
           GhostDB.cachedFunction(() => Effect.succeed(result), {

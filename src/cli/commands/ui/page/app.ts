@@ -73,7 +73,7 @@ const plan = async (): Promise<void> => {
 
 // The line at the top
 
-/** Undefined while `ghostdb ui` does not answer, so that the line goes on saying that. */
+/** This is undefined while `ghostdb ui` does not answer, so that the summary keeps showing that failure. */
 let lastSnapshot: Snapshot | undefined
 let lastStores: Stores["stores"] | undefined
 
@@ -81,7 +81,7 @@ const showSummary = (): void => {
   if (lastSnapshot !== undefined) setText(byId("summary"), summary(lastSnapshot, lastStores))
 }
 
-/** Asks seldom while nobody reports: each question is a miss in the numbers of a node. */
+/** The page polls slowly while no program reports, since each poll then counts as a miss on a node. */
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)
   if (found !== undefined) showStores(found)

@@ -196,10 +196,11 @@ export const showCharts = (snapshot: Snapshot): void => {
   )
   showHighlighted()
   const ages = nodes.flatMap(({ rowAgeMillis, status }) => (status === "dead" ? [] : (rowAgeMillis ?? [])))
+  const range = [...new Set([Math.min(...ages), Math.max(...ages)].map(duration))].join(" to ")
   setText(
     byId("age"),
     ages.length === 0
       ? "No node that answers has written a row of metrics yet."
-      : `Requests, hits, misses and heap were recorded by the nodes ${duration(Math.min(...ages))} to ${duration(Math.max(...ages))} ago.`
+      : `Requests, hits, misses and heap were recorded by the nodes ${range} ago.`
   )
 }

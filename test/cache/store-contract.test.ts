@@ -1,0 +1,5 @@
+/** The contract of a store, once. `store-contract.more.test.ts` has the other dialects and servers. */
+import { TestCluster } from "effect-ghostdb"
+import { storeContract } from "./store.contract.js"
+
+storeContract("v2 nodes", TestCluster.layer({ dialect: "v2" }))
