@@ -18,6 +18,7 @@ import {
   Schedule
 } from "effect"
 import { Client, GhostDBConfig, type GhostDBOptions, type NodeFailure, Transport } from "effect-ghostdb"
+import { isOtherForm } from "../../src/model/DurationForms.js"
 import * as Backoff from "../../src/runtime/Backoff.js"
 import * as Fibers from "../../src/runtime/Fibers.js"
 
@@ -210,7 +211,8 @@ describe("GhostDBConfig", () => {
           [{}, "an object"],
           [true, "true"]
         ]
-        for (const [value, shown] of bad) {
+        // The edition for Effect 4 takes nanoseconds and pairs, as Effect does.
+        for (const [value, shown] of bad.filter(([value]) => !isOtherForm(value))) {
           strictEqual(
             problem({ [name]: value }),
             `${name} must be a Duration or its text, as "5 seconds", longer than 0 and finite, not ${shown}`

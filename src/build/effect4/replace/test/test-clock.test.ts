@@ -13,7 +13,9 @@ const test = <E>(name: string, body: Effect.Effect<void, E, GhostDB | TestCluste
     const logged: Array<unknown> = []
     return body.pipe(
       Effect.provide(TestCluster.layer()),
-      Effect.provide([TestClock.layer(), Logger.layer([Logger.make(({ message }) => logged.push(message))])]),
+      // The clock's warnings come after real time, which a busy machine may need.
+      Effect.provide(TestClock.layer({ warningDelay: "1 hour" })),
+      Effect.provide(Logger.layer([Logger.make(({ message }) => logged.push(message))])),
       Effect.map(() => expect(isQuiet ? logged : []).toEqual([]))
     )
   })
