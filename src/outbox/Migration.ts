@@ -14,6 +14,7 @@ const statement = (schema: string | undefined, rules: ReadonlyArray<string>, ste
   const block = `do ${body(`declare
   root regclass;
   packs boolean;
+  turn int;
   step record;
 begin${steps(schema ?? Names.unknownSchema)}
 end`)}`
@@ -64,12 +65,23 @@ const install = (schema: string, rule: Rule, notifies: boolean) =>
     Triggers.create(schema, rule)
   ].join("")
 
+/**
+ * On busy tables, an attempt gets its locks only if it takes them in the same order as the writers do. So each attempt
+ * tries the rules in another order, and the table of notes comes last, as it does in a write.
+ */
+const installAll = (schema: string, rules: ReadonlyArray<Rule>, notifies: boolean) => {
+  const steps = rules.map((rule, at) => `\n  if turn = ${at} then${install(schema, rule, notifies)}\n  end if;`)
+  return `${createSchema(schema)}${Table.create(schema)}
+  for turn in select at from generate_series(0, ${rules.length - 1}) as at order by random() loop${steps.join("")}
+  end loop;${Table.upgrade(schema)}`
+}
+
 /** Creates what is missing of the table of notes and of the rules' triggers. */
 export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notifies: boolean): string =>
   statement(
     schema,
     rules.map(({ name }) => name),
-    (home) => [createSchema(home), Table.create(home), ...rules.map((rule) => install(home, rule, notifies))].join("\n")
+    (home) => installAll(home, rules, notifies)
   )
 
 const drop = (schema: string, name: string) => `

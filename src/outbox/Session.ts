@@ -25,20 +25,25 @@ export type Session = <Row>(text: string, ...parameters: ReadonlyArray<string>) 
 /** Under `SERIALIZABLE`, a read of the notes would abort transactions that write some. */
 const begin = "begin isolation level read committed"
 
-const configure = `select ${Object.entries({
+const settings = {
   [Names.readsPacks]: "on",
-  // The server gives up first, so that no backend is left waiting for a client that has gone.
-  statement_timeout: timeout - 500,
-  idle_in_transaction_session_timeout: timeout,
   // A note that comes back after a crash is only applied once more.
   synchronous_commit: "off",
   // The statistics of a queue say nothing of its next moment, and only an index scan steps over its dead rows.
   enable_seqscan: "off",
   enable_bitmapscan: "off",
   jit: "off"
-})
-  .map(([name, value]) => `set_config('${name}', '${value}', true)`)
-  .join(", ")}`
+}
+
+/** The server gives up first, so that no backend is left waiting for a client that has gone. */
+const limits = { statement_timeout: timeout - 500, idle_in_transaction_session_timeout: timeout }
+
+const configure = (all: object) =>
+  `select ${Object.entries(all)
+    .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+    .join(", ")}`
+
+const [unlimited, limited] = [configure(settings), configure({ ...settings, ...limits })]
 
 /**
  * Closes a connection of node-postgres, which the package knows by its shape alone. After an interruption, its driver
@@ -51,9 +56,10 @@ const sever = (connection: unknown): boolean => {
   return true
 }
 
-/** Runs the query without a limit, and tells which connection it has got. */
+/** Runs the query, and tells which connection it has got. */
 const transaction = <Row>(
   sql: SqlClient.SqlClient,
+  configuration: string,
   text: string,
   parameters: ReadonlyArray<string>,
   onConnected: (connection: unknown) => void
@@ -67,7 +73,7 @@ const transaction = <Row>(
       connection.executeUnprepared(statement, [...values], undefined)
     const statements = Effect.gen(function* () {
       yield* run(begin)
-      yield* run(configure)
+      yield* run(configuration)
       const rows: ReadonlyArray<Row> = yield* run(text, parameters)
       yield* run("commit")
       return rows
@@ -79,7 +85,7 @@ const transaction = <Row>(
 export const patient =
   (sql: SqlClient.SqlClient) =>
   <Row>(text: string, ...parameters: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Row>, SqlError.SqlError> =>
-    transaction<Row>(sql, text, parameters, () => {})
+    transaction<Row>(sql, unlimited, text, parameters, () => {})
 
 /** An interruption waits for the query, which leaves its connection fit for use. */
 export const make =
@@ -88,7 +94,7 @@ export const make =
     Effect.gen(function* () {
       let connection: unknown
       const fiber = yield* Effect.forkDaemon(
-        transaction<Row>(sql, text, parameters, (own) => {
+        transaction<Row>(sql, limited, text, parameters, (own) => {
           connection = own
         })
       )

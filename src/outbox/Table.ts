@@ -35,15 +35,9 @@ const unpacking = (schema: string) => {
     execute function ${unpack};`
 }
 
-/**
- * A table that is up to date is not locked. A vacuum would lock the table to shorten it, and compression would cost a
- * large statement more than it saves.
- */
-export const create = (schema: string): string => {
-  const notes = Names.notes(schema)
-  return `
-  if to_regclass(${literal(Names.newNotes(schema))}) is null then
-    create table if not exists ${notes} (
+export const create = (schema: string): string => `
+  if to_regclass(${literal(Names.notes(schema))}) is null then
+    create table ${Names.notes(schema)} (
       id bigint generated always as identity,
       rule text not null,
       data jsonb not null,
@@ -51,6 +45,16 @@ export const create = (schema: string): string => {
       due timestamptz not null default '-infinity',
       error text
     );
+  end if;`
+
+/**
+ * A table that is up to date is not locked. A vacuum would lock the table to shorten it, and compression would cost a
+ * large statement more than it saves.
+ */
+export const upgrade = (schema: string): string => {
+  const notes = Names.notes(schema)
+  return `
+  if to_regclass(${literal(Names.newNotes(schema))}) is null then
     alter table ${notes}
       drop constraint if exists ghostdb_outbox_pkey,
       add primary key (id, noted),

@@ -89,8 +89,8 @@ export const create = (schema: string, rule: Rule): string => {
  * A function stays while other tables use it.
  */
 export const replaceOthers = (schema: string, rule: Rule): string => {
-  const move = `with moved as (delete from %s where rule = $1 returning data, noted) insert into %s (rule, data, noted, size)
-        select $1, data, noted, case jsonb_typeof(data) when 'array' then jsonb_array_length(data) else 1 end from moved`
+  const move = `with moved as (delete from %s where rule = $1 returning data, noted) insert into %s (rule, data, noted)
+        select $1, jsonb_path_query(data, 'lax $[*]'), noted from moved`
   return `
   for step in
     select tgfoid::regprocedure as noter, format('%I.ghostdb_outbox', nspname) as notes,

@@ -1,12 +1,13 @@
 /** The outbox of 0.2.0, with its notes, is upgraded while processes of both releases run. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Schema } from "effect"
+import { Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import {
   cached,
   count,
   fill,
   isolated,
+  leaveOpen,
   ofUsers,
   run,
   serverLayer,
@@ -76,6 +77,18 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
     }
+
+    it.effect("is not locked while the upgrade waits for a writer, who would need it to get done", () =>
+      Effect.gen(function* () {
+        yield* run(old.Outbox.migration(oldRules))
+        const commit = yield* leaveOpen("lock users in row exclusive mode")
+        const upgrade = yield* Effect.fork(run(Outbox.migration([ofUsers()])))
+        const waiting = `select bool_or(relation = 'ghostdb_outbox'::regclass and mode = 'AccessExclusiveLock')
+          from pg_locks group by pid having bool_or(not granted and relation = 'users'::regclass)`
+        assert.strictEqual(yield* Effect.repeat(value(waiting), { until: (isLocked) => isLocked !== null }), "false")
+        yield* Effect.all([commit, Fiber.join(upgrade)])
+      }).pipe(isolated())
+    )
 
     it.effect("is drained before its migration, and through it", () =>
       Effect.gen(function* () {

@@ -3,8 +3,9 @@
  * comes first on the PATH. Each figure is a ratio to the same work without a rule: the median of rounds that take
  * turns.
  *
+ *   --only statements|pgbench
  *   --rounds N   default 5
- *   --seconds N  of each run of `pgbench`, default 10. With 0 it is left out
+ *   --seconds N  of each run of `pgbench`, default 10
  *
  * It reads the CPU time of PostgreSQL's backend in `/proc`, so it needs Linux.
  */
@@ -15,13 +16,17 @@ import { SqlClient } from "@effect/sql"
 import { Array as Arr, Effect, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { connect, drained, run, users } from "../../outbox/support.js"
+import { connect, drained, notes, run, users } from "../../outbox/support.js"
 import * as RedisServers from "../../redis/servers.js"
 import { load } from "../../released/releases.js"
 import * as Postgres from "../../support/postgres.js"
 
 const { values } = parseArgs({
-  options: { rounds: { type: "string", default: "5" }, seconds: { type: "string", default: "10" } }
+  options: {
+    only: { type: "string" },
+    rounds: { type: "string", default: "5" },
+    seconds: { type: "string", default: "10" }
+  }
 })
 const rounds = Arr.range(1, Number(values.rounds))
 
@@ -79,7 +84,7 @@ const statements = Effect.gen(function* () {
   }).pipe(Effect.provideService(SqlClient.SqlClient, sql))
 }).pipe(Effect.scoped)
 
-/** Commits are durable, and take at least 2 ms. While the table has its rule, a process drains the outbox. */
+/** Commits are durable, and take at least 2 ms. A process that drains the outbox shares the machine's cores here. */
 const pgbench = Effect.gen(function* () {
   const server = yield* Postgres.start({ fsync: "on", commit_delay: "2000", commit_siblings: "0" })
   const sql = yield* connect(server, "postgres")
@@ -95,19 +100,24 @@ const pgbench = Effect.gen(function* () {
     Postgres.client("pgbench", "--builtin=simple-update", "--client=16", `--time=${values.seconds}`, server.url),
     (output) => Number(/tps = ([\d.]+)/.exec(output)?.[1])
   )
-  const withRule = Effect.gen(function* () {
+  const drainedRate = Effect.scoped(Effect.zipRight(Layer.build(Outbox.layer([rule])), Effect.tap(rate, drained)))
+  const round = Effect.gen(function* () {
+    const plain = yield* rate
     yield* run(Outbox.migration([rule]))
-    yield* Effect.addFinalizer(() => Effect.orDie(run(Outbox.removal(rule.name))))
-    yield* Layer.build(Outbox.layer([rule]))
-    return yield* Effect.tap(rate, drained)
-  }).pipe(Effect.scoped)
+    const [withDrain, withRule] = [yield* drainedRate, yield* rate]
+    yield* run(Outbox.removal(rule.name), `vacuum ${notes}`)
+    return { plain, withRule, withDrain }
+  })
   yield* Postgres.client("pgbench", "--initialize", "--scale=2", server.url)
-  const rates = yield* Effect.forEach(rounds, () => Effect.all([rate, withRule])).pipe(
+  const rates = yield* Effect.forEach(rounds, () => round).pipe(
     Effect.provideService(SqlClient.SqlClient, sql),
     Effect.provide(Redis.layer({ url: `redis://127.0.0.1:${port}` }))
   )
-  console.log(`pgbench's commits a second, with a rule: ${summary(rates.map(([plain, noted]) => noted / plain))}`)
-  console.log(`  without and with it: ${rates.map((pair) => pair.map(Math.round).join("/")).join(", ")}`)
+  console.log(`pgbench's commits a second: ${rates.map(({ plain }) => Math.round(plain)).join(", ")}`)
+  console.log(`  with a rule: ${summary(rates.map(({ plain, withRule }) => withRule / plain))}`)
+  console.log(`  and a draining process: ${summary(rates.map(({ plain, withDrain }) => withDrain / plain))}`)
 }).pipe(Effect.scoped)
 
-NodeRuntime.runMain(values.seconds === "0" ? statements : Effect.zipRight(statements, pgbench))
+NodeRuntime.runMain(
+  Effect.all([values.only === "pgbench" ? Effect.void : statements, values.only === "statements" ? Effect.void : pgbench])
+)
