@@ -119,5 +119,8 @@ const pgbench = Effect.gen(function* () {
 }).pipe(Effect.scoped)
 
 NodeRuntime.runMain(
-  Effect.all([values.only === "pgbench" ? Effect.void : statements, values.only === "statements" ? Effect.void : pgbench])
+  Effect.all([
+    values.only === "pgbench" ? Effect.void : statements,
+    values.only === "statements" ? Effect.void : pgbench
+  ])
 )
