@@ -12,6 +12,7 @@ export const slow: ReadonlyArray<string> = [
   // These run a compiler, earlier releases, or programs in processes of their own.
   "test/types.",
   "test/entry-points.",
+  "test/client/misuse.",
   "test/docs/effect4.",
   "test/docs/readme.",
   "test/docs/reference.",
@@ -23,15 +24,19 @@ export const slow: ReadonlyArray<string> = [
   "test/pressure/",
   "test/growth.",
   "test/cache/stampede.",
+  "test/cache/uninterruptible.",
   "test/client/blocked.",
   "test/client/endless-replies.",
   "test/client/hostile-nodes.",
   "test/client/interruption.",
+  "test/client/many.",
   "test/client/oversized.",
   "test/discovery/watch-file.",
+  "test/discovery/watch-url.",
   "test/http/ReplyParser.against-undici.",
   "test/raft/leader-stopped-under-load.",
   "test/raft/leadership-over-http.",
+  "test/server/NodeServer.",
   "test/transport/flow-control.",
   "test/transport/recovery.",
   "test/transport/slow.",
@@ -45,6 +50,10 @@ export const slow: ReadonlyArray<string> = [
   "test/server/sizing.",
   "test/server/StandaloneNode.",
   "test/server/WrittenSince.",
+
+  // These run in memory, but try so many cases that they are among the longest.
+  "test/cluster/trouble.",
+  "test/server/RaftGroup.",
 
   // These repeat a quick file with more seeds, or a contract on other implementations.
   "test/simulation.more.",
