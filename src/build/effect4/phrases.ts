@@ -36,6 +36,7 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."]
   ],
   "examples/guide/speed.md": [["## Results\n\n", "## Results\n\nThese figures are of the edition for Effect 3.\n\n"]],
+  "examples/guide/upgrading.md": [[/^- With Effect 3, npm .*\n.*separate package.*\n/m, ""]],
   "examples/guide/adapters.md": [["`layerResult`", "`layerGhostDB`"]],
   "examples/guide/runtimes.md": [
     [" With Effect 3, this needs 3.20.", ""],
