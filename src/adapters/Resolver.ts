@@ -85,17 +85,20 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const usual = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
-    const ofLoads = new WeakMap<GhostDBService, JoinRequests<Req, GhostDB | R, K>>()
+    const usual = new WeakMap<object, JoinRequests<Req, GhostDB | R, K>>()
+    const ofLoads = new WeakMap<object, JoinRequests<Req, GhostDB | R, K>>()
     const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
+    const groupOf = (context: Context.Context<GhostDB>) =>
+      ResolverBatch.groupOf(Context.get(context, GhostDB), context, options.store)
 
     /** The requests of a transaction share no batch with others, and those of loads only with each other. */
     const batchIn = (context: Context.Context<GhostDB>, isInLoad: boolean) => {
       const batches = isInLoad ? ofLoads : usual
       const db = Context.get(context, GhostDB)
       if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
-      const join = batches.get(db) ?? batched(db, self, options, isInLoad)
-      batches.set(db, join)
+      const group = groupOf(context)
+      const join = batches.get(group) ?? batched(db, self, options, isInLoad)
+      batches.set(group, join)
       return join
     }
 
@@ -113,7 +116,7 @@ export const cached: {
         transactionOf(caller) === undefined ? context : Context.merge(caller, context)
       )
         // Equal for all requests of one traversal, so that they form a batch.
-        .identified("effect-ghostdb/cached", resolver, Context.get(context, GhostDB), transactionOf(context))
+        .identified("effect-ghostdb/cached", resolver, groupOf(context), transactionOf(context))
     )
   }
 )

@@ -83,6 +83,10 @@ interface Access<A, R, K> {
 export const transactionOf = (context: Context.Context<never>, store: Parameters<typeof Internals.of>[0]) =>
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)
 
+/** What the callers of one batch have in common, if this is their client and these are their services. */
+export const groupOf = (db: GhostDBService, services: object, store: Parameters<typeof Internals.of>[0]): object =>
+  Service.groupOf(Internals.of(store)?.client ?? db, services)
+
 /**
  * Looks the batch up, resolves the requests that are missing or could not be read, and stores the successes. In a
  * transaction nothing is stored, and in a tracked one the store is empty.

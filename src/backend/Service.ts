@@ -124,6 +124,13 @@ export const backendOf = (service: GhostDBService & Derived): Backend => {
   return adapter
 }
 
+/**
+ * The requests of one batch run with the services of the first. A wrapper may take a tenant's name from those, so behind
+ * one, only callers with the same services form a batch. This gives what the callers of a batch have in common.
+ */
+export const groupOf = (service: GhostDBService, services: object): object =>
+  backendOf(service).wrapper === undefined ? service : services
+
 const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean =>
   service.get === members.get &&
   service.put === members.put &&

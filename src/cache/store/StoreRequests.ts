@@ -5,13 +5,14 @@ import * as Exit from "effect/Exit"
 import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
+import { groupOf } from "../../backend/Service.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 
 interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
-  readonly db: GhostDBService
+  readonly group: object
   readonly key: K
 }
 
@@ -34,14 +35,13 @@ export const make = <Self, K, A, E, R>(
     )
   )
   return (key) =>
-    Effect.flatMap(tag, (db) =>
-      Effect.request(
-        lookup({ owner: resolver, db, key }),
-        Effect.contextWith((context: Context.Context<Self | R>) =>
-          RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
-            // Equal for all requests of one traversal, so that they form a batch.
-            .identified("effect-ghostdb/Get", resolver, db)
-        )
+    Effect.flatMap(Effect.zip(tag, Effect.context<Self | R>()), ([db, context]) => {
+      const group = groupOf(db, context)
+      return Effect.request(
+        lookup({ owner: resolver, group, key }),
+        RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
+          // Equal for all requests of one traversal, so that they form a batch.
+          .identified("effect-ghostdb/Get", resolver, group)
       )
-    )
+    })
 }

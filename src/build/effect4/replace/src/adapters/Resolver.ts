@@ -66,31 +66,34 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const usual = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
-    const ofLoads = new WeakMap<GhostDBService, JoinEntries<Req, GhostDB | R, K>>()
+    const usual = new WeakMap<object, JoinEntries<Req, GhostDB | R, K>>()
+    const ofLoads = new WeakMap<object, JoinEntries<Req, GhostDB | R, K>>()
     // One resolver for all requests of a traversal, so that they form a batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
     const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
 
     /** The requests of a transaction share no batch with others, and those of loads only with each other. */
-    const batchIn = (context: Context.Context<GhostDB>, isInLoad: boolean) => {
+    const batchIn = (context: Context.Context<GhostDB>, group: object, isInLoad: boolean) => {
       const batches = isInLoad ? ofLoads : usual
       const db = Context.get(context, GhostDB)
       if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
-      const join = batches.get(db) ?? batched(db, self, options, isInLoad)
-      batches.set(db, join)
+      const join = batches.get(group) ?? batched(db, self, options, isInLoad)
+      batches.set(group, join)
       return join
     }
 
     const make = (context: Context.Context<GhostDB | R>) => {
+      const groupOf = (entry: Request.Entry<Req>) =>
+        ResolverBatch.groupOf(Context.get(context, GhostDB), entry.context, options.store)
       const resolver = RequestResolver.makeGrouped<Req, object>({
-        // Each transaction has a group of its own, and all other requests form one.
-        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? usual),
+        // Each transaction has a group of its own, and so have the callers of a wrapper.
+        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? groupOf(entry)),
         resolver: (entries) => {
           const own = Context.merge(entries[0].context as Context.Context<never>, context)
           const loadsOf = (entry: Request.Entry<Req>) => Effect.runSyncWith(entry.context)(Enclosing.current)
           const join = batchIn(
             own,
+            groupOf(entries[0]),
             entries.some((entry) => loadsOf(entry).length > 0)
           )
           return join((ask) =>

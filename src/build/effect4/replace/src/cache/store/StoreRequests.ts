@@ -10,13 +10,14 @@ import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
+import { groupOf } from "../../backend/Service.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
-  readonly db: GhostDBService
+  readonly group: object
   readonly key: K
 }
 
@@ -27,8 +28,8 @@ export const make = <Self, K, A, E, R>(
 ): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
   type Lookup = Get<K, A, E, Self | R>
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
-  const resolver = RequestResolver.makeGrouped<Lookup, GhostDBService>({
-    key: ({ request }) => Equal.byReferenceUnsafe(request.db),
+  const resolver = RequestResolver.makeGrouped<Lookup, object>({
+    key: ({ request }) => request.group,
     resolver: (entries) =>
       Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
         for (const entry of entries) {
@@ -38,5 +39,9 @@ export const make = <Self, K, A, E, R>(
         }
       }).pipe(Effect.provideContext(entries[0].context))
   })
-  return (key) => Effect.flatMap(tag, (db) => Effect.request(lookup({ owner: resolver, db, key }), resolver))
+  return (key) =>
+    Effect.flatMap(Effect.zip(tag, Effect.context<never>()), ([db, context]) => {
+      const group = Equal.byReferenceUnsafe(groupOf(db, context))
+      return Effect.request(lookup({ owner: resolver, group, key }), resolver)
+    })
 }

@@ -1,0 +1,33 @@
+/** Batched requests behind a wrapper that takes the tenant from its caller's services. */
+import { expect, it } from "@effect/vitest"
+import { Context, Effect, Option, Request, RequestResolver, Schema } from "effect"
+import { GhostDB, type GhostDBService, GhostDBTest, Resolver } from "effect-ghostdb"
+
+class Tenant extends Context.Tag("test/Tenant")<Tenant, string>() {}
+
+class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: string }> {}
+
+const tenant = Effect.map(Effect.serviceOption(Tenant), Option.getOrNull)
+const names = GhostDB.forSchema(Schema.String, { prefix: "name:" })
+
+const forTenants = <A, E>(read: Effect.Effect<A, E, GhostDB>) =>
+  Effect.gen(function* () {
+    const db = yield* GhostDB
+    yield* db.put("a/name:1", "Ann")
+    yield* db.put("b/name:1", "Bea")
+    const wrapper: GhostDBService = { ...db, get: (key) => Effect.flatMap(tenant, (name) => db.get(`${name}/${key}`)) }
+    const reads = Effect.forEach(["a", "b"], (name) => Effect.provideService(read, Tenant, name), { batching: true })
+    return yield* Effect.provideService(reads, GhostDB, wrapper)
+  }).pipe(Effect.provide(GhostDBTest))
+
+it.effect("a store's requests in one traversal get each tenant's own value", () =>
+  Effect.map(forTenants(names.request("1")), (found) => expect(found).toEqual([Option.some("Ann"), Option.some("Bea")]))
+)
+
+it.effect("so do the requests of a cached resolver", () => {
+  const source = RequestResolver.fromFunction((_: NameOf) => "loaded")
+  const resolver = Resolver.cached(source, { store: names, key: ({ id }) => id })
+  return Effect.map(forTenants(Effect.request(new NameOf({ id: "1" }), resolver)), (found) =>
+    expect(found).toEqual(["Ann", "Bea"])
+  )
+})
