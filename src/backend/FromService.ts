@@ -30,7 +30,7 @@ import type {
 import * as ClientContext from "./ClientContext.js"
 import * as Interception from "./Interception.js"
 import { announce, announcingWrites } from "./Middleware.js"
-import { withOrigin } from "./Origins.js"
+import { isElsewhere, withOrigin } from "./Origins.js"
 import { isOutage } from "./Outage.js"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
@@ -94,9 +94,6 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
   // Before the wrapper has run, nobody knows which of the entries that a key stands for a write will reach.
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
-
-/** Whether a flight's read went to another key or client than its caller named. */
-const isElsewhere = (origin: string | undefined): origin is string => origin !== undefined && origin !== ""
 
 const beneath = (options: Options | undefined, backend: Backend, isRenamed: boolean): Backend =>
   options?.beneathWrapper?.(backend, isRenamed) ?? backend

@@ -9,3 +9,6 @@ export const withOrigin = (error: NoMoreServers, origin: Origin): NoMoreServers 
   Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), [id]: { value: origin } })
 
 export const originOf = (error: NoMoreServers): Origin | undefined => Reflect.get(error, id)
+
+/** Whether a flight's read went to another key or client than its caller named. */
+export const isElsewhere = (origin: string | undefined): origin is string => origin !== undefined && origin !== ""

@@ -10,8 +10,10 @@ import * as Either from "effect/Either"
 import type { Backend, Entry, FillKind, KeyResult, Located, WriteOptions } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import * as ClientContext from "../../backend/ClientContext.js"
+import { announce } from "../../backend/Middleware.js"
+import { isElsewhere } from "../../backend/Origins.js"
 import type { Written } from "../../model/Answer.js"
-import { type Fence, isBroken } from "../../model/Fence.js"
+import { broken, type Fence, isBroken } from "../../model/Fence.js"
 import * as FlightState from "./FlightState.js"
 import * as SingleFlight from "./SingleFlight.js"
 
@@ -33,6 +35,30 @@ export const run = <A, E, R>(
       new Fill(backend, kind, fenced).use((fill) => Effect.tap(compute(fill), () => fill.checkUnstored()))
     )
   )
+
+/**
+ * Runs a fill that counts as a write of its key, and so detaches the loads of the same entry. Behind a wrapper, a read
+ * tells which entry that is. The fence needs that read anyway.
+ */
+export const replace = <A, E, R>(
+  backend: Backend,
+  key: string,
+  options: { readonly isExact: boolean; readonly isExpiry?: true },
+  compute: (fill: Fill) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  const at = (target: Target) => {
+    const own = target.origin?.name
+    const spares: ClientContext.Spares = ({ kind, origin }) =>
+      (options.isExpiry === true && kind === "expiry") || (isElsewhere(own) && isElsewhere(origin) && origin !== own)
+    const fill = () => run(backend, [target], { ...options, kind: "replace" }, compute)
+    return announce(backend.context, [key], undefined, fill, spares)
+  }
+  if (backend.wrapper === undefined) return at({ key })
+  return Effect.matchEffect(backend.get(key, { fresh: true, strict: true }), {
+    onFailure: () => at({ key, fence: broken }),
+    onSuccess: ({ origin }) => at({ key, origin })
+  })
+}
 
 /** Takes the fences that the keys lack. `Persistence` calls this half of {@link run} in `get`, the other in `set`. */
 export const withFences = <T extends Target>(
@@ -77,7 +103,7 @@ const watching = <A, E, R>(
   if (targets.every((target): target is Watched => target.flight !== undefined)) return use(targets)
   const flights = SingleFlight.of(context)
   return Effect.acquireUseRelease(
-    Effect.sync(() => targets.map((target) => ({ ...target, flight: flights.watch(target.key, kind) }))),
+    Effect.sync(() => targets.map((target) => ({ ...target, flight: flights.watch(target, kind) }))),
     use,
     (watched) => Effect.sync(() => watched.forEach(({ flight }) => flights.end(flight)))
   )
@@ -172,7 +198,7 @@ export class Fill {
     return Effect.suspend(() => {
       const wanted = [...this.#targets.values()].filter(({ key }) => this.isWanted(key))
       // The present flights end with their caller, and a write must not slip in before new ones watch the keys.
-      const watched = wanted.map((target) => ({ ...target, flight: this.#flights.watch(target.key) }))
+      const watched = wanted.map((target) => ({ ...target, flight: this.#flights.watch(target) }))
       for (const { key } of wanted) {
         this.refuse(key)
         this.#unused.delete(key)

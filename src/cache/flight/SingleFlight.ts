@@ -196,8 +196,8 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 
   /** Starts a flight that no caller joins, only to learn whether its key is written. {@link end} must follow. */
-  watch(key: string, kind: Kind = "load"): Flight {
-    return this.#add(new OwnedFlight(key, kind, undefined, undefined, FlightState.alone))
+  watch({ key, origin }: Located, kind: Kind = "load"): Flight {
+    return this.#add(new OwnedFlight(key, kind, undefined, origin?.name, FlightState.alone))
   }
 
   /**

@@ -7,7 +7,6 @@ import * as Exit from "effect/Exit"
 import type { ParseError } from "effect/ParseResult"
 import type { Backend, CommandError, Entry } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
-import { announce } from "../../backend/Middleware.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { toStoreResult, type Written } from "../../model/Answer.js"
 import { fromEither } from "../../model/fromEither.js"
@@ -139,9 +138,7 @@ const replace = <M extends { readonly entry: Entry | undefined }, E, R>(
     const answer = (yield* fill.store(computed.entry === undefined ? [] : [computed.entry])).get(key)
     return { ...computed, isStored: answer !== undefined && (yield* fromEither(answer)) === "STORED" }
   })
-  return announce(backend.context, [key], undefined, () =>
-    Fill.run(backend, [{ key }], { kind: "replace", isExact }, store)
-  )
+  return Fill.replace(backend, key, { isExact }, store)
 }
 
 /** Runs the effect and stores its value in place of the old one, which is removed if that cannot be done. */
@@ -217,9 +214,8 @@ export const makeStale = <A, R>(
       wasWritten ||= isAsked && answer === "REFUSED"
       return answer === "STORED" ? "is stale" : "is unchanged"
     })
-    const fill = () => Fill.run(backend, [{ key }], { kind: "replace", isExact: true, isExpiry: true }, rewrite)
     for (let attempt = 0; attempt < attempts && typeof key === "string"; attempt++) {
-      const entry = yield* announce(backend.context, [key], undefined, fill, ({ kind }) => kind === "expiry")
+      const entry = yield* Fill.replace(backend, key, { isExact: true, isExpiry: true }, rewrite)
       if (entry === "is stale") return
       if (entry === "has no value") break
     }
