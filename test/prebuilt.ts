@@ -47,6 +47,7 @@ const buildPrograms = async (outdir: string) => {
         .filter((file) => file.endsWith(".ts"))
         .map((file) => `test/fixtures/${file}`),
       { in: "test/lab/simulation/main.ts", out: "simulation" },
+      { in: "test/lab/model/main.ts", out: "model" },
       { in: "test/lab/database/worker.ts", out: "database-worker" },
       ...write("docs-run", snippets.readme()).map(({ file }, at) => ({ in: file, out: `document-${at}` }))
     ],

@@ -38,6 +38,7 @@ export const files: Readonly<Record<string, string>> = {
 export const tests: Readonly<Record<string, string>> = {
   "Persistence, after a": "reads by the Persistence of Effect 3, whose results are others",
   "is shared with the last release": "the recorded releases are the main line's",
+  "the judges find the faults of the last release": "the recorded releases are the main line's",
   "still applies to the sources": "the planted bugs are written for the main line's sources",
   "a test clock that runs ahead of the event loop":
     "holds up the turns of the event loop, in which fibers go on in Effect 4",

@@ -34,6 +34,9 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
 
 const known = /* @__PURE__ */ new Map(/* @__PURE__ */ Object.entries(table))
 
+/** The names of all options of a store. */
+export const optionNames = (): ReadonlyArray<string> => [...known.keys()]
+
 const needExact = (names: ReadonlyArray<string>) => `${names.join(", ")}: only a store with expiry: "exact" has this`
 
 const isText = (value: unknown) => typeof value === "string" && value !== "" && value.isWellFormed()

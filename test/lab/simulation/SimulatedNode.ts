@@ -6,6 +6,8 @@ import { Buffer } from "node:buffer"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { CacheNode, type Dialect, type RaftGroup } from "effect-ghostdb"
+import { holdTime } from "../../../src/server/node/RecentWrites.js"
+import * as Clocks from "../../support/Clocks.js"
 import { shortestPause } from "../../../src/server/production/Pauses.js"
 import type { Socket } from "./Network.js"
 import type { Random } from "./Random.js"
@@ -101,6 +103,8 @@ export class ServerConnection {
   readonly requests: Array<{ readonly command: string; readonly body: string; readonly bytes: number }> = []
   closed = false
   replies = 0
+  /** The request for `writes` that the node holds or has held, and whether its time has come. */
+  held: { readonly request: object; isDue: boolean } | undefined
   private bytes: Buffer = Buffer.alloc(0)
 
   constructor(
@@ -150,6 +154,8 @@ export interface NodeOptions {
   readonly dialect: Dialect
   readonly raftGroup: RaftGroup.RaftGroup
   readonly keyspaceSize: number | undefined
+  /** Makes the node in place of `CacheNode.make`. */
+  readonly make?: typeof CacheNode.make
 }
 
 /** A node of the world. */
@@ -186,17 +192,19 @@ export class SimulatedNode {
   ) {}
 
   static make(
-    { address, dialect, keyspaceSize, raftGroup }: NodeOptions,
+    { address, dialect, keyspaceSize, make: makeNode = CacheNode.make, raftGroup }: NodeOptions,
     time: VirtualTime,
     random: Random,
     clock: Clock.Clock,
     executed: (execution: Execution) => void
   ): SimulatedNode {
-    const make = CacheNode.make({ dialect, keyspaceSize, raftGroup, raftHost: hostOf(address) })
+    const make = makeNode({ dialect, keyspaceSize, raftGroup, raftHost: hostOf(address) })
     // The nodes have entries when the world begins, so they began earlier. Otherwise one that ends at once could not
     // tell the others' starts from restarts during its absence.
-    const earlier = Object.create(clock, {
-      unsafeCurrentTimeMillis: { value: () => clock.unsafeCurrentTimeMillis() - 1000 }
+    const earlier = Clocks.make({
+      wall: () => clock.unsafeCurrentTimeMillis() - 1000,
+      monotonic: () => clock.unsafeCurrentTimeNanos(),
+      sleep: (duration) => clock.sleep(duration)
     })
     const cache = Effect.runSync(Effect.withClock(make, earlier))
     return new SimulatedNode(address, time, random, clock, raftGroup, executed, cache)
@@ -235,7 +243,7 @@ export class SimulatedNode {
   /** Executes the waiting requests, one at a time. */
   work(): void {
     if (this.busy || !this.up || this.frozen > 0) return
-    const connection = [...this.connections].find(({ requests }) => requests.length > 0)
+    const connection = [...this.connections].find(({ held, requests }) => requests.length > 0 && held?.isDue !== false)
     if (connection === undefined) return
     this.connections.delete(connection)
     this.connections.add(connection)
@@ -325,7 +333,25 @@ export class SimulatedNode {
     this.behaviour = { ...this.behaviour, ...behaviour }
   }
 
+  /** Holds a near cache's request for `writes` until there are some, as a listener does. Returns whether it does. */
+  private holds(connection: ServerConnection): boolean {
+    const [request] = connection.requests
+    if (request?.command !== "writes" || connection.held?.request === request) return false
+    const held = { request, isDue: false }
+    const release = () => {
+      stopWaiting?.()
+      held.isDue = true
+      this.work()
+    }
+    const stopWaiting = this.cache.writes.hold(request.body, release)
+    if (stopWaiting === undefined) return false
+    connection.held = held
+    this.time.at(this.time.now + holdTime, phase.timer, release)
+    return true
+  }
+
   private serve(connection: ServerConnection): void {
+    if (this.holds(connection)) return
     const request = connection.requests.shift()
     if (request === undefined) return
     connection.socket.consumed(request.bytes)

@@ -62,6 +62,12 @@ export class VirtualTime {
   /** Runs all events until that time. */
   runUntil(end: number): void {
     this.drain()
+    while (this.runNext(end)) this.drain()
+    this.now = Math.max(this.now, end)
+  }
+
+  /** Runs the next event without the work that it creates. Returns false if none is due until that time. */
+  runNext(end: number): boolean {
     for (let next = this.heap[0]; next !== undefined && next.time <= end; next = this.heap[0]) {
       this.pop()
       const { run } = next
@@ -70,13 +76,13 @@ export class VirtualTime {
       if (++this.events > limits.events) throw new Error("a loop without end: too many events")
       this.now = next.time
       run()
-      this.drain()
+      return true
     }
-    this.now = Math.max(this.now, end)
+    return false
   }
 
   /** Runs all ready work, and the work that it creates: ticks first, then the tasks of fibers. */
-  private drain(): void {
+  drain(): void {
     let done = 0
     while (this.ticks.length > 0 || !this.tasks.isEmpty) {
       const ticks = this.ticks

@@ -63,11 +63,7 @@ export interface Run {
   readonly client: string
   readonly key: string
   readonly value: string
-  readonly lock: boolean
   readonly began: number
-  /** Whether it returned the value. */
-  succeeded: boolean
-  ended: number | undefined
 }
 
 /** A client's view of the topology from `time` on. */
@@ -562,31 +558,10 @@ class World {
   /** The effect of a lookup, which computes the missing values. */
   private load(process: Process, entries: ReadonlyArray<readonly [key: string, value: string]>, loading: Loading) {
     return Effect.suspend(() => {
-      const { fails, lock, takes } = loading
-      const runs = entries.map(
-        ([key, value]): Run => ({
-          client: process.name,
-          key,
-          value,
-          lock,
-          began: this.time.now,
-          succeeded: false,
-          ended: undefined
-        })
-      )
-      this.runs.push(...runs)
+      const { fails, takes } = loading
+      this.runs.push(...entries.map(([key, value]) => ({ client: process.name, key, value, began: this.time.now })))
       this.trace(process.name, () => `computes ${entries.map(([key]) => key).join(" ")}`)
-      return Effect.sleep(takes).pipe(
-        Effect.zipRight(fails ? Effect.fail(new RunFailed()) : Effect.succeed(entries)),
-        Effect.onExit((exit) =>
-          Effect.sync(() => {
-            for (const run of runs) {
-              run.succeeded = Exit.isSuccess(exit)
-              run.ended = this.time.now
-            }
-          })
-        )
-      )
+      return Effect.zipRight(Effect.sleep(takes), fails ? Effect.fail(new RunFailed()) : Effect.succeed(entries))
     })
   }
 

@@ -1,0 +1,118 @@
+/** What a run of a program has recorded, as a user of the package could see it. No two of its times are equal. */
+import type { Program, Step, StorePlan } from "./Program.js"
+
+/** One client as one tenant sees it: all calls of a caller go through the same wrappers and near caches. */
+export interface Caller {
+  readonly client: number
+  readonly tenant: number
+  readonly isReleased: boolean
+  /** Whether a command may be dropped without an error. */
+  readonly failsOpen: boolean
+  readonly isPerRequest: boolean
+  readonly isWrapped: boolean
+  /** How late its near caches may be together. */
+  readonly lateness: number
+}
+
+/** A key of a store of a tenant. There is one object for each. */
+export interface Entry {
+  readonly name: string
+  readonly tenant: number
+  readonly store: number
+  readonly options: StorePlan
+}
+
+/** What a load or a write has produced. */
+export interface Value {
+  readonly id: number
+  readonly entry: Entry
+  readonly by: Caller
+  readonly version: number
+  readonly kind: "value" | "failure" | "absence"
+  /** The read whose load it comes from. A `put`, an `add` and a `refresh` have none. */
+  readonly read: Read | undefined
+  /** When the call began, when the source was asked, and when the value was there or its write had answered. */
+  readonly askedAt: number
+  madeAt: number
+  ended: number
+  /** Whether its caller has given up on it, or its write was refused. */
+  isAbandoned: boolean
+  /** Whether it comes from a transaction, which may yet be rolled back. */
+  readonly isUncommitted: boolean
+  /** For how long it is to be fresh. */
+  readonly ttl: number
+  /** A store that is clearable has a tag of its own here. */
+  readonly tags: ReadonlyArray<string>
+  readonly inheritsTags: boolean
+  /** What its load has read. */
+  readonly reads: Array<Read>
+}
+
+/** One key of a call that reads. */
+export interface Read {
+  readonly entry: Entry
+  readonly by: Caller
+  readonly step: Step
+  readonly version: number
+  /** Whether it loads what it misses, and whether its loader may leave keys out. A resolver knows only fresh values. */
+  readonly way: "look" | "load" | "load many" | "resolve"
+  readonly isNested: boolean
+  readonly isInTransaction: boolean
+  readonly began: number
+  ended: number
+  /** An absence has no name, so a read that gets one lists all that it may have got. */
+  got: ReadonlyArray<Value>
+  /** `"unknown"`: it was interrupted, its load was too slow, or another key has failed its call. */
+  outcome: "running" | "got" | "miss" | "unknown" | "error"
+}
+
+/** What may end entries: an invalidation or a write of one key or tag, or a trouble that loses something. */
+export interface Change {
+  readonly name: string
+  /** Without either, all entries are meant. */
+  readonly entry?: Entry
+  readonly tag?: string
+  /** A trouble has no caller, and concerns all tenants. */
+  readonly by?: Caller
+  readonly keepsStale: boolean
+  readonly isInTransaction: boolean
+  /** The changes that the same fiber has made before. */
+  readonly after: ReadonlyArray<Change>
+  /** The value that it writes. */
+  value?: Value
+  began: number
+  ended: number
+  /** Whether it has answered that the old entries are gone. */
+  isDone: boolean
+}
+
+/** The time in which a trouble may show, which includes the recovery from it. */
+export interface Disturbance {
+  readonly from: number
+  readonly until: number
+  /** Without a client, all are disturbed. */
+  readonly client?: number
+  /** Whether it may hide a write that has answered: two clients use different nodes, or Redis forgets the write. */
+  readonly hidesWrites: boolean
+}
+
+/** A call that has failed, died or never ended. */
+export interface Mishap {
+  readonly what: string
+  readonly by: Caller
+  readonly began: number
+  readonly ended: number
+  /** Whether it is the error of an outage. */
+  readonly isOutage: boolean
+}
+
+export interface History {
+  readonly program: Program
+  readonly values: Array<Value>
+  readonly reads: Array<Read>
+  readonly changes: Array<Change>
+  readonly disturbances: Array<Disturbance>
+  readonly mishaps: Array<Mishap>
+  /** What happened, in words. */
+  readonly lines: Array<string>
+}

@@ -1,0 +1,190 @@
+/**
+ * A program of the model: servers, stores, clients, what the clients do and when, and what goes wrong meanwhile. It is
+ * plain JSON, and every optional member may be left out, so that a failing program can be shrunk by removing its parts.
+ * All times are milliseconds.
+ */
+
+export interface Program {
+  /** What a program that is kept shows. */
+  readonly name?: string
+  readonly seed: number
+  readonly server: ServerPlan
+  /** Two tenants share the servers. Each has a wrapper that renames keys, or one wrapper reads the tenant from the fiber. */
+  readonly tenants?: "by wrapper" | "by fiber"
+  /** A load of one store reads only later stores, so that no value is made of itself. */
+  readonly stores: ReadonlyArray<StorePlan>
+  readonly clients: ReadonlyArray<ClientPlan>
+  readonly steps: ReadonlyArray<Step>
+  readonly troubles: ReadonlyArray<Trouble>
+}
+
+export interface ServerPlan {
+  readonly kind: "nodes" | "production" | "redis"
+  /** There are three nodes instead of one. */
+  readonly isCluster?: true
+  /** The user of Redis lacks the right to ask for `INFO`. */
+  readonly refusesInfo?: true
+  /** A proxy in front of Redis sends a `GET` for each key of an `MGET`. */
+  readonly splitsGets?: true
+}
+
+/** The options of a store, as data. `stores.ts` makes the real ones of them. */
+export interface StorePlan {
+  /** What comes after the store's own part of the prefix. */
+  readonly prefix?: string
+  readonly name?: string
+  readonly key?: "number" | "struct" | "arguments"
+  readonly expiry?: "exact"
+  /** With `isFunction`, values that are not worth keeping get a TTL of 0. */
+  readonly ttl?: { readonly millis: number; readonly isFunction?: true }
+  readonly jitter?: number
+  readonly timeout?: { readonly soft?: number; readonly hard?: number }
+  readonly lock?: true
+  readonly onDecodeError?: "miss"
+  readonly onOutage?: "fail"
+  readonly transactional?: boolean
+  readonly staleFor?: number
+  readonly refreshAhead?: true
+  /** The TTL of cached failures. */
+  readonly failure?: number
+  readonly absenceTtl?: number
+  /** A list has one tag. A function gives each key a tag of its own. */
+  readonly tags?: "list" | "function"
+  readonly extraTags?: string
+  readonly clearable?: true
+  /** With `"by client"`, every other client has another version. */
+  readonly version?: "auto" | "by client"
+  readonly inheritTags?: true
+  /** The pause after each failed reload. */
+  readonly reloadBackoff?: number
+}
+
+export interface NearPlan {
+  readonly ttl: number
+  readonly listens?: true
+  readonly isTiny?: true
+  readonly absenceTtl?: number
+  readonly shareValues?: true
+}
+
+/** What lies between a client and its stores. `"rename"` counts only if there are tenants, and then is never missing. */
+export type LayerPlan = "count" | "rename" | "failOpen" | NearPlan
+
+export interface ClientPlan {
+  /** The innermost comes first. */
+  readonly layers: ReadonlyArray<LayerPlan>
+  /** It has the code of the last release. */
+  readonly isReleased?: true
+  readonly failOpen?: true
+  readonly failover?: "none" | "whenDown"
+  /** Each step has a client of its own, which is closed when its background work is done. */
+  readonly isPerRequest?: true
+}
+
+/** Actions that one fiber runs in their order. */
+export interface Step {
+  readonly at: number
+  readonly client: number
+  /** With `"both"`, its callers are of the two tenants in turn. */
+  readonly tenant?: 1 | "both"
+  /** So many fibers run the actions at once. */
+  readonly callers?: number
+  /** The first caller is interrupted after that time. */
+  readonly givesUpAfter?: number
+  /** The step belongs to those that show, at the end, that the cache has recovered. */
+  readonly isClosing?: true
+  readonly actions: ReadonlyArray<Action>
+}
+
+export type Action = Read | Write | Expire | Clear | Flush | Transaction
+
+/** The ways that load what they miss. `cached` and `cachedFunction` fall back to `getOrElse` in a store that they do not fit. */
+export const loadingWays = ["getOrElse", "getOrElseMany", "rows", "cached", "cachedFunction", "resolver"] as const
+export const lookingWays = ["get", "getMany", "getSomes", "request"] as const
+export const writingWays = ["put", "putMany", "add", "addMany", "delete", "deleteMany", "expire"] as const
+
+export interface Read {
+  readonly do: (typeof loadingWays | typeof lookingWays)[number] | "refresh"
+  readonly store: number
+  readonly key: number
+  /** The ways for many keys also take the other key of the store. */
+  readonly withOther?: true
+  /** How long its load takes. */
+  readonly takes?: number
+  readonly gives?: "failure" | "absence" | "a value not worth keeping"
+  readonly extraTag?: string
+  readonly dependsOn?: string
+  /** What its load reads. */
+  readonly inner?: ReadonlyArray<Read | Transaction>
+}
+
+export interface Write {
+  readonly do: (typeof writingWays)[number]
+  readonly store: number
+  readonly key: number
+  readonly withOther?: true
+  readonly keepStale?: true
+  readonly gives?: "a value not worth keeping"
+}
+
+export interface Expire {
+  readonly do: "expireTags"
+  readonly tags: ReadonlyArray<string>
+  readonly keepStale?: true
+}
+
+export interface Clear {
+  readonly do: "clear" | "expireAll"
+  readonly store: number
+  readonly keepStale?: true
+}
+
+export interface Flush {
+  readonly do: "flush"
+}
+
+export interface Transaction {
+  readonly do: "transaction"
+  readonly actions: ReadonlyArray<Action>
+  /** How long the commit takes after the actions. */
+  readonly takes?: number
+}
+
+/** Of several nodes, `node` says which. Without it, all are meant. */
+export type Trouble = { readonly at: number; readonly node?: number } & (
+  | { readonly is: "eviction"; readonly store?: number; readonly key?: number; readonly tag?: string }
+  /** Another program writes a text that is not JSON under a key on Redis. */
+  | { readonly is: "foreign text"; readonly store: number; readonly key: number }
+  | { readonly is: "reset" }
+  /** Nothing passes between the client and the server, and all arrives afterwards. */
+  | { readonly is: "cut"; readonly lasts: number; readonly client: number }
+  | { readonly is: "pause"; readonly lasts: number; readonly client: number }
+  /** A node returns empty if it `loses`, and Redis as it was so long before it stopped. */
+  | { readonly is: "restart"; readonly lasts: number; readonly loses?: number }
+)
+
+/** The options that need exact expiry have no effect without it, so that `expiry` can be shrunk away by itself. */
+export const effective = (store: StorePlan): StorePlan => {
+  if (store.expiry === "exact") return store
+  const {
+    absenceTtl,
+    clearable,
+    extraTags,
+    failure,
+    inheritTags,
+    refreshAhead,
+    reloadBackoff,
+    staleFor,
+    tags,
+    version,
+    ...rest
+  } = store
+  return rest
+}
+
+/** Each store has its own beginning. */
+export const prefixOf = (at: number, { prefix = "" }: StorePlan): string => `s${at}:${prefix}`
+
+/** The tag that a store's list has, and the one that its function gives. */
+export const listedTag = "a"
+export const tagOfKey = (key: number): string => `row:${key}`

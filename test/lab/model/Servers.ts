@@ -1,0 +1,25 @@
+/** What a program needs of its servers, whether they are nodes or Redis. */
+import type { Effect, Scope } from "effect"
+import type * as Package from "effect-ghostdb"
+import type * as Redis from "effect-ghostdb/Redis"
+import type { Process } from "../simulation/Process.js"
+import type { ClientPlan } from "./Program.js"
+
+/** The sources, or a recorded release. */
+export type Code = typeof Package & { readonly Redis: typeof Redis }
+
+/** Where a method takes a node, undefined stands for all. */
+export interface Servers {
+  readonly client: (code: Code, plan: ClientPlan) => Effect.Effect<Package.GhostDBService, unknown, Scope.Scope>
+  readonly invalidations: (code: Code) => NonNullable<Package.NearCacheLayerOptions["invalidations"]>
+  readonly evict: (matches: (key: string) => boolean, node: number | undefined) => unknown
+  /** Replaces the entries that match with a text that is not JSON. */
+  readonly garble?: (matches: (key: string) => boolean) => unknown
+  readonly reset: (node: number | undefined) => void
+  /** Returns the function that mends the link. */
+  readonly cut: (process: Process, node: number | undefined) => () => void
+  /** Notes the state to which a server that loses writes goes back. Nodes go back to none. */
+  readonly save?: () => unknown
+  readonly stop: (node: number | undefined) => void
+  readonly start: (node: number | undefined, loses: boolean) => unknown
+}

@@ -1,0 +1,391 @@
+/** Carries out the actions of a step, and records what they ask for and get. */
+import { Cause, Effect, Exit, Option } from "effect"
+import type { GhostDB } from "effect-ghostdb"
+import type * as H from "./History.js"
+import {
+  type Action,
+  listedTag,
+  lookingWays,
+  type Read,
+  type Step,
+  type Transaction,
+  tagOfKey,
+  type Write
+} from "./Program.js"
+import type { Code } from "./Servers.js"
+import { Failed, isRecent, type Load, type Store, type Thing } from "./stores.js"
+
+/** Who runs an action, and inside of what. */
+export interface Scene {
+  readonly history: H.History
+  readonly moment: () => number
+  readonly say: (line: string) => void
+  readonly entryOf: (store: number, key: number) => H.Entry
+  readonly code: Code
+  readonly stores: ReadonlyArray<Store>
+  readonly by: H.Caller
+  readonly step: Step
+  /** The changes of this fiber so far. */
+  readonly changes: Array<H.Change>
+  /** The changes that wait for the end of the transaction. */
+  readonly postponed?: Array<H.Change>
+  /** The values that are being loaded. */
+  readonly loading?: ReadonlyArray<H.Value>
+}
+
+/** A store that is cleared is as good as a tag that is expired. */
+export const tagOfStore = (store: number): string => `store ${store}`
+
+type Act = Effect.Effect<void, never, GhostDB>
+
+const isTagged = (error: unknown, tag: string) =>
+  typeof error === "object" && error !== null && "_tag" in error && error._tag === tag
+
+/** Runs a call, passes its result on unless it has failed, and records a failure that is not the program's own. */
+const call = <A>(
+  scene: Scene,
+  name: string,
+  effect: Effect.Effect<A, unknown, GhostDB>,
+  onEnd: (exit: Exit.Exit<A, unknown>) => string
+): Act =>
+  Effect.suspend(() => {
+    const began = scene.moment()
+    scene.say(name)
+    const ended = (exit: Exit.Exit<A, unknown>) => {
+      const result = onEnd(exit)
+      if (Exit.isSuccess(exit) || failureOf(exit) !== undefined) return scene.say(`${name} -> ${result}`)
+      const error = Cause.squash(exit.cause)
+      const isInterrupted = Cause.isInterruptedOnly(exit.cause)
+      const what = `${name} -> ${isInterrupted ? "interrupted" : String(error).slice(0, 300)}`
+      scene.say(what)
+      const mayBeInterrupted = scene.step.givesUpAfter !== undefined || scene.loading !== undefined
+      if (isInterrupted ? mayBeInterrupted : isTagged(error, "LoadTimeout")) return
+      scene.history.mishaps.push({
+        what,
+        by: scene.by,
+        began,
+        ended: scene.moment(),
+        isOutage: isTagged(error, "NoMoreServers")
+      })
+    }
+    return Effect.asVoid(Effect.exit(Effect.onExit(effect, (exit) => Effect.sync(() => ended(exit)))))
+  })
+
+const failureOf = (exit: Exit.Exit<unknown, unknown>): Failed | undefined => {
+  const error = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.failureOption(exit.cause)) : undefined
+  return error instanceof Failed ? error : undefined
+}
+
+const isPostponed = ({ postponed }: Scene, { options }: H.Entry) =>
+  postponed !== undefined && options.transactional !== false
+
+const versionOf = ({ by }: Scene, { options }: H.Entry) => (options.version === "by client" ? by.client % 2 : 0)
+
+const keysOf = (way: string, { key, withOther }: Read | Write) =>
+  withOther && /Many|rows|Somes/.test(way) ? [key, 1 - key] : [key]
+
+/** Records a value, and gives it as a store takes it. */
+const produce = (
+  scene: Scene,
+  action: Read | Write,
+  key: number,
+  made: Pick<H.Value, "askedAt" | "kind" | "read">,
+  tags: ReadonlyArray<string | undefined>
+): readonly [H.Value, Thing] => {
+  const { by, code, history } = scene
+  const entry = scene.entryOf(action.store, key)
+  const { options } = entry
+  const isKept = action.gives !== "a value not worth keeping"
+  const ttls = {
+    value: !isKept && options.ttl?.isFunction ? 0 : (options.ttl?.millis ?? Infinity),
+    failure: options.failure ?? 0,
+    absence: options.absenceTtl ?? 0
+  }
+  const ofStore =
+    options.tags === "list" ? listedTag : options.tags && made.kind === "value" ? tagOfKey(key) : undefined
+  const all = [
+    ofStore,
+    options.extraTags,
+    options.clearable && tagOfStore(action.store),
+    ...(options.expiry ? tags : [])
+  ]
+  const value: H.Value = {
+    ...made,
+    id: history.values.length,
+    entry,
+    by,
+    version: versionOf(scene, entry),
+    madeAt: scene.moment(),
+    ended: Infinity,
+    isAbandoned: false,
+    isUncommitted: isPostponed(scene, entry),
+    ttl: ttls[made.kind],
+    tags: all.filter((tag) => tag !== undefined),
+    inheritsTags: options.inheritTags === true && isRecent(code),
+    reads: []
+  }
+  history.values.push(value)
+  return [value, { id: value.id, key, isKept, empty: {} }]
+}
+
+/** Records that a call begins to change these keys or tags. Gives the function to call with its result. */
+const begin = (
+  scene: Scene,
+  name: string,
+  targets: ReadonlyArray<Pick<H.Change, "entry" | "tag">>,
+  keepsStale: boolean,
+  isInTransaction: boolean
+) => {
+  const after = scene.changes.filter((earlier) => isInTransaction || !scene.postponed?.includes(earlier))
+  const changes = targets.map(
+    (target): H.Change => ({
+      ...target,
+      name: `${name} at ${scene.moment().toFixed(1)}`,
+      by: scene.by,
+      keepsStale: keepsStale && !isInTransaction,
+      isInTransaction,
+      after,
+      began: scene.moment(),
+      ended: Infinity,
+      isDone: false
+    })
+  )
+  scene.history.changes.push(...changes)
+  scene.changes.push(...changes)
+  if (isInTransaction) scene.postponed?.push(...changes)
+  const end = (isDone: boolean, hasAnswered: boolean) => {
+    for (const change of changes) {
+      change.isDone = isDone
+      // What was sent for a caller who has given up still arrives.
+      if (!isInTransaction) change.ended = scene.moment() + (hasAnswered ? 0 : 10)
+    }
+  }
+  return { changes, end }
+}
+
+const read = (scene: Scene, action: Read): Act => {
+  const { code, history, moment } = scene
+  const store = scene.stores[action.store]!
+  const way = store.wayOf(action)
+  const keys = keysOf(way, action)
+  const entries = keys.map((key) => scene.entryOf(action.store, key))
+  const { options } = entries[0]!
+  const name = `${way} ${entries.map(({ name }) => name).join(", ")}`
+  const isInTransaction = isPostponed(scene, entries[0]!)
+  const began = moment()
+  const isMany = way === "getOrElseMany" || way === "rows"
+  const reads = (way === "refresh" ? [] : entries).map(
+    (entry): H.Read => ({
+      entry,
+      by: scene.by,
+      step: scene.step,
+      version: versionOf(scene, entry),
+      way: lookingWays.some((one) => one === way)
+        ? "look"
+        : way === "resolver"
+          ? "resolve"
+          : isMany
+            ? "load many"
+            : "load",
+      isNested: scene.loading !== undefined,
+      isInTransaction,
+      began,
+      ended: Infinity,
+      got: [],
+      outcome: "running"
+    })
+  )
+  history.reads.push(...reads)
+  for (const value of scene.loading ?? []) value.reads.push(...reads)
+  const refresh = way === "refresh" ? begin(scene, name, [{ entry: entries[0]! }], false, isInTransaction) : undefined
+
+  const load: Load = (missing, mayOmit) =>
+    Effect.suspend(() => {
+      const kind = action.gives === "failure" ? "failure" : action.gives === "absence" && mayOmit ? "absence" : "value"
+      const dependsOn = isRecent(code) ? action.dependsOn : undefined
+      const tags = [dependsOn, /^(cached|resolver)/.test(way) ? undefined : action.extraTag]
+      const made = missing.map((key) =>
+        produce(scene, action, key, { askedAt: began, kind, read: reads[keys.indexOf(key)] }, tags)
+      )
+      const values = made.map(([value]) => value)
+      const ids = values.map(({ id }) => id)
+      for (const change of refresh?.changes ?? []) change.value = values[0]!
+      scene.say(
+        `  loads ${values.map(({ entry, id }) => `${entry.name} #${id}`).join(", ")}${kind === "value" ? "" : ` (${kind})`}`
+      )
+      // The load of a store that ignores transactions must not ask the database.
+      const inner = scene.postponed !== undefined && !isInTransaction ? [] : (action.inner ?? [])
+      const declare = dependsOn === undefined ? Effect.void : code.GhostDB.dependsOn([dependsOn])
+      const end = (isWhole: boolean) => {
+        for (const value of values) {
+          value.ended = moment()
+          // A failure is cached for one key only. Nothing but a caller who gives up may interrupt a load.
+          value.isAbandoned = isWhole
+            ? kind === "failure" && (missing.length > 1 || way === "refresh" || way === "resolver")
+            : scene.step.givesUpAfter !== undefined ||
+              scene.loading !== undefined ||
+              options.timeout?.hard !== undefined
+        }
+      }
+      return Effect.all([declare, run({ ...scene, loading: values }, inner), Effect.sleep(action.takes ?? 1)]).pipe(
+        Effect.onExit((exit) => Effect.sync(() => end(Exit.isSuccess(exit)))),
+        Effect.flatMap(() =>
+          kind === "failure"
+            ? Effect.fail(new Failed({ ids }))
+            : Effect.succeed(kind === "value" ? made.map(([, thing]) => thing) : [])
+        )
+      )
+    })
+
+  return call(scene, name, store.read(action, keys, load), (exit) => {
+    const failure = failureOf(exit)
+    const ids = Exit.isSuccess(exit) ? exit.value.map(({ id }) => id) : (failure?.ids ?? [])
+    refresh?.end(Exit.isSuccess(exit) || isInTransaction, Exit.isSuccess(exit))
+    for (const { value } of refresh?.changes ?? []) {
+      if (value === undefined) continue
+      value.ended = moment()
+      value.isAbandoned ||= Exit.isFailure(exit)
+    }
+    for (const [at, read] of reads.entries()) {
+      read.ended = moment()
+      const own =
+        Exit.isSuccess(exit) && keys.length > 1
+          ? exit.value.filter(({ key }) => key === keys[at]).map(({ id }) => id)
+          : ids
+      read.got = own
+        .map((id) => history.values[id]!)
+        .filter(({ entry }) => Exit.isSuccess(exit) || entry === read.entry)
+      read.outcome =
+        read.got.length > 0 ? "got" : Exit.isFailure(exit) ? "unknown" : read.way === "look" ? "miss" : "got"
+      if (read.got.length > 0 || read.outcome !== "got") continue
+      const absences = history.values.filter(({ entry, kind }) => entry === read.entry && kind === "absence")
+      const loaded = absences.filter((value) => value.read === read)
+      read.got = loaded.length > 0 && absences.length === 1 ? loaded : absences
+      if (absences.length === 0)
+        history.mishaps.push({
+          what: `${name} has left out a key that no loader did`,
+          by: scene.by,
+          began,
+          ended: moment(),
+          isOutage: false
+        })
+    }
+    return `${failure === undefined ? "" : "failure "}${ids.map((id) => `#${id}`).join(", ") || "nothing"}`
+  })
+}
+
+const write = (scene: Scene, action: Write): Act => {
+  const keys = keysOf(action.do, action)
+  const entries = keys.map((key) => scene.entryOf(action.store, key))
+  const keepsStale = action.do === "expire" && action.keepStale === true && entries[0]!.options.expiry === "exact"
+  const askedAt = scene.moment()
+  const made = /^(put|add)/.test(action.do)
+    ? keys.map((key) => produce(scene, action, key, { askedAt, kind: "value", read: undefined }, []))
+    : []
+  const name = `${action.do} ${entries.map(({ name }, at) => `${name}${made[at] ? ` #${made[at][0].id}` : ""}`).join(", ")}${keepsStale ? " (keepStale)" : ""}`
+  const isInTransaction = isPostponed(scene, entries[0]!)
+  const { changes, end } = begin(
+    scene,
+    name,
+    entries.map((entry) => ({ entry })),
+    keepsStale,
+    isInTransaction
+  )
+  for (const [at, [value]] of made.entries()) {
+    changes[at]!.value = value
+    // Until a write has answered, it may come after any other.
+    value.madeAt = Infinity
+  }
+  const things = keys.map((key, at) => made[at]?.[1] ?? { id: -1, key, isKept: true, empty: {} })
+  return call(scene, name, scene.stores[action.store]!.write(action, things), (exit) => {
+    end(Exit.isSuccess(exit) && (isInTransaction || !action.do.startsWith("add")), Exit.isSuccess(exit))
+    for (const [at, [value]] of made.entries()) {
+      value.ended = scene.moment() + (Exit.isSuccess(exit) ? 0 : 10)
+      value.madeAt = value.ended
+      value.isAbandoned = !Exit.isSuccess(exit) || exit.value[at] !== "STORED"
+    }
+    return Exit.isSuccess(exit) ? exit.value.join(", ") || "done" : ""
+  })
+}
+
+/** Runs a call that ends all entries with one of the tags; without tags, all entries. */
+const sweep = (
+  scene: Scene,
+  name: string,
+  tags: ReadonlyArray<string> | undefined,
+  keepsStale: boolean,
+  isInTransaction: boolean,
+  effect: Effect.Effect<unknown, unknown, GhostDB>
+): Act => {
+  const full = `${name}${keepsStale ? " (keepStale)" : ""}`
+  const { end } = begin(scene, full, tags?.map((tag) => ({ tag })) ?? [{}], keepsStale, isInTransaction)
+  return call(scene, full, effect, (exit) => {
+    end(Exit.isSuccess(exit) && exit.value !== "ERR_FLUSH", Exit.isSuccess(exit))
+    return "done"
+  })
+}
+
+const transaction = (scene: Scene, { actions, takes = 1 }: Transaction): Act => {
+  if (scene.postponed !== undefined) return scene.code.Transactions.around(run(scene, actions))
+  const postponed: Array<H.Change> = []
+  const commit = Effect.sync(() => {
+    if (postponed.length > 0) scene.say("commits")
+    const now = scene.moment()
+    for (const change of postponed) change.began = now
+  })
+  const body = Effect.ensuring(Effect.zipRight(run({ ...scene, postponed }, actions), Effect.sleep(takes)), commit)
+  return call(scene, "transaction", scene.code.Transactions.around(body), () => {
+    for (const change of postponed) change.ended = scene.moment()
+    return "done"
+  })
+}
+
+const act = (scene: Scene, action: Action): Act => {
+  const { GhostDB } = scene.code
+  switch (action.do) {
+    case "transaction":
+      return transaction(scene, action)
+    case "flush":
+      return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
+    case "expireTags": {
+      const { keepStale = false, tags } = action
+      return sweep(
+        scene,
+        `expireTags ${tags.join(", ")}`,
+        tags,
+        keepStale,
+        scene.postponed !== undefined,
+        GhostDB.expireTags(tags, { keepStale })
+      )
+    }
+    case "clear":
+    case "expireAll": {
+      const entry = scene.entryOf(action.store, 0)
+      if (!entry.options.clearable) return Effect.void
+      const { plain } = scene.stores[action.store]!
+      const keepStale = action.do === "expireAll" && action.keepStale === true
+      const effect = action.do === "clear" ? plain.clear : plain.expireAll({ keepStale })
+      return sweep(
+        scene,
+        `${action.do} s${action.store}`,
+        [tagOfStore(action.store)],
+        keepStale,
+        isPostponed(scene, entry),
+        effect
+      )
+    }
+    case "put":
+    case "putMany":
+    case "add":
+    case "addMany":
+    case "delete":
+    case "deleteMany":
+    case "expire":
+      return write(scene, action)
+    default:
+      return read(scene, action)
+  }
+}
+
+export const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
+  Effect.forEach(actions, (action) => Effect.suspend(() => act(scene, action)), { discard: true })

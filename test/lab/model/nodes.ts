@@ -1,0 +1,112 @@
+/** The nodes of a program: those of the simulation, behind its network and the package's own transport. */
+import { Effect, Layer } from "effect"
+import { type CacheNode, RaftGroup } from "effect-ghostdb"
+import { jsonText, stringOf } from "../../../src/model/JsonCodec.js"
+import * as Keyspace from "../../../src/server/node/Keyspace.js"
+import { OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.js"
+import * as Clocks from "../../support/Clocks.js"
+import { Network } from "../simulation/Network.js"
+import { epoch } from "../simulation/Process.js"
+import * as Random from "../simulation/Random.js"
+import { type Execution, SimulatedNode } from "../simulation/SimulatedNode.js"
+import { type Loop, subnet } from "./Loop.js"
+import type { Program } from "./Program.js"
+import type { Code, Servers } from "./Servers.js"
+
+/** A node that is given its keyspace leaves it to that to copy values out of their requests. */
+const copying = (entries: Keyspace.Keyspace): Keyspace.Keyspace => {
+  const apply = entries.apply.bind(entries)
+  const copied = (write: Keyspace.Write): Keyspace.Write =>
+    "entry" in write ? { ...write, entry: { ...write.entry, value: jsonText(stringOf(write.entry.value)) } } : write
+  return Object.assign(entries, { apply: (write: Keyspace.Write, now: number) => apply(copied(write), now) })
+}
+
+export const nodes = (
+  { seed, server }: Program,
+  loop: Loop,
+  code: Code,
+  trace: ((line: string) => void) | undefined
+): Servers => {
+  const { time } = loop
+  const now = () => Math.floor(epoch + time.now)
+  const random = Random.make(seed, "network")
+  const clock = Clocks.make({
+    wall: now,
+    monotonic: () => BigInt(Math.floor(time.now * 1e6)),
+    sleep: () => Effect.never
+  })
+  const raftGroup = Effect.runSync(RaftGroup.make())
+  const executed = ({ answer, command, key, message, node, process, value }: Execution) => {
+    if (command !== "writes")
+      trace?.(
+        `${node}: ${command} ${JSON.stringify(key ?? "")} ${value ?? ""} for ${process}: ${message} ${command === "get" ? answer : ""}`
+      )
+  }
+
+  const keyspaces: Array<Keyspace.Keyspace> = []
+  const makeEntries = (limits: Keyspace.Limits) => {
+    const entries =
+      server.kind === "production"
+        ? new OffHeapKeyspace({ ...limits, maxMemory: 1 << 18 })
+        : copying(Keyspace.make(limits))
+    keyspaces.push(entries)
+    return entries
+  }
+  const make: typeof CacheNode.make = ({ dialect } = {}) => code.CacheNode.make({ dialect, makeEntries })
+  const addresses = (server.isCluster ? [0, 1, 2] : [0]).map((at) => `${subnet}${at + 1}:7991`)
+  const all = addresses.map((address) =>
+    SimulatedNode.make(
+      { address, dialect: "v2", keyspaceSize: undefined, make, raftGroup },
+      time,
+      random,
+      clock,
+      executed
+    )
+  )
+  const network = new Network(time, random, new Map(all.map((node) => [node.address, node])), () => {})
+  loop.connect = (process, options) => network.connect(process, options)
+  const chosen = <A>(from: ReadonlyArray<A>, node: number | undefined) =>
+    from.filter((_, at) => node === undefined || at === node % from.length)
+
+  return {
+    client: ({ Client, SocketTransport }, { failOpen, failover, isReleased }) =>
+      Effect.flatMap(Layer.build(SocketTransport.layer), (transport) =>
+        Effect.provide(
+          Client.make({
+            nodes: addresses,
+            replicas: 20,
+            metrics: false,
+            failOpen,
+            failover: isReleased && failover ? "none" : failover
+          }),
+          transport
+        )
+      ),
+    invalidations: ({ Invalidations }) => Invalidations.throughNodes,
+    // No request evicts a chosen key, so this does to the keyspace what a lack of memory does.
+    evict: (matches, node) => {
+      for (const entries of chosen(keyspaces, node)) {
+        for (const [key, { value }] of entries.list(now())) {
+          if (!matches(key)) continue
+          if (key.charCodeAt(0) === 1) entries.onEvict?.(key, value)
+          entries.apply({ _tag: "Delete", key }, now())
+        }
+      }
+    },
+    reset: (node) => {
+      for (const one of chosen(all, node)) one.breakConnections()
+    },
+    cut: (process, node) => {
+      const mends = chosen(all, node).map((one) => network.cut(network.link(process, one), ["request", "reply"]))
+      return () => {
+        for (const mend of mends) mend()
+      }
+    },
+    stop: (node) => {
+      for (const one of chosen(all, node)) one.stop()
+    },
+    start: (node, loses) => {
+      for (const one of chosen(all, node)) one.start(!loses)
+    }
+  }
+}

@@ -1,0 +1,247 @@
+/** Runs a program: starts its servers and clients, and lets its steps and troubles happen at their times. */
+import { Cause, Deferred, Effect, Exit, Fiber, Scope } from "effect"
+import type { GhostDBService } from "effect-ghostdb"
+import type { Process } from "../simulation/Process.js"
+import { phase } from "../simulation/VirtualTime.js"
+import * as Actions from "./actions.js"
+import type { Entry, History } from "./History.js"
+import { Loop } from "./Loop.js"
+import { nodes } from "./nodes.js"
+import { type ClientPlan, effective, type Program, prefixOf, type Step, type Trouble } from "./Program.js"
+import { redis } from "./redis.js"
+import { recoveryTime } from "./reference.js"
+import type { Code, Servers } from "./Servers.js"
+import * as Stacks from "./stacks.js"
+import * as Stores from "./stores.js"
+
+/** What programs run on. */
+export interface Equipment {
+  readonly sources: Code
+  readonly released: Code | undefined
+  /** The port of a Redis on loopback that holds nothing else. */
+  readonly redisPort: number | undefined
+}
+
+/** A step that has not ended after this time hangs. */
+const patience = 120_000
+
+class Run {
+  readonly history: History
+  readonly loop: Loop
+  private readonly entries = new Map<string, Entry>()
+  private readonly processes: Array<Process> = []
+  private readonly open = new Map<Step, () => void>()
+
+  constructor(
+    private readonly program: Program,
+    private readonly isTraced: boolean
+  ) {
+    this.history = { program, values: [], reads: [], changes: [], disturbances: [], mishaps: [], lines: [] }
+    this.loop = new Loop(program.seed)
+  }
+
+  say(who: string, line: string): void {
+    this.history.lines.push(`${this.loop.time.now.toFixed(1).padStart(9)}  ${who.padEnd(9)} ${line}`)
+  }
+
+  traceOf(who: string): ((line: string) => void) | undefined {
+    return this.isTraced ? (line) => this.say(who, `      ${line}`) : undefined
+  }
+
+  private entryOf(tenant: number, store: number, key: number): Entry {
+    const name = `${this.program.tenants === undefined ? "" : `t${tenant}/`}s${store}:${key}`
+    const entry = this.entries.get(name) ?? {
+      name,
+      tenant,
+      store,
+      options: effective(this.program.stores[store] ?? {})
+    }
+    this.entries.set(name, entry)
+    return entry
+  }
+
+  /** Starts a client and schedules its steps. It is never closed: when the program ends, its time stops. */
+  client(plan: ClientPlan, client: number, code: Code, servers: Servers): void {
+    const { history, loop, program } = this
+    const name = `client ${client}`
+    const process = loop.process(name, this.traceOf(name))
+    this.processes.push(process)
+    const callers = [0, 1].map((tenant) => Stacks.callerOf(program, plan, client, tenant))
+    const stores = [0, 1, 2].map((at) => Stores.make(code, at, effective(program.stores[at] ?? {}), client % 2))
+    const build = Stacks.build(program, plan, code, servers)
+    const scope = Effect.runSync(Scope.make())
+    const built = Effect.runSync(Deferred.make<ReadonlyArray<GhostDBService>, unknown>())
+    if (!plan.isPerRequest)
+      process.after(0, phase.io, () => process.fork(Effect.intoDeferred(Scope.extend(build, scope), built)))
+
+    const effectOf = (step: Step, all: ReadonlyArray<GhostDBService>) => {
+      const one = (at: number) => {
+        const tenant = program.tenants === undefined ? 0 : step.tenant === "both" ? at % 2 : (step.tenant ?? 0)
+        const scene: Actions.Scene = {
+          history,
+          moment: () => loop.moment(),
+          say: (line) => this.say(name, line),
+          entryOf: (store, key) => this.entryOf(tenant, store, key),
+          code,
+          stores,
+          by: callers[tenant]!,
+          step,
+          changes: []
+        }
+        const actions = Actions.run(scene, step.actions).pipe(
+          Effect.provideService(code.GhostDB, all[tenant % all.length]!),
+          Effect.provideService(Stacks.Tenant, tenant)
+        )
+        const { givesUpAfter } = step
+        if (at > 0 || givesUpAfter === undefined) return actions
+        return Effect.flatMap(Effect.fork(actions), (fiber) =>
+          Effect.zipRight(Effect.sleep(givesUpAfter), Effect.asVoid(Fiber.interrupt(fiber)))
+        )
+      }
+      const awaitIdle = plan.isPerRequest && Stores.isRecent(code) ? code.GhostDB.awaitIdle : Effect.void
+      return Effect.forEach([...Array(step.callers ?? 1).keys()], one, { concurrency: "unbounded" }).pipe(
+        Effect.zipRight(awaitIdle),
+        Effect.provideService(code.GhostDB, all[0]!)
+      )
+    }
+
+    for (const step of program.steps) {
+      if (step.client % program.clients.length !== client) continue
+      const fail = (what: string) =>
+        history.mishaps.push({
+          what: `the step at ${step.at} ${what}`,
+          by: callers[0]!,
+          began: step.at,
+          ended: step.at,
+          isOutage: false
+        })
+      this.open.set(step, () => fail("has not ended"))
+      // As a timer, a step that was due in a pause runs before the process reads from its sockets.
+      process.after(step.at, phase.timer, () => {
+        const whole = Effect.scoped(
+          Effect.flatMap(plan.isPerRequest ? build : Deferred.await(built), (all) => effectOf(step, all))
+        )
+        process.fork(whole).addObserver((exit) => {
+          this.open.delete(step)
+          if (Exit.isFailure(exit)) fail(`has failed: ${Cause.pretty(exit.cause)}`)
+        })
+      })
+    }
+  }
+
+  /** Schedules a trouble, and tells the judges what it may do. */
+  trouble(trouble: Trouble, servers: Servers): void {
+    const { history, loop, program } = this
+    const { at, node } = trouble
+    const until = at + ("lasts" in trouble ? trouble.lasts : 0)
+    const client = "client" in trouble ? trouble.client % program.clients.length : 0
+    const process = this.processes[client]!
+    const isRedis = program.server.kind === "redis"
+    const loses = (
+      targets: ReadonlyArray<{ readonly entry?: Entry; readonly tag?: string }>,
+      from = at,
+      to = until
+    ) => {
+      for (const target of targets) {
+        history.changes.push({
+          ...target,
+          name: trouble.is,
+          keepsStale: false,
+          isInTransaction: false,
+          after: [],
+          began: from,
+          ended: to,
+          isDone: false
+        })
+      }
+    }
+    const disturbs = (
+      more: { readonly from?: number; readonly client?: number; readonly hidesWrites?: boolean } = {}
+    ) => history.disturbances.push({ from: at, until: until + recoveryTime, hidesWrites: false, ...more })
+    loop.at(at, () => this.say("world", JSON.stringify(trouble)))
+    switch (trouble.is) {
+      case "eviction":
+      case "foreign text": {
+        const { key, store, tag } = { tag: undefined, ...trouble }
+        const prefix = store === undefined ? "" : prefixOf(store, program.stores[store] ?? {})
+        const matches = (name: string) => {
+          if (tag !== undefined) return name.endsWith(`\u0001tag:${tag}`)
+          if (store === undefined) return true
+          if (key === undefined) return name.endsWith(`\u0001prefix:${prefix}`)
+          return (
+            name.includes(prefix) &&
+            !name.includes("\u0001lock:") &&
+            name.slice(name.indexOf(prefix) + prefix.length).includes(`${key}`)
+          )
+        }
+        if (tag !== undefined || store === undefined) loses([tag === undefined ? {} : { tag }])
+        else
+          loses(
+            key === undefined
+              ? [{ tag: Actions.tagOfStore(store) }]
+              : [0, 1].map((tenant) => ({ entry: this.entryOf(tenant, store, key) }))
+          )
+        const isRead = store !== undefined && program.stores[store]?.onDecodeError === "miss"
+        return loop.at(at, () =>
+          trouble.is === "eviction" ? servers.evict(matches, node) : isRead && servers.garble?.(matches)
+        )
+      }
+      case "reset":
+        disturbs()
+        // A client that may not ask cannot tell this from a restart.
+        if (program.server.refusesInfo) loses([{}], at, until + recoveryTime)
+        return loop.at(at, () => servers.reset(node))
+      case "pause":
+        disturbs({ client })
+        return loop.at(at, () => process.stall(trouble.lasts))
+      case "cut":
+        disturbs({
+          client,
+          hidesWrites: program.server.isCluster === true && program.clients[client]?.failover === undefined
+        })
+        if (program.server.refusesInfo) loses([{}], at, until + recoveryTime)
+        return loop.at(at, () => loop.at(until, servers.cut(process, node)))
+      case "restart": {
+        const from = at - (isRedis ? (trouble.loses ?? 0) : 0)
+        const isLossy = trouble.loses !== undefined
+        disturbs({ from, hidesWrites: isRedis && isLossy })
+        if (isLossy || isRedis) loses([{}], from, until + recoveryTime)
+        if (isLossy) loop.at(from, () => servers.save?.())
+        loop.at(at, () => servers.stop(node))
+        return loop.at(until, () => servers.start(node, isLossy))
+      }
+    }
+  }
+
+  async finish(): Promise<void> {
+    const { loop, open, program } = this
+    const last = Math.max(0, ...program.steps.map(({ at }) => at))
+    await loop.run(last + patience, () => open.size === 0)
+    for (const hangs of open.values()) hangs()
+    // The reloads of the last step begin in the background.
+    await loop.run(loop.time.now + 50)
+  }
+}
+
+/** With `isTraced`, the history's lines also have the requests that the servers got, and the clients' logs. */
+export const run = async (
+  program: Program,
+  { redisPort, released, sources }: Equipment,
+  isTraced = false
+): Promise<History> => {
+  const one = new Run(program, isTraced)
+  const codeOf = (isReleased: boolean | undefined) => (isReleased && released) || sources
+  const trace = one.traceOf("")
+  const servers: Servers & { readonly close?: () => void } =
+    program.server.kind === "redis"
+      ? await redis(program, one.loop, redisPort ?? 0, trace)
+      : nodes(program, one.loop, codeOf(program.clients.every(({ isReleased }) => isReleased)), trace)
+  try {
+    for (const [at, plan] of program.clients.entries()) one.client(plan, at, codeOf(plan.isReleased), servers)
+    for (const trouble of program.troubles) one.trouble(trouble, servers)
+    await one.finish()
+    return one.history
+  } finally {
+    servers.close?.()
+  }
+}

@@ -1,0 +1,80 @@
+/** What a client's stores are given: the client, behind its near caches and wrappers. */
+import { Context, Duration, Effect, Layer, Option, type Scope } from "effect"
+import type { GhostDBService } from "effect-ghostdb"
+import type { Caller } from "./History.js"
+import type { ClientPlan, LayerPlan, Program } from "./Program.js"
+import type { Code, Servers } from "./Servers.js"
+
+/** The tenant of a fiber. */
+export class Tenant extends Context.Tag("model/Tenant")<Tenant, number>() {}
+
+/** The guide's bound for a near cache with a channel. */
+const channelDelay = 1000
+
+const layersOf = ({ tenants }: Program, { layers }: ClientPlan): ReadonlyArray<LayerPlan> => {
+  if (tenants === undefined) return layers.filter((layer) => layer !== "rename")
+  return layers.includes("rename") ? layers : [...layers, "rename"]
+}
+
+export const callerOf = (program: Program, plan: ClientPlan, client: number, tenant: number): Caller => ({
+  client,
+  tenant,
+  isReleased: plan.isReleased === true,
+  failsOpen: plan.failOpen === true || plan.layers.includes("failOpen"),
+  isPerRequest: plan.isPerRequest === true,
+  isWrapped: layersOf(program, plan).some((layer) => layer === "count" || layer === "rename"),
+  lateness: plan.layers.reduce(
+    (sum, layer) =>
+      sum + (typeof layer === "string" ? 0 : layer.listens ? channelDelay : Math.max(layer.ttl, layer.absenceTtl ?? 0)),
+    0
+  )
+})
+
+/** A wrapper as the guide shows it: it spreads the client, and runs an effect before each command. */
+const wrapped = (db: GhostDBService, name: (key: string) => Effect.Effect<string>): GhostDBService => ({
+  ...db,
+  get: (key) => Effect.flatMap(name(key), (key) => db.get(key)),
+  put: (key, value, ttl) => Effect.flatMap(name(key), (key) => db.put(key, value, ttl)),
+  add: (key, value, ttl) => Effect.flatMap(name(key), (key) => db.add(key, value, ttl)),
+  delete: (key) => Effect.flatMap(name(key), (key) => db.delete(key))
+})
+
+const ofFiber = (key: string) =>
+  Effect.map(Effect.serviceOption(Tenant), (tenant) => `tenant-${Option.getOrElse(tenant, () => "unknown")}:${key}`)
+
+/** Builds a client and its layers. The result has the service of each tenant. */
+export const build = (
+  program: Program,
+  plan: ClientPlan,
+  code: Code,
+  servers: Servers
+): Effect.Effect<ReadonlyArray<GhostDBService>, unknown, Scope.Scope> => {
+  const { GhostDB, NearCache } = code
+  const over = (
+    db: GhostDBService,
+    layer: LayerPlan
+  ): Effect.Effect<ReadonlyArray<GhostDBService>, unknown, Scope.Scope> => {
+    if (layer === "count") return Effect.succeed([wrapped(db, (key) => Effect.sync(() => key))])
+    if (layer === "failOpen")
+      return Effect.provideService(GhostDB.failOpen(Effect.map(GhostDB, (open) => [open])), GhostDB, db)
+    if (layer === "rename") {
+      if (program.tenants === "by fiber") return Effect.succeed([wrapped(db, ofFiber)])
+      return Effect.succeed([0, 1].map((tenant) => wrapped(db, (key) => Effect.succeed(`tenant-${tenant}:${key}`))))
+    }
+    const near = NearCache.layer({
+      capacity: layer.isTiny ? 2 : 100,
+      ttl: Duration.millis(layer.ttl),
+      absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
+      shareValues: layer.shareValues,
+      invalidations: layer.listens && servers.invalidations(code)
+    })
+    return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [
+      Context.get(context, GhostDB)
+    ])
+  }
+  return Effect.gen(function* () {
+    let all: ReadonlyArray<GhostDBService> = [yield* servers.client(code, plan)]
+    for (const layer of layersOf(program, plan)) all = (yield* Effect.forEach(all, (db) => over(db, layer))).flat()
+    return all
+  })
+}
