@@ -139,6 +139,8 @@ const answer = <A, E>(exit: Exit.Exit<A, E | LookupError>): Next<A, E, never> =>
 
 const toLoad = (missing: Missing): Next<never, never, never> => Fibers.succeed({ _tag: "Load", missing })
 
+const isLookup = ({ flight }: SingleFlight.Joined) => flight.kind === "lookup"
+
 /** Takes keys from a first step to their answers. A key goes round again if the flight it joined was of no use. */
 const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys: Iterable<string>, first: Step<A, E>) {
   const answers = new Map<string, Exit.Exit<A, E | LookupError>>()
@@ -161,7 +163,9 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
       }
     }
 
-    if (missing.length > 0) {
+    // Shared lookups come before any load. A miss that waited behind one would be acted on when the key has a value.
+    const lookups = awaited.filter(isLookup)
+    if (missing.length > 0 && lookups.length === 0) {
       const { joined, led } = yield* load(caller, missing.splice(0))
       for (const one of joined) awaited.push({ ...one, until: waitUntil(caller, one) })
       for (const { key, result } of led) {
@@ -171,8 +175,11 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
       }
     }
 
-    if (awaited.length > 0) yield* caller.flights.join(caller.clock, awaited)
-    for (const one of awaited.splice(0)) {
+    const all = awaited.splice(0)
+    const due = lookups.length > 0 ? lookups : all
+    if (due !== all) for (const one of all) if (!isLookup(one)) awaited.push(one)
+    if (due.length > 0) yield* caller.flights.join(caller.clock, due)
+    for (const one of due) {
       const next = afterWaiting(caller, one)
       take(one.flight.key, Eager.valueOf(next) ?? (yield* next))
     }
