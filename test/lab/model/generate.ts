@@ -58,7 +58,7 @@ const maybe = <A extends object>(random: Draw, share: number, draw: () => A): A 
   random.chance(share) ? draw() : {}
 
 const flag = <Name extends string>(random: Draw, share: number, name: Name): { readonly [Key in Name]?: true } =>
-  maybe(random, share, () => ({ [name]: true }))
+  (random.chance(share) ? { [name]: true } : {}) as { readonly [Key in Name]?: true }
 
 /** Some of the values, and at least one. */
 const someOf = <A>(random: Draw, values: ReadonlyArray<A>, share: number): ReadonlyArray<A> => [
