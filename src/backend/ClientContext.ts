@@ -15,7 +15,7 @@ export interface ClientContext {
   /** Starts a write in the background. Closing the client waits for it. */
   readonly forkWrite: BackgroundWrites.ForkWrite
   /** What {@link fork} has started. A client of version 0.2.0 has none: see {@link tasksOf}. */
-  readonly tasks?: Tasks
+  readonly tasks?: Tasks | undefined
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
   /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */

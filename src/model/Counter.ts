@@ -46,7 +46,7 @@ export const onServer = "server"
 /** The most calls in one request. */
 export const maxTakes = 256
 
-/** With this many receipts of other senders in a count's entry, a sender's receipt gets an entry of its own. */
+/** With this many receipts of other senders in a count's entry on Redis, a sender's receipt gets an entry of its own. */
 export const fewReceipts = 4
 
 /** The most receipts in a count's entry, where they cannot have their own. */

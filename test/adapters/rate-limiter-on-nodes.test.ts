@@ -75,7 +75,7 @@ it.scoped("a count does not grow with the limiters that share it, and their rece
     const limiters = yield* Effect.replicateEffect(own, 100)
     yield* Effect.forEach(limiters, ({ consume }) => consume({ ...call, limit: 1000 }))
     const { entries } = yield* node
-    expect(Math.max(...(yield* entries).map(({ value }) => value.length))).toBeLessThan(1000)
+    expect(Math.max(...(yield* entries).map(({ value }) => value.length))).toBeLessThan(3000)
     yield* TestClock.adjust("1 minute")
     expect(yield* entries).toHaveLength(1)
   }).pipe(inCluster())

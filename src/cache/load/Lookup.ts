@@ -72,10 +72,10 @@ export type Outcome<A, E> =
       readonly _tag: "Failed"
       readonly cause: Cause.Cause<E | LookupError>
       readonly of: Culprit
-      readonly ingredient?: Ingredient
+      readonly ingredient?: Ingredient | undefined
     }
   /** The loader has no value for the key. */
-  | { readonly _tag: "Absent"; readonly ingredient?: Ingredient }
+  | { readonly _tag: "Absent"; readonly ingredient?: Ingredient | undefined }
 
 /** A key that has to be loaded. */
 export interface Missing extends Located {

@@ -20,7 +20,7 @@ export interface Seen {
 /** An entry's record, with the keys of its tags' versions. */
 export interface Tagged extends Seen {
   readonly tagKeys: ReadonlyArray<string>
-  readonly expiresAt?: number
+  readonly expiresAt?: number | undefined
 }
 
 /** What its tags have done to an entry. */

@@ -35,7 +35,7 @@ export interface Missing {
 /** The version could not be read, or may have changed during the load. No entry that records this is valid. */
 export interface Unknown {
   readonly _tag: "Unknown"
-  readonly error?: CommandError
+  readonly error?: CommandError | undefined
 }
 
 export type TagState = Version | Missing | Unknown

@@ -1,5 +1,5 @@
 /** The command `count`, by which a node counts a rate limit. `model/Counter.ts` explains it. */
-import { type CountRequest, elsewhere, fewReceipts, isCountRequest, maxLead, onServer } from "../../model/Counter.js"
+import { type CountRequest, elsewhere, isCountRequest, maxLead, onServer } from "../../model/Counter.js"
 import type { Dialect } from "../../model/Dialect.js"
 import { parse, stringOf } from "../../model/JsonCodec.js"
 import * as RateCount from "../../model/RateCount.js"
@@ -13,6 +13,9 @@ type Receipt = readonly [sender: string, serial: number, keptUntil: number, repl
 
 const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
+
+/** A node reads receipts faster than a script on Redis does, so a count keeps more of them in its own entry. */
+const fewReceipts = 16
 
 /** No request and no count is longer. Parsing a large value would take many times its size in memory. */
 const maxLength = 100_000
