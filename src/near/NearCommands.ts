@@ -46,7 +46,13 @@ const onClient = (backend: Backend, tier: Tier): Commands => ({
 
 /**
  * Channels name the keys that servers see, and a wrapper may rename a key differently for each caller. So once the
- * wrapper is seen to rename one, the near cache moves beneath it: each command calls the wrapper, and is answered there.
+ * wrapper is seen to rename one, the near cache changes places with it, for good:
+ *
+ *     at first:     store -> near cache -> wrapper -> client
+ *     afterwards:   store -> wrapper -> near cache -> client
+ *
+ * The wrapper still calls the client that it was made with. Each command carries the option `beneathWrapper`, by which
+ * that client lets the near cache answer in its place.
  */
 const onWrapper = (backend: Backend, tier: Tier): Commands => {
   let isBeneath = false
@@ -54,7 +60,7 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     if (!isBeneath) tier.dropAll()
     isBeneath = true
   }
-  /** Entries are held by key, so only one client can have them. */
+  /** Entries are held by key alone. So if the wrapper calls several clients, only the first one gets the near cache. */
   let first: { readonly client: Backend; readonly near: Backend } | undefined
   const beneathWrapper: Options["beneathWrapper"] = (client, isRenamed) => {
     if (isRenamed) moveBeneath()

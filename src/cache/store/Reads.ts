@@ -4,7 +4,7 @@ import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
-import type { Backend, CommandError, KeyResult, Miss, Read } from "../../backend/Backend.js"
+import type { Backend, CommandError, KeyResult, Read } from "../../backend/Backend.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
@@ -19,19 +19,28 @@ export type ReadError = CommandError | ParseError
 export const make = <A, R>(entries: Entries.Entries<A, R>) => {
   const settings = { ...entries.settings, staleFor: 0, refreshAhead: 0, absenceLifetime: 0, failures: undefined }
 
-  const valueOf = (backend: Backend, fiber: Caller, found: Found | Miss, loads = Enclosing.of(fiber)) =>
+  /** A load that finds nothing goes on to read the data itself, so it gets the tags that the entry would have had. */
+  const nothing = (backend: Backend, { compared }: Found | Entries.Missed, loads: Enclosing.Loads) => {
+    if (loads.length > 0) {
+      const tagKeys = () => entries.tagKeys(settings.fixedTags)
+      Enclosing.use(loads, { backend, tagKeys, states: compared?.states ?? new Map(), staleSince: Infinity })
+    }
+    return Option.none<A>()
+  }
+
+  const valueOf = (backend: Backend, fiber: Caller, found: Found | Entries.Missed, loads = Enclosing.of(fiber)) =>
     found._tag === "Miss"
-      ? Fibers.succeed(Option.none<A>())
+      ? Fibers.succeed(nothing(backend, found, loads))
       : Eager.map(
           Serve.serve<A, never, R>({ backend, entries, settings, clock: Fibers.clockOf(fiber), loads }, found),
-          (served) => (served._tag === "Hit" ? Option.some(served.value) : Option.none<A>())
+          (served) => (served._tag === "Hit" ? Option.some(served.value) : nothing(backend, found, loads))
         )
 
   /** The values of entries that have been read, in their order. */
   const valuesOf = (
     backend: Backend,
     fiber: Caller,
-    results: ReadonlyArray<KeyResult<Found | Miss>>,
+    results: ReadonlyArray<KeyResult<Found | Entries.Missed>>,
     loads?: Enclosing.Loads
   ): Effect.Effect<ReadonlyArray<Either.Either<Option.Option<A>, ReadError>>, never, R> =>
     Eager.results<Option.Option<A>, ReadError, R>(

@@ -156,12 +156,17 @@ export const refresh = <A, E, R>(
     const dependencies = new Dependencies(backend, Entries.holderOf(entries, settings), clock.unsafeCurrentTimeMillis())
     yield* dependencies.begin(entries.tagKeys(settings.fixedTags))
     const startedAt = Fibers.now(clock)
-    const value = yield* Enclosing.run(dependencies, misuse.effect("refresh takes an effect", effect))
+    const outer = yield* Enclosing.current
+    const handTagsOn = (values: ReadonlyArray<A>) => {
+      const ownKeys = () => Entries.tagKeysOf(entries, settings, values, id)
+      Enclosing.use(outer, dependencies.ingredient(ownKeys))
+    }
+    const running = Enclosing.run(dependencies, misuse.effect("refresh takes an effect", effect))
+    const value = yield* Effect.onError(running, () => Effect.sync(() => handTagsOn([])))
     const took = Fibers.now(clock) - startedAt
     StoreStats.of(backend.context, entries.name).loaded(1, took)
     const [prepared] = yield* Prepare.values(entries, [{ key, id, value }], settings, { dependencies, took })
-    const ingredient = dependencies.ingredient(() => Entries.tagKeysOf(entries, settings, [value], id))
-    Enclosing.use(yield* Enclosing.current, ingredient)
+    handTagsOn([value])
     const own = prepared && (yield* Effect.orDie(prepared))
     return { value, json: own?.json, entry: own?.entry }
   })

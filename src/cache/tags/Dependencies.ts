@@ -22,7 +22,7 @@ export interface Holder {
   readonly lifetime: number
 }
 
-/** What a value that a load has read depends on. */
+/** A cached or loaded value that a load has used: its tags, the states that they had, and whether it was stale. */
 export interface Ingredient {
   readonly backend: Backend
   readonly tagKeys: () => ReadonlyArray<string>
@@ -40,13 +40,14 @@ export class Dependencies {
   staleSince = Infinity
   /** A fiber may outlive the load that forked it, and is then no part of it. */
   isRunning = false
-  /** The records of the entries that the load replaces. */
+  /** This is what the entries that the load replaces had recorded, by tag key. `TagState.recordOf` says what for. */
   readonly #replaced = new Map<string, string>()
+  /** The client had made this many expiries when the load began. */
   readonly #expiries: number
 
   /**
    * `startedAt` is in milliseconds since 1970. A value that is given, not loaded, has no start: it is as new as any
-   * version that is read for it. A load that `isStored` nowhere reads no versions.
+   * version that is read for it. If `isStored` is false, as in an outage, no versions are read.
    */
   constructor(
     readonly backend: Backend,
@@ -81,7 +82,7 @@ export class Dependencies {
     return Effect.map(this.#versions([...wanted], read), (states) => this.#addAll(states))
   }
 
-  /** Gives the entries more tags, before the data that they guard is read. */
+  /** Gives more tags to this load and the `others` of its batch, before the data that the tags guard is read. */
   declare(keys: ReadonlyArray<string>, others: ReadonlyArray<Dependencies>): Effect.Effect<void> {
     const { backend, holder } = this
     if (!holder.holdsTags) return Outage.recordUnheldTags(backend.context, holder.name)
@@ -141,6 +142,7 @@ export class Dependencies {
     return { backend, states, staleSince, tagKeys: () => [...ownKeys(), ...gained] }
   }
 
+  /** Whether a version that was read after the load was already there when the load began. */
   #isEarlier(version: TagState.Version, now: number): boolean {
     const { startedAt } = this
     if (startedAt === undefined) return true
@@ -170,7 +172,10 @@ export class Dependencies {
     for (const [key, state] of states) this.#add(key, state)
   }
 
-  /** If the load has met two versions of a tag, part of its value is from before the later one. */
+  /**
+   * Notes a tag's state. If the load has met two versions, part of its value is from before the later one. So it keeps
+   * the earlier one if a `keepStale` came between, which makes its entry stale, and otherwise none, which invalidates it.
+   */
   #add(key: string, state: TagState.TagState): void {
     const other = this.states.get(key)
     if (other === undefined) this.states.set(key, state)

@@ -1,4 +1,7 @@
-/** The loads that a fiber is part of. There is one, unless a batch runs for several. */
+/**
+ * Finds the load in whose effect a fiber runs, so that reads and `dependsOn` can give it tags. Only the innermost load
+ * counts, and it hands its tags outwards when it ends. A batch that runs for several loads is part of them all.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../runtime/Fibers.js"
@@ -32,6 +35,7 @@ export const run = <A, E, R>(
 ): Effect.Effect<A, E, R> => {
   load.isRunning = true
   // Effect hands the requests of a batched traversal to the fiber that began it, where their tags would get lost.
+  // `Fibers.interruptible` forks, and the fork runs its requests itself.
   const own = load.holder.inheritsTags ? Fibers.interruptible(effect) : effect
   return Effect.ensuring(
     within([load], own, flights),

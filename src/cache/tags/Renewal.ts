@@ -35,7 +35,8 @@ export const start = (backend: Backend, needs: Iterable<Need>): Effect.Effect<vo
       running.set(TagState.nameOf(need.version), { ...need, until: need.until + 10_000 })
     }
     const end = Effect.sync(() => own.forEach(({ version }) => running.delete(TagState.nameOf(version))))
-    // A replacement breaks the fence of a shorter renewal. But a fallback node would report it to the owner as a write.
+    // A fill of the kind "replace" breaks the fence of another renewal, which could otherwise write an earlier end. But a
+    // fallback node would report it to the owner as a write, and so end the owner's version. There the kind is "load".
     const onFallback = own.filter(({ version }) => TagState.isOnFallback(version))
     const onOwner = own.filter(({ version }) => !TagState.isOnFallback(version))
     const both = Effect.zipRight(renew(backend, onOwner, "replace"), renew(backend, onFallback, "load"))
