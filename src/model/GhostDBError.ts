@@ -145,7 +145,8 @@ export class NoMoreServers extends Schema.TaggedError<NoMoreServers>("effect-gho
       ? "this client could not handle the GhostDB command in time"
       : "no GhostDB node served the command"
     const nodes = failures.map(
-      ({ detail, node, reason }) => `${escaped(node)} ${reason}${detail === "" ? "" : ` (${escaped(detail.replaceAll("\n", " "))})`}`
+      ({ detail, node, reason }) =>
+        `${escaped(node)} ${reason}${detail === "" ? "" : ` (${escaped(detail.replaceAll("\n", " "))})`}`
     )
     const [alike, ...others] = new Set(failures.map(adviceOn))
     return [`${what}: ${nodes.join("; ")}`, ...(others.length === 0 && alike !== undefined ? [alike] : [])].join("; ")

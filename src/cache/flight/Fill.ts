@@ -27,7 +27,11 @@ export interface Target extends Located {
 export const run = <A, E, R>(
   backend: Backend,
   targets: ReadonlyArray<Target>,
-  { isExact, isExpiry, kind }: { readonly kind: FillKind; readonly isExact: boolean; readonly isExpiry?: boolean | undefined },
+  {
+    isExact,
+    isExpiry,
+    kind
+  }: { readonly kind: FillKind; readonly isExact: boolean; readonly isExpiry?: boolean | undefined },
   compute: (fill: Fill) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   watching(backend, targets, isExpiry === true ? "expiry" : "load", (watched) =>

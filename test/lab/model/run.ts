@@ -190,17 +190,20 @@ class Run {
         disturbs()
         // A client that may not ask cannot tell this from a restart.
         if (program.server.refusesInfo) loses([{}], at, until + recoveryTime)
-        return loop.at(at, () => servers.reset(node))
+        loop.at(at, () => servers.reset(node))
+        return
       case "pause":
         disturbs({ client })
-        return loop.at(at, () => process.stall(trouble.lasts))
+        loop.at(at, () => process.stall(trouble.lasts))
+        return
       case "cut":
         disturbs({
           client,
           hidesWrites: program.server.isCluster === true && program.clients[client]?.failover === undefined
         })
         if (program.server.refusesInfo) loses([{}], at, until + recoveryTime)
-        return loop.at(at, () => loop.at(until, servers.cut(process, node)))
+        loop.at(at, () => loop.at(until, servers.cut(process, node)))
+        return
       case "restart": {
         const from = at - (isRedis ? (trouble.loses ?? 0) : 0)
         const isLossy = trouble.loses !== undefined
@@ -208,7 +211,8 @@ class Run {
         if (isLossy || isRedis) loses([{}], from, until + recoveryTime)
         if (isLossy) loop.at(from, () => servers.save?.())
         loop.at(at, () => servers.stop(node))
-        return loop.at(until, () => servers.start(node, isLossy))
+        loop.at(until, () => servers.start(node, isLossy))
+        return
       }
     }
   }
