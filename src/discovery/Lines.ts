@@ -44,7 +44,9 @@ interface NodeLine {
 }
 
 /** A URL in the place of an address may have a password before its host, or a token in its query. */
-const withoutSecrets = (text: string): string => text.replace(/:(\/\/)?.*@/s, ":$1…@").replace(/\?.*=.*/s, "?…")
+const withoutSecrets = (text: string): string =>
+  // Both patterns are anchored, since a search from each colon would take quadratic time.
+  text.replace(/^([^:]*:(?:\/\/)?).*@/s, "$1…@").replace(/^([^?]*\?).*=.*/s, "$1…")
 
 const collect = (entries: ReadonlyArray<NodeLine>): Result => {
   const lines = new Map<string, number>()

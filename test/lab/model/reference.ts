@@ -260,6 +260,17 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
         continue
       if (other.version !== read.version || threats(other, until).length > 0 || threats(load, until).length > 0)
         continue
+      // Of two loads that do not know of each other, the first to be stored counts, and it may have been ended since.
+      const isOvertaken = values.some(
+        (rival) =>
+          rival !== other &&
+          rival !== load &&
+          rival.entry === entry &&
+          rival.madeAt < until &&
+          rival.ended + storingTime > other.askedAt &&
+          threats(rival, until).length > 0
+      )
+      if (isOvertaken) continue
       const isNeighbour = other.by === by && !by.isPerRequest
       // In an outage, lookups fail at their own times, and only callers that ask together are sure to meet.
       const isUndisturbed = isCalm(by, theirs.began - by.lateness, until) && isCalm(other.by, theirs.began, until)

@@ -182,9 +182,10 @@ class Run {
               : [0, 1].map((tenant) => ({ entry: this.entryOf(tenant, store, key) }))
           )
         const isRead = store !== undefined && program.stores[store]?.onDecodeError === "miss"
-        return loop.at(at, () =>
+        loop.at(at, () =>
           trouble.is === "eviction" ? servers.evict(matches, node) : isRead && servers.garble?.(matches)
         )
+        return
       }
       case "reset":
         disturbs()
