@@ -71,6 +71,17 @@ for (const [name, wrap] of [
     )
 
     scenario(
+      "a load that takes many TTLs still gives a hit",
+      Effect.gen(function* () {
+        const brief = storeOf(10)
+        const loading = yield* Effect.fork(brief.getOrElse("a", Effect.delay(Effect.succeed(1), "9 minutes")))
+        yield* pass(9 * 60)
+        yield* Fiber.join(loading)
+        expect(yield* brief.get("a")).toEqual(Option.some(1))
+      })
+    )
+
+    scenario(
       "versions end after their entries, and soon if they have none",
       Effect.gen(function* () {
         yield* GhostDB.expireTags(Array.from({ length: 50 }, (_, i) => `order:${i}`))

@@ -11,8 +11,11 @@ import * as Fill from "../flight/Fill.js"
 import * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"
 
-/** A version lives three times as long as the entry that needs it, so that most later entries find it long enough. */
-export const lifetimeFor = (entryLifetime: number): number => 3 * entryLifetime
+/**
+ * A version lives three times as long as the entry that needs it, so that most later entries find it long enough. Its
+ * shortest life lets it outlast a slow load of a short-lived entry.
+ */
+export const lifetimeFor = (entryLifetime: number): number => Math.max(3 * entryLifetime, TagVersions.shortestLife)
 
 /** An entry that has recorded the version is used until this time, in milliseconds since 1970. */
 export interface Need {

@@ -71,8 +71,8 @@ class Run {
     const build = Stacks.build(program, plan, code, servers)
     const scope = Effect.runSync(Scope.make())
     const built = Effect.runSync(Deferred.make<ReadonlyArray<GhostDBService>, unknown>())
-    if (!plan.isPerRequest)
-      process.after(0, phase.io, () => process.fork(Effect.intoDeferred(Scope.extend(build, scope), built)))
+    const building = Effect.flatMap(Effect.exit(Scope.extend(build, scope)), (exit) => Deferred.done(built, exit))
+    if (!plan.isPerRequest) process.after(0, phase.io, () => process.fork(building))
 
     const effectOf = (step: Step, all: ReadonlyArray<GhostDBService>) => {
       const one = (at: number) => {
