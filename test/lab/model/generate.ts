@@ -223,14 +223,14 @@ export const generate = (seed: number, { released, servers }: Choices): Program 
   const random = Random.make(seed, "model")
   const { chance, int, pick } = random
   const kind = pick(servers)
-  const server = {
+  const server: Program["server"] = {
     kind,
     ...(kind === "redis"
       ? { ...flag(random, 0.2, "refusesInfo"), ...flag(random, 0.15, "splitsGets") }
       : flag(random, 0.6, "isCluster"))
   }
-  const isMixed = chance(0.15) && released === "some"
   // The last release has known faults behind wrappers and proxies, which would hide those of the sources.
+  const isMixed = chance(0.15) && released === "some" && server.splitsGets !== true
   const tenancy: Pick<Program, "tenants"> = maybe(random, isMixed ? 0 : 0.3, () => ({
     tenants: pick(["by wrapper", "by wrapper", "by fiber"] as const)
   }))
