@@ -31,6 +31,7 @@ export interface Settings {
   readonly wake: Effect.Latch
 }
 
+/** A queue, and how far this process has got in it. */
 interface Lane extends Notes.Queue {
   readonly target: Target
   cursor: Cursor.Cursor
@@ -50,6 +51,7 @@ export const run = (settings: Settings): Effect.Effect<never, never, Scope.Scope
     let hasMore = false
     let nextSweep = -Infinity
 
+    /** Settles one batch. After a full one, the next poll comes at once. */
     const work = (lane: Lane, from: number) =>
       Effect.gen(function* () {
         const taken = yield* notes().take(lane, from)

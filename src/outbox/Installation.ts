@@ -18,7 +18,10 @@ export interface Installation {
   readonly lastLoss: { readonly at: number; readonly age: number } | undefined
 }
 
-/** The state of one rule, as a row. */
+/**
+ * The state of one rule, as a row. A rule works if its table has its columns, its function notes them, and each write
+ * fires a trigger, or else if the two triggers of 0.2.0 do that. `Triggers.ts` explains the letters.
+ */
 const inspect = (schema: string, rule: Rule) => {
   const columns = array(rule.columns, "name")
   const notesColumns = (noter: string) =>
@@ -32,10 +35,12 @@ const inspect = (schema: string, rule: Rule) => {
     select ${literal(rule.name)}::text as name, (
       ${columns} <@ array(select attname from pg_attribute where attrelid = root and attgenerated <> 'v') and (
         ${notesColumns("noter")} and (
-          select bool_or(member = root and on_truncate) and (bool_and(on_rows) or ${Triggers.canPack("root")}
+          select bool_or(member = root and on_truncate) and bool_and(on_replicated or not is_subscribed)
+            and (bool_and(on_rows) or ${Triggers.canPack("root")}
             and bool_or(member = root and on_statements) and bool_and(on_rows or on_statements and on_replicated))
           from (${Triggers.membersOf("root")}) as members, lateral (select
-            ${count(row, "'O', 'A'")} = 1 as on_rows, ${count(row, "'R'")} = 1 as on_replicated,
+            ${count(row, "'O', 'A'")} = 1 as on_rows, ${count(row, "'R', 'A'")} = 1 as on_replicated,
+            exists (select from pg_subscription_rel where srrelid in (root, member)) as is_subscribed,
             ${count(truncate, "'O', 'A'")} = 1 as on_truncate,
             ${count(Triggers.statementTriggers(rule), "'O', 'A'")} = 3 as on_statements) as fires
         ) or ${notesColumns("former")}

@@ -13,8 +13,14 @@ const packSize = 1000
 const longestList = 32_768
 
 /**
- * The list has `,[rule, id, data]` for each note, the latest first, and a space before one that could not be written.
- * One that was given up is this mark and a number. The notes are then found by their transaction's id.
+ * A transaction lists its notes in a setting, which `OwnNotes.ts` reads. The list's first character tells its state:
+ *
+ * | list                  | meaning                                                                                  |
+ * | --------------------- | ---------------------------------------------------------------------------------------- |
+ * | empty                 | The transaction has no note.                                                             |
+ * | `,[rule, id, data]`…  | These are its notes, the latest first.                                                   |
+ * | a space, and the same | The latest could not be written. A tracked transaction applies it all the same.          |
+ * | `*` and a number      | Its notes are too many, and are found by its id. The number makes the next note's id.    |
  */
 export const tooMany = "*"
 
@@ -59,8 +65,8 @@ const readChanges = (rule: Rule) => {
 }
 
 /**
- * An id is made of the transaction's id and of a number that grows with the list. It is negative, unlike those that the
- * sequence gives to the notes of 0.2.0.
+ * The id of a transaction's first note, from which later ones count down by the list's length. A sequence would change
+ * the writer's `lastval()`. The id is negative, unlike those that the sequence gives to the notes of 0.2.0.
  */
 const firstId = `(~((txid_current() & ${2 ** 35 - 1}) << 27))`
 
@@ -79,6 +85,15 @@ const insertPacks = (schema: string, rule: Rule) => {
         get diagnostics added = row_count;`
 }
 
+/** Tells PostgreSQL's log and the layers that changes have left no note. `reason` is an expression. */
+const reportLoss = (schema: string, rule: Rule, reason: string) => `
+      raise warning using message = ${literal(`GhostDB outbox: a change is not noted for the rule ${identifier(rule.name)}: `)} || ${reason};
+      begin
+        -- A sequence keeps its value even if the table is gone, and makes no writer wait for another.
+        perform setval(${literal(Names.lastLoss(schema))}, (extract(epoch from clock_timestamp()) * 1000)::bigint);
+      exception when others then
+      end;`
+
 /**
  * The function runs with its owner's rights, so that other programs need no rights on the table of notes.
  *
@@ -94,7 +109,6 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
         values (note_id, ${literal(rule.name)}, note, coalesce(added, 1));`
   const longer = `${literal(`,[${JSON.stringify(rule.name)},"`)} || note_id::text || '",' || note::text || ']' || list`
   const givenUp = (count: string) => `'${tooMany}' || (${firstId} - note_id + ${count})`
-  const warning = literal(`GhostDB outbox: a change is not noted for the rule ${identifier(rule.name)}: `)
   const notify = notifies ? `perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
   const code = `  declare
     list text := coalesce(current_setting(${setting}, true), '');
@@ -113,17 +127,16 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
       end if;
       note_id := ${firstId} - case when ${isGivenUp} then substr(list, 2)::int else octet_length(list) end;
       if note is null then${insertPacks(schema, rule)}
+        if tg_op = 'TRUNCATE' and row_security_active(tg_relid) then${reportLoss(schema, rule, "'row-level security may hide truncated rows'")}
+        end if;
         if added > 0 then perform set_config(${setting}, ${givenUp("added")}, true); end if;${notify}
         return null;
-      elsif not ${isProven} then ${insert}
+      elsif not ${isProven} then
+        -- A transaction that has waited for the table in vain must not wait again for each row.
+        if list <> '' then lock table ${Names.notes(schema)} in row exclusive mode nowait; end if;
+        ${insert}
       end if;
-    exception when others then
-      raise warning using message = ${warning} || sqlerrm;
-      begin
-        -- A sequence keeps its value even if the table is gone, and makes no writer wait for another.
-        perform setval(${literal(Names.lastLoss(schema))}, (extract(epoch from clock_timestamp()) * 1000)::bigint);
-      exception when others then
-      end;
+    exception when others then${reportLoss(schema, rule, "sqlerrm")}
       if note_id is not null and note is not null and octet_length(list) < ${longestList} then
         perform set_config(${setting}, ' ' || ${longer}, true);
       end if;

@@ -11,6 +11,7 @@ import type { Query } from "./Session.js"
 const isWanted = ({ replicas: before }: Note, now: string) =>
   before === null || !now.includes("0") || [...now].some((digit, at) => digit === "1" && before[at] !== "1")
 
+/** The digits of the replicas that have the note, or had it when it was applied before. */
 const merged = ({ replicas: before }: Note, now: string) =>
   [...now].map((digit, at) => (before?.[at] === "1" ? "1" : digit)).join("")
 

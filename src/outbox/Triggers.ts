@@ -9,9 +9,13 @@ import * as Names from "./Names.js"
 import { array, identifier, literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
 
-/** A query for a table and its partitions. */
+/**
+ * A query for a table and all that inherit from it, as its partitions do. Other sessions' temporary tables cannot be
+ * altered. `pg_partition_tree` would lock each partition, and so could deadlock with a transaction that truncates some.
+ */
 export const membersOf = (table: string): string =>
-  `select ${table} as member union select relid from pg_partition_tree(${table})`
+  `with recursive tree (member) as (select ${table} union select inhrelid::regclass from tree
+    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree`
 
 /**
  * Whether statement triggers can do the work. They miss what is written through a parent, and would make writes to a
@@ -22,7 +26,7 @@ export const canPack = (table: string): string => `(
       and case (select relkind from pg_class where oid = ${table})
         when 'r' then not exists (select from pg_inherits where inhparent = ${table})
         when 'p' then current_setting('server_version_num')::int >= 150000
-          and not exists (select from pg_partition_tree(${table}) join pg_class on oid = relid where relkind = 'f')
+          and not exists (select from (${membersOf(table)}) as members join pg_class on oid = member where relkind = 'f')
         else false end)`
 
 const transitions = {
@@ -36,7 +40,8 @@ export const statementTriggers = (rule: Rule): ReadonlyArray<string> =>
 
 /**
  * Changes only what is not as it should be, so that a second run locks no table. It uses the variables `root`, which is
- * the rule's table, `packs` and `step`.
+ * the rule's table, `packs` and `step`. A trigger's wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for
+ * ordinary writes, `R` for those of logical replication, and `A` for all. A trigger whose state is null must not exist.
  */
 export const create = (schema: string, rule: Rule): string => {
   const name = (event: Parameters<typeof Names.trigger>[0]) => literal(Names.trigger(event, rule.name))
@@ -44,19 +49,28 @@ export const create = (schema: string, rule: Rule): string => {
   const ofStatement = (event: keyof typeof transitions) =>
     `(${name(event)}, 'after ${event}', 'referencing ${transitions[event]} for each statement', case when packs then 'O' end)`
   const wanted = `
-    select member, wanted.*, tgenabled::text, tgname is not null as is_there
-    from (${membersOf("root")}) as members join pg_class on oid = member and relkind <> 'f', lateral (values
+    select member, wanted.*, tgenabled::text
+    from (${membersOf("root")}) as members join pg_class on oid = member, lateral (values
       (${name("row")}, 'after insert or update or delete', 'for each row', case when packs and relkind = 'r' then 'R' else 'A' end),
       (${name("truncate")}, 'before truncate', 'for each statement', 'A'),
       ${ofStatement("insert")},
       ${ofStatement("update")},
       ${ofStatement("delete")}
     ) as wanted (name, event, level, state)
-    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true`
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+    where (relkind <> 'f' or level = 'for each row')`
   return `
   packs := ${canPack("root")};
+  -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
+  for step in select member from (${membersOf("root")}) as members
+    join pg_class on pg_class.oid = member and relispartition and member <> root
+    join pg_trigger on tgrelid = member and tgname = ${name("row")}
+    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
+  loop
+    execute format('drop trigger if exists %I on %s', ${name("row")}, step.member);
+  end loop;
   for step in ${wanted}
-    where (state is null) = (tgname is not null) and (member = root or level <> 'for each row')
+    and (state is null) = (tgname is not null) and (member = root or not relispartition or level <> 'for each row')
   loop
     if step.state is null then
       execute format('drop trigger if exists %I on %s', step.name, step.member);
@@ -69,12 +83,13 @@ export const create = (schema: string, rule: Rule): string => {
     end if;
   end loop;
   for step in ${wanted}
-    where tgenabled::text <> state order by member <> root
+    and tgenabled::text <> state order by member <> root
   loop
     begin
       execute format('alter table only %s enable %s trigger %I', step.member,
         case step.state when 'A' then 'always' when 'R' then 'replica' else '' end, step.name);
     exception when insufficient_privilege then
+      -- Before PostgreSQL 15, a partition's row trigger stays as it is: it notes all but replicated rows.
       if step.tgenabled <> 'O' or step.state <> 'A' then raise; end if;
     end;
   end loop;

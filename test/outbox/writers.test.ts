@@ -291,6 +291,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         // Each side has noted each change, and the source's drain reaches the copies of its notes.
         assert.strictEqual(yield* on(noted()), 8)
         yield* Effect.all([start([ofUsers()]), arrives("true", notes, 4)])
+        // This is how `pg_restore --disable-triggers` ends. The triggers then ignore what the subscription writes.
+        yield* on(run("alter table users enable trigger user"))
+        const subscriber = Effect.scoped(on(Layer.build(Outbox.layer([ofUsers()]))))
+        assert.strictEqual((yield* Effect.flip(subscriber))._tag, "NotMigrated")
+        yield* Effect.all([on(run(Outbox.migration([ofUsers()]))), subscriber])
       }).pipe(isolated())
     )
 
