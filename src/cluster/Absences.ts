@@ -19,7 +19,9 @@ export type Terms = Map<string, number>
 export interface Absence {
   /** When the owner was found dead; undefined while it is live. */
   diedAt?: number | undefined
-  /** Whether a fallback node has named a new term since then, so that the reason of the death may be out of date. */
+  /** Since when it refuses connections; undefined while it is live or silent. */
+  downAt?: number | undefined
+  /** Whether a fallback node has named a new term since the death, so that the reason of the death may be out of date. */
   mayBeBack?: boolean
   /** The terms that requests name. */
   readonly terms: Terms
@@ -33,6 +35,8 @@ export interface Absences {
   readonly of: (owner: string) => Absence
   /** For how long a node has counted as dead; undefined if it is live. */
   readonly awayFor: (node: string) => number | undefined
+  /** From when on a node counts as having taken no writes; undefined if it may still take some. */
+  readonly idleSince: (node: string) => number | undefined
   /** The node has answered a command that began at this time. */
   readonly answered: (node: string, startedAt: number) => void
   /** A fallback node has named a new term. Returns whether the owner may be back, so that the client must look for it. */
@@ -48,7 +52,7 @@ export const maxAge = Number.MAX_SAFE_INTEGER
 export const hasTimedOut = (state: ClusterState.NodeState | undefined): boolean =>
   state?.death !== undefined && isTimeout(state.death)
 
-export const make = (ref: StateRef, { attemptTimeout, deadline }: Settings, clock: Clock.Clock): Absences => {
+export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Settings, clock: Clock.Clock): Absences => {
   const absences = new Map<string, Absence>()
 
   /** When the last command began that each node has answered. */
@@ -61,7 +65,10 @@ export const make = (ref: StateRef, { attemptTimeout, deadline }: Settings, cloc
   }
 
   ref.onChange(({ nodes }, { nodes: before }) => {
-    for (const { death, node } of nodes.since(before)) {
+    for (const state of nodes.since(before)) {
+      const { death, node } = state
+      if (ClusterState.isDown(state)) of(node).downAt ??= Fibers.now(clock)
+      else if (absences.has(node)) of(node).downAt = undefined
       if (death !== undefined) of(node).diedAt ??= Fibers.now(clock)
       else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false })
     }
@@ -90,6 +97,8 @@ export const make = (ref: StateRef, { attemptTimeout, deadline }: Settings, cloc
   return {
     of,
     awayFor,
+    // A silent node may serve other clients. The default accepts that, so that a lost machine causes no quarantine.
+    idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
       if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
     },

@@ -34,7 +34,7 @@ export interface Handoff {
 
 /** What came of asking one of the owner's peers. */
 interface Visit extends Omit<Peer, "age"> {
-  /** Since when its hints are complete or, if it was not reached, when it was found dead; by the monotonic clock. */
+  /** Since when its hints are complete or, if it was not reached, until when it may have taken writes; monotonic. */
   readonly since: number
   /** Whether the peer awaits the owner's hints in turn. */
   readonly awaitsOwner: boolean
@@ -107,11 +107,11 @@ export const make = (
     yield* Effect.ignore(send(node, { _tag: "Confirm", owner, id }))
   })
 
-  /** A peer that was not asked, or has not answered. It may have taken writes until it was found dead. */
+  /** A peer that was not asked, or has not answered. */
   const unreached = (node: string): Visit => ({
     node,
     isReached: false,
-    since: (ref.current.nodes.has(node) ? absences.of(node).diedAt : undefined) ?? Infinity,
+    since: absences.idleSince(node) ?? Infinity,
     awaitsOwner: false
   })
 

@@ -9,16 +9,16 @@ const [key = "", second = ""] = Array.from({ length: 100 }, (_, i) => `key:${i}`
   (key) => Ring.owner(ring, key) === "a"
 )
 
-/** Two nodes, of which `a` owns the keys. Each client has its own way to `a`. */
+/** Two nodes, of which `a` owns the keys. Each client has its own way to `a` (`fault`) and to `b`. */
 const world = Effect.gen(function* () {
   const nodes = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
   const client = Effect.gen(function* () {
-    const way: { fault?: "Refused" | "ConnectTimeout" | undefined } = {}
-    const transport = FakeTransport.layer((node, command, body) =>
-      node === "a" && way.fault !== undefined
-        ? Effect.fail({ reason: way.fault, detail: "" })
-        : nodes[node === "a" ? "a" : "b"].handle(command, body)
-    )
+    const way: Partial<Record<"fault" | "faultOfB", "Refused" | "ConnectTimeout" | undefined>> = {}
+    const transport = FakeTransport.layer((node, command, body) => {
+      const reason = node === "a" ? way.fault : way.faultOfB
+      if (reason !== undefined) return Effect.fail({ reason, detail: "" })
+      return nodes[node === "a" ? "a" : "b"].handle(command, body)
+    })
     return { way, db: yield* Effect.provide(Client.make({ nodes: names, failover: "whenDown" }), transport) }
   })
   const [one, other] = [yield* client, yield* client]
@@ -88,6 +88,38 @@ describe(`failover: "whenDown"`, () => {
         yield* TestClock.adjust("2 seconds")
         expect(Either.isRight(yield* retried(one.db.put(key, fault)))).toBe(fault === "Refused")
       }
+    })
+  )
+
+  for (const later of ["ConnectTimeout", "Refused"] as const) {
+    it.scoped(`awaits the hints of a peer that was only silent when the owner left, and then has ${later}`, () =>
+      Effect.gen(function* () {
+        const { nodes, one, other } = yield* world
+        one.way.faultOfB = "ConnectTimeout"
+        yield* retried(one.db.flush)
+        yield* one.db.put(key, "old")
+        yield* TestClock.adjust("2 seconds")
+        yield* nodes.a.stop
+        other.way.fault = "Refused"
+        expect(yield* retried(other.db.put(key, "new"))).toEqual(Either.right("STORED"))
+        one.way.faultOfB = later
+        yield* TestClock.adjust("2 seconds")
+        yield* nodes.a.start({ keep: true })
+        expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.none()))
+      })
+    )
+  }
+
+  it.scoped("awaits no peer that was down before the owner left", () =>
+    Effect.gen(function* () {
+      const { nodes, one } = yield* world
+      one.way.faultOfB = "Refused"
+      yield* retried(one.db.flush)
+      yield* one.db.put(key, "kept")
+      yield* TestClock.adjust("2 seconds")
+      yield* nodes.a.stop
+      yield* nodes.a.start({ keep: true })
+      expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.some("kept")))
     })
   )
 
