@@ -3,8 +3,8 @@ import fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
-import { afterEach, describe, expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { afterEach, describe, expect, it, vi } from "@effect/vitest"
+import { Duration, Effect } from "effect"
 import { recorder } from "../support/recorder.js"
 import { standalone } from "../support/standalone.js"
 import { isLinux } from "../support/tools.js"
@@ -105,6 +105,45 @@ it.live("a node whose --host changes back and forth goes on with its snapshot", 
     expect(found).toEqual([null, "run 0", "run 1", "run 2"])
   })
 )
+
+describe("a folder that is renamed while its node runs", () => {
+  /** Returns the value that the next run finds under the new name. */
+  const afterRenaming = (
+    snapshotInterval: Duration.Duration,
+    then: (file: string, address: string) => Effect.Effect<unknown>
+  ) =>
+    Effect.gen(function* () {
+      const file = newFile()
+      const renamed = `${dirname(file)}-renamed`
+      yield* run(file, "old")
+      yield* Effect.gen(function* () {
+        const { address } = yield* standalone({ snapshot: file, snapshotInterval })
+        fs.renameSync(dirname(file), renamed)
+        yield* then(file, address)
+      }).pipe(Effect.scoped, Effect.provide(recorder().layer))
+      return (yield* run(join(renamed, "1.snapshot"))).value
+    })
+
+  it.live("keeps its entries if the node stops before its next snapshot", () =>
+    Effect.gen(function* () {
+      expect(yield* afterRenaming(Duration.hours(1), () => Effect.void)).toBe("old")
+    })
+  )
+
+  it.live("brings nothing back that was replaced after the next snapshot", () =>
+    Effect.gen(function* () {
+      const value = yield* afterRenaming(Duration.millis(50), (file, address) =>
+        Effect.gen(function* () {
+          // The second snapshot shows that all steps of the first one are over.
+          const nextSnapshot = Effect.promise(() => vi.waitFor(() => fs.unlinkSync(file), { timeout: 100_000 }))
+          yield* Effect.zipRight(nextSnapshot, nextSnapshot)
+          yield* post(address, "put", "new")
+        })
+      )
+      expect(value).toBeNull()
+    })
+  )
+})
 
 /** Copies keep their time of birth on macOS, and some file systems have none. */
 const tellsCopies = isLinux && fs.statSync(tmpdir()).birthtimeMs > 0

@@ -206,9 +206,9 @@ export const make = ({
       return record
     }
 
-    const removeRecords = (which: (id: string) => boolean) =>
+    const removeRecords = (which: (id: string) => boolean, isLast: boolean) =>
       Effect.sync(() => {
-        for (const record of records) if (which(record.id) && records.delete(record)) record.remove()
+        for (const record of records) if (which(record.id) && records.delete(record)) record.remove(isLast)
       })
 
     const save = (limit = Duration.infinity, isLast = false) =>
@@ -223,9 +223,9 @@ export const make = ({
         const writing = Snapshot.write(file, entries, dialect, { about, limit, nodes: [node, ...others] })
         // An interruption keeps both records, since it may come after the file was replaced.
         const [time, written] = yield* Effect.tapError(Effect.timed(writing), () =>
-          removeRecords((id) => id === about.id)
+          removeRecords((id) => id === about.id, isLast)
         )
-        yield* removeRecords((id) => id !== about.id)
+        yield* removeRecords((id) => id !== about.id, isLast)
         const at = yield* Clock.currentTimeMillis
         figures = { ...figures, at, time: Duration.toMillis(time), bytes: written.bytes }
         yield* Effect.logDebug("wrote the snapshot").pipe(Effect.annotateLogs({ file, entries: written.entries }))

@@ -155,10 +155,16 @@ export class WrittenSince implements WriteLog {
     Folders.syncBlocking(dirname(this.path))
   }
 
-  /** The snapshot was replaced, or holds all. */
-  remove(): void {
-    fs.closeSync(this.file)
-    fs.rmSync(this.path, { force: true })
+  /** The snapshot was replaced, or holds all. `isLast` says that the node takes no more writes. */
+  remove(isLast = true): void {
+    try {
+      fs.rmSync(this.path, { force: true })
+      // In a folder that was renamed, the file stays beside its snapshot and misses all further writes. An empty file
+      // says that all keys were written.
+      if (!isLast && fs.fstatSync(this.file).nlink > 0) fs.ftruncateSync(this.file)
+    } finally {
+      fs.closeSync(this.file)
+    }
   }
 
   private set(at: number, bit: number): void {
