@@ -21,6 +21,9 @@ export const incompleteness = (text: string, kind: Kind): string | undefined => 
 export const problemOf = (text: string, kind: Kind): string | undefined => {
   const problem = incompleteness(text, kind)
   if (problem !== undefined) return problem
+  if (kind === "certificate" && /[^\n\ufeff]-----BEGIN /.test(text)) {
+    return 'lacks a line break: each "-----BEGIN" must stand at the start of a line'
+  }
   if (blocksOf(text, kind).length > 0) return undefined
   return text.includes("-----BEGIN ")
     ? `holds no ${kind}, but something else in PEM`

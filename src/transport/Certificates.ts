@@ -13,7 +13,7 @@ const inLines = (text: string): string => {
   return spelt.trim().includes("\n")
     ? spelt
     : spelt.replace(/(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END)/g, (_, begin, body, end) =>
-        [begin, ...body.trim().split(" "), end].join("\n")
+        ["", begin, ...body.trim().split(" "), end].join("\n")
       )
 }
 

@@ -19,6 +19,8 @@ describe("a node refuses, at its start and later,", () => {
     ["a list of authorities whose last one is cut off", { ca: ca + ca.slice(0, 8) }, "tls.ca is cut off"],
     ["a cut-off chain", { cert: serverTls.cert + ca.slice(0, 200) }, "tls.cert is cut off"],
     ["a damaged second authority", { ca: ca + ca.replace(/M/g, "!") }, "tls.ca cannot be read"],
+    ["authorities joined without a line break", { ca: ca.trim() + ca }, "tls.ca lacks a line break"],
+    ["an authority after a blank", { ca: ` ${ca}` }, "tls.ca lacks a line break"],
     ["a key in place of an authority", { ca: serverTls.key }, "tls.ca holds no certificate"],
     ["a key of another algorithm", { key: otherKey }, "tls.key is not the key of tls.cert"]
   ] as const) {

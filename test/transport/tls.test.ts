@@ -64,7 +64,7 @@ describe.concurrent("over TLS", () => {
         (text: string) => text.replaceAll("\n", " ")
       ]) {
         const key = Redacted.make(inLine(pem("client.key")))
-        const { result } = yield* served({ ca: inLine(pem("ca.crt")), cert: inLine(pem("client.crt")), key })
+        const { result } = yield* served({ ca: inLine(pem("ca.crt").repeat(2)), cert: inLine(pem("client.crt")), key })
         assert.deepStrictEqual(result, Either.right(Option.some("value")))
       }
     })
