@@ -214,7 +214,11 @@ export const make = ({
     const save = (limit = Duration.infinity, isLast = false) =>
       Effect.gen(function* () {
         yield* ready
-        if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) yield* claim
+        if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) {
+          // The earlier mark would go on answering wherever its folder has gone.
+          yield* unmark
+          yield* claim
+        }
         yield* checkOwner
         const [name, now] = [randomUUID(), yield* Clock.currentTimeMillis]
         // The record begins first, so that no write for another node is missing from both it and the hints.
