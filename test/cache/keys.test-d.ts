@@ -34,6 +34,9 @@ it("keys and loaders must fit", () => {
   users.getOrElseMany([1], { rows, key: ({ name }) => name })
   // @ts-expect-error: without a schema, keys are strings
   GhostDB.forSchema(User, { ttl: (_: User, key: number) => key })
+})
+
+it("a key's schema has to encode to JSON by itself", () => {
   // @ts-expect-error: a key must have a JSON
   GhostDB.forSchema(User, { key: Schema.instanceOf(Date) })
 })

@@ -164,6 +164,9 @@ describe("a store", () => {
     }
     const Tree: Schema.Schema<Tree> = Schema.Struct({ children: Schema.Array(Schema.suspend(() => Tree)) })
     GhostDB.forSchema(Tree)
+  })
+
+  it("a schema has to encode to JSON by itself", () => {
     // @ts-expect-error the encoded side of the schema must be JSON
     GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf }))
     // @ts-expect-error
@@ -268,6 +271,11 @@ describe("functions that are generic in the schema", () => {
     expectTypeOf(remember(Schema.Number, Effect.succeed(1), { ttl: "1 minute" })).toMatchTypeOf<
       Effect.Effect<number, unknown, GhostDB>
     >()
+  })
+
+  it("refuse a schema that has to encode to JSON by itself, and does not", () => {
+    const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
+      GhostDB.forSchema(schema, { prefix })
     // @ts-expect-error the encoded side must be JSON
     storeOf(Schema.DateFromSelf, "d:")
   })

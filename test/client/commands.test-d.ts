@@ -60,8 +60,7 @@ describe("the commands", () => {
     expectTypeOf<keyof GhostDBService>().toExtend<keyof typeof GhostDB>()
   })
 
-  it("take a TTL as a number of seconds, a Duration or its text, and nothing else", () => {
-    expectTypeOf<Ttl>().toEqualTypeOf<number | Duration.Duration | Extract<Duration.DurationInput, string>>()
+  it("take a TTL as a number of seconds, a Duration or its text", () => {
     GhostDB.put("k", 1, 60)
     GhostDB.put("k", 1, "5m")
     GhostDB.forSchema(Schema.Number, { ttl: "90s", timeout: { hard: "300ms" } }).put("k", 1, "1h")
@@ -69,6 +68,10 @@ describe("the commands", () => {
     GhostDB.add("k", 1, "1 minute")
     // @ts-expect-error people and Duration would read this string differently
     GhostDB.put("k", 1, "60")
+  })
+
+  it("take no other form of a duration as a TTL", () => {
+    expectTypeOf<Ttl>().toEqualTypeOf<number | Duration.Duration | Extract<Duration.DurationInput, string>>()
     // @ts-expect-error
     GhostDB.put("k", 1, 60n)
   })

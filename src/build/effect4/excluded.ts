@@ -37,6 +37,8 @@ export const files: Readonly<Record<string, string>> = {
 /** Tests that are impossible on Effect 4, by name, each with the reason. */
 export const tests: Readonly<Record<string, string>> = {
   "Persistence, after a": "reads by the Persistence of Effect 3, whose results are others",
+  "has to encode to JSON by itself": "Effect 4 derives a JSON codec from any schema",
+  "take no other form of a duration as a TTL": "the edition for Effect 4 takes all of Effect's forms",
   "is shared with the last release": "the recorded releases are the main line's",
   "the judges find the faults of the last release": "the recorded releases are the main line's",
   "still applies to the sources": "the planted bugs are written for the main line's sources",
