@@ -6,7 +6,6 @@ import type { CountRequest } from "../../src/model/Counter.js"
 import type { Algorithm } from "../../src/model/RateCount.js"
 import { script } from "../../src/redis/commands/Count.js"
 import { count } from "../../src/server/node/Count.js"
-import { load } from "../released/releases.js"
 import * as Clocks from "../support/Clocks.js"
 import { inProcess } from "../support/clusters.js"
 import { built, type Call, limiterOn, passed } from "../support/limits.js"
@@ -39,8 +38,6 @@ const steps = record({
   foreign: option(nat(5), { freq: 2, nil: undefined }),
   inherited: option(integer({ min: -1, max: 1 }), { freq: 2, nil: undefined })
 })
-
-const released = await load("0.2.0-8f2ed6e")
 
 const entry = "ghostdb:\u0001RateLimiter::window:a:head1"
 
@@ -140,9 +137,13 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("limiters of release 0.2.0 share a count with many others, and leave their receipts valid", () =>
+  it.scopedLive("a count of many limiters is shared with the last release, which leaves their receipts valid", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
+      // The edition for Effect 4 has no releases on record, and leaves this test out.
+      const released = yield* Effect.promise(() =>
+        import("../released/releases.js").then(({ load }) => load("0.2.0-8f2ed6e"))
+      )
       const db = yield* released.Redis.make({ url, deadline: "1 hour" })
       const earlier = yield* Effect.replicateEffect(inProcess(db)(built(released.RateLimiter.layer())), 10)
       const large = { ...call, limit: 1000 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
 import { BlockMemory } from "../../src/server/production/BlockMemory.js"
-import { randomOf } from "../lab/bench/workloads.js"
+import { randomOf } from "../support/workloads.js"
 
 /** A memory whose owner knows what each record begins and ends with. */
 const owned = (bytes: number) => {

@@ -4,9 +4,9 @@ import { Effect, Layer, Schema } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
-import { inEntries, inMemory } from "../lab/bench/misses.js"
-import { workloads } from "../lab/bench/workloads.js"
+import { inEntries, inMemory } from "../support/misses.js"
 import { standalone } from "../support/standalone.js"
+import { workloads } from "../support/workloads.js"
 
 const keys = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 

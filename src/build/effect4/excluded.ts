@@ -12,6 +12,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/cache/fast-parser.test.ts": "tests the fast parser",
   "test/lab/effect4/": "tests this program",
   "test/cli/": "the command is the main line's",
+  "test/server/sizing.test.ts": "reads the flags of the command, which is the main line's",
   "test/ui/": "the command is the main line's",
   "test/lab/picture/": "the command is the main line's",
   "test/lab/bench/": "compares the main line with other clients",

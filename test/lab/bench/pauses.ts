@@ -10,8 +10,8 @@ import { Effect, Option } from "effect"
 import { memoryOf } from "../../../src/cli/commands/serve/settings.js"
 import * as CacheNode from "../../../src/server/CacheNode.js"
 import { bucketsAtOnce, OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.js"
+import { randomOf } from "../../support/workloads.js"
 import { table } from "./report.js"
-import { randomOf } from "./workloads.js"
 
 const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [256, 4096]
 if (!sizes.every((size) => size >= 256)) {

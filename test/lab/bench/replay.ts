@@ -3,14 +3,14 @@
  * `npm run lab -- replay [--sizes 1%,10%,5000] [TRACE...]`
  *
  * A trace is a text file, which may be compressed with gzip. Each line is a read, and its first word is the key. A size
- * is a number of entries, or a share of the trace's keys. Without a file, it replays `workloads.ts` in 8 MiB.
+ * is a number of entries, or a share of the trace's keys. Without a file, it replays the workloads in 8 MiB.
  */
 import { readFileSync } from "node:fs"
 import { basename } from "node:path"
 import { parseArgs } from "node:util"
 import { gunzipSync } from "node:zlib"
-import { inEntries, inMemory, type Misses } from "./misses.js"
-import { type Read, workloads } from "./workloads.js"
+import { inEntries, inMemory, type Misses } from "../../support/misses.js"
+import { type Read, workloads } from "../../support/workloads.js"
 
 const { positionals: files, values } = parseArgs({
   allowPositionals: true,
