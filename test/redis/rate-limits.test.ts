@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, FastCheck, Logger, Redacted } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import type { CountRequest } from "../../src/model/Counter.js"
+import { type CountRequest, fewReceipts } from "../../src/model/Counter.js"
 import type { Algorithm } from "../../src/model/RateCount.js"
 import { script } from "../../src/redis/commands/Count.js"
 import { count } from "../../src/server/node/Count.js"
@@ -81,7 +81,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
           takes: step.takes.map((take) => ({ ...take, algorithm })),
           inherited: inherited === undefined ? undefined : version(7 + inherited, 1)
         }
-        const { reply, writes = [] } = count("v2", request, algorithm, (key) => onNode.get(key), now)
+        const { reply, writes = [] } = count("v2", request, algorithm, (key) => onNode.get(key), now, fewReceipts)
         for (const write of writes) if (write._tag === "Put") onNode.set(write.key, String(write.entry.value))
         const replied = yield* Effect.promise(() =>
           client.eval(atGivenTime, 1, algorithm, JSON.stringify(request), now)

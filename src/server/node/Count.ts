@@ -15,7 +15,7 @@ const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
 /** A node reads receipts faster than a script on Redis does, so a count keeps more of them in its own entry. */
-const fewReceipts = 16
+const fewOnNodes = 16
 
 /** No request and no count is longer. Parsing a large value would take many times its size in memory. */
 const maxLength = 100_000
@@ -49,7 +49,8 @@ export const count = (
   { inherited, retriedFor, sender, serial, takes }: CountRequest,
   key: string,
   read: (key: string) => JsonText | undefined,
-  now: number
+  now: number,
+  fewReceipts = fewOnNodes
 ): { readonly reply: string; readonly writes?: ReadonlyArray<Write> } => {
   const document = documentOf(dialect, read(key))
   const stored = RateCount.isVersion(document) ? document : undefined
