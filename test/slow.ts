@@ -31,6 +31,7 @@ export const slow: ReadonlyArray<string> = [
   "test/client/interruption.",
   "test/client/many.",
   "test/client/oversized.",
+  "test/discovery/removals.",
   "test/discovery/watch-file.",
   "test/discovery/watch-url.",
   "test/http/ReplyParser.against-undici.",
@@ -48,6 +49,7 @@ export const slow: ReadonlyArray<string> = [
   "test/server/NodeSnapshot.",
   "test/server/OffHeapKeyspace.",
   "test/server/sizing.",
+  "test/server/slips.",
   "test/server/StandaloneNode.",
   "test/server/WrittenSince.",
 
