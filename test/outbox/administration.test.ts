@@ -58,6 +58,13 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* start([ofUsers()])
         yield* run(
+          // PostgreSQL 12 attaches no table that has triggers with transition tables, as the guide says.
+          `do $$ declare name name; begin
+             for name in select tgname from pg_trigger
+               where tgrelid = 'users'::regclass and coalesce(tgoldtable, tgnewtable) is not null
+                 and current_setting('server_version_num')::int < 130000
+             loop execute format('drop trigger %I on users', name); end loop;
+           end $$`,
           "alter table users rename to early",
           "create table users (like early) partition by range (id)",
           "alter table users attach partition early for values from (1) to (3)",

@@ -232,7 +232,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             }
           }))
           yield* Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, { ...sql, reserve } as never)
-          yield* leaveOpen(...statements)
+          yield* Effect.asVoid(leaveOpen(...statements))
           yield* run("do $$ begin for id in 1..3000 loop insert into users values (id); commit; end loop; end $$")
           yield* drained
           const seen = polls.length
