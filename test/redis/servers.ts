@@ -1,5 +1,6 @@
 /** Real Redis servers on loopback. A test that needs them is skipped unless `isInstalled` of `programs.ts` holds. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process"
+import { once } from "node:events"
 import { mkdtempSync, writeFileSync } from "node:fs"
 import * as Net from "node:net"
 import { tmpdir } from "node:os"
@@ -35,13 +36,26 @@ export interface Server {
 /** A folder for a server's files. */
 export const folder = Effect.sync(() => mkdtempSync(join(tmpdir(), "redis-")))
 
+/** The servers of this process by their ports, until they have ended. */
+const running = new Map<number, ChildProcess>()
+
+/** A server that has been sent a signal holds its port until the system has ended it. */
+const vacated = (port: number) =>
+  Effect.promise(async () => {
+    const before = running.get(port)
+    if (before !== undefined) await once(before, "exit")
+  })
+
 /** Runs a server until the scope closes. Fails if it ends at once: somebody may have taken its port meanwhile. */
 const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, Error, Scope.Scope> =>
   Effect.gen(function* () {
+    yield* vacated(port)
     const child = yield* Effect.acquireRelease(
       Effect.sync(() => spawn(serverProgram, args, { stdio: "ignore" })),
       (child) => Effect.sync(() => void child.kill("SIGKILL"))
     )
+    running.set(port, child)
+    child.once("exit", () => running.delete(port))
     const client = yield* Effect.acquireRelease(
       Effect.sync(
         () =>
