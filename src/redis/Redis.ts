@@ -36,6 +36,7 @@ import * as Clients from "./connection/Clients.js"
 import * as Connection from "./connection/Connection.js"
 import * as Topology from "./connection/Topology.js"
 import { Claims } from "./consistency/Claims.js"
+import * as LastFlush from "./consistency/LastFlush.js"
 import { LastWrites } from "./consistency/LastWrites.js"
 import * as Recheck from "./consistency/Recheck.js"
 import { defaultPrefix, type RedisOptions, warnings } from "./RedisOptions.js"
@@ -110,6 +111,7 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
         lastWrites.doubt(isSpared)
         claims.doubt()
         recheck()
+        lastFlush.doubt()
       }
     })
     const counted = settings.metrics ? registry : undefined
@@ -136,7 +138,8 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
       isTraced
     }
     const recheck = Recheck.make(env)
-    const admin = { ...serverCommands(env), topology: topology.changes }
+    const lastFlush = yield* LastFlush.make(env)
+    const admin = { ...serverCommands(env, lastFlush.flush), topology: topology.changes }
     const locateKey: Backend["locate"] = (key) => locate(env, `${env.prefix}${key}`)
     return Service.ofClient({ ...commands(env), context, admin, locate: locateKey, count: counter(env) }, settings)
   })

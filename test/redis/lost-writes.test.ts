@@ -1,6 +1,6 @@
 /** What a server may have lost is never answered with what it replaced, and nothing else is removed. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option } from "effect"
+import { Effect, Option, TestClock } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
@@ -73,6 +73,36 @@ for (const [rights, user] of [
         yield* crash(again)
         expect(yield* db.get("price")).toEqual(Option.none())
         expect(yield* db.get("deleted")).toEqual(Option.none())
+      })
+    )
+
+    it.scopedLive("is flushed again if it may have lost a flush", () =>
+      Effect.gen(function* () {
+        const { db, server } = yield* connected
+        yield* Effect.promise(() => server.client.mset("ghostdb:another process's", "1", "not ours", "1"))
+        yield* save(server)
+        expect(yield* db.flush).toBe("FLUSHED")
+        const { client } = yield* crash(server)
+        const left = yield* Effect.repeat(
+          Effect.promise(() => client.keys("*")),
+          { until: (keys) => keys.length < 2 }
+        )
+        expect(left).toEqual(["not ours"])
+      })
+    )
+
+    it.scoped("is not flushed again for a flush of long ago", () =>
+      Effect.gen(function* () {
+        const { db, server } = yield* connected
+        expect(yield* db.flush).toBe("FLUSHED")
+        yield* TestClock.adjust("21 seconds")
+        yield* db.put("kept", 1)
+        yield* save(server)
+        const { client } = yield* crash(server)
+        expect(yield* db.get("kept")).toEqual(Option.some(1))
+        // A flush would have begun with the connection, before these commands.
+        yield* db.put("later", 1)
+        expect(yield* Effect.promise(() => client.info("commandstats"))).not.toContain("cmdstat_scan")
       })
     )
   })

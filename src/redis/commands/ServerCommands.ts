@@ -3,14 +3,13 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { NoMoreServers } from "../../model/GhostDBError.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { FlushResult, GhostDBService } from "../../model/GhostDBService.js"
 import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import * as CommandSpan from "../../telemetry/CommandSpan.js"
 import * as Telemetry from "../../telemetry/Telemetry.js"
 import { isForbidden } from "../connection/Faults.js"
 import { withoutOwnReads } from "../consistency/ClaimScripts.js"
 import { type CallEnvironment, now } from "./Call.js"
-import * as Flush from "./Flush.js"
 import { serverOf } from "./Keys.js"
 import { Scans } from "./Scans.js"
 import { ask, mastersOf, onAll } from "./ServerCall.js"
@@ -75,9 +74,10 @@ const metrics = <Row, I>(
 
 /** The commands without a key. */
 export const serverCommands = (
-  env: CallEnvironment
+  env: CallEnvironment,
+  flush: (deadline: number) => Effect.Effect<FlushResult, NoMoreServers>
 ): Pick<GhostDBService, "flush" | "ping" | "nodeSize" | "leader" | "getSnitchMetrics" | "getWatchdogMetrics"> => ({
-  flush: recorded(env, "flush", Flush.make(env)),
+  flush: recorded(env, "flush", flush),
   ping: Effect.suspend(() => {
     const deadline = now(env) + env.settings.attemptTimeout
     const answers = (master: string) =>

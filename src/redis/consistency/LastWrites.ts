@@ -8,7 +8,7 @@ import type { JsonText } from "../../model/Wire.js"
 import { crc32 } from "../../ring/Ring.js"
 
 /** Longer than a server that is cut off from its group goes on taking writes, in milliseconds. */
-const duration = 20_000
+export const duration = 20_000
 
 /** What a key holds after a write: the checksum of a text, or `nothing`. */
 export type Content = number
