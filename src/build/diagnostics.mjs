@@ -1,14 +1,18 @@
 /**
- * Reports the compiler's errors and those of Effect's language service, such as an effect that nobody runs. The
- * service's own command builds the program anew for each file, which takes several times as long as this one pass.
+ * Reports the errors of Effect's language service, such as an effect that nobody runs, in the source and the examples.
+ * Other folders can be given as arguments: `test` takes four minutes. The service's own command builds the program anew
+ * for each file, which takes several times as long as this one pass.
  */
+import { resolve, sep } from "node:path"
 import process from "node:process"
 import transform from "@effect/language-service/transform.js"
 import ts from "typescript"
 
 const found = []
 const host = { ...ts.sys, onUnRecoverableConfigFileDiagnostic: (diagnostic) => found.push(diagnostic) }
-const { errors, fileNames, options } = ts.getParsedCommandLineOfConfigFile("tsconfig.json", undefined, host)
+const { errors, fileNames: all, options } = ts.getParsedCommandLineOfConfigFile("tsconfig.json", undefined, host)
+const folders = process.argv.length > 2 ? process.argv.slice(2) : ["src", "examples"]
+const fileNames = all.filter((name) => folders.some((folder) => resolve(name).startsWith(resolve(folder) + sep)))
 const program = ts.createProgram({ rootNames: fileNames, options, configFileParsingDiagnostics: errors })
 found.push(...ts.getPreEmitDiagnostics(program))
 

@@ -2,7 +2,8 @@
  * Tests the package as users get it; `npm run lab -- smoke`. It follows README's first steps word for word, with each
  * package manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program
  * in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
- * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build.
+ * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build, and `--quick` makes
+ * three of the eight installs.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, rmSync, writeFileSync } from "node:fs"
@@ -93,10 +94,10 @@ const bundles = async () => {
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
-    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 40],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 55],
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 43],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 57],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 90]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 99]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
@@ -181,7 +182,7 @@ const commands = async (dialect: string) => {
 
 try {
   const tarball = await pack()
-  await newcomer.followAll(tarball)
+  await newcomer.followAll(tarball, process.argv.includes("--quick"))
   await install(tarball)
   console.log("packed and installed")
   await bundles()

@@ -114,21 +114,26 @@ const unbuilt = (url: string) =>
     console.log("the package says that it is not built: ok")
   })
 
-/** Follows README with a repository that has the last commit, and the packed package in its branch `built`. */
-export const followAll = (tarball: string): Promise<void> =>
+/**
+ * Follows README with a repository that has the last commit, and the packed package in its branch `built`. A quick run
+ * tries each package manager once, and not with each edition.
+ */
+export const followAll = (tarball: string, isQuick: boolean): Promise<void> =>
   inEmptyFolder(async (clone) => {
     await support.succeed("git", ["clone", "--quiet", support.root, "."], clone)
     await support.succeed("bash", [join(support.root, ".github", "push-built.sh"), tarball, clone], clone)
     const url = `git+file://${clone}`
     const command = (pattern: RegExp) => fromReadme(pattern).replace("git+URL", url)
     const npm = command(/^(npm install .*git\+URL)$/m)
-    for (const edition of editions) {
-      await follow(edition, `${npm}#built`)
-      await follow(edition, command(/`(pnpm add git\+URL\S*)`/), [await tools.pnpm()])
-      await follow(edition, command(/`(bun add git\+URL\S*)`/), [await tools.bun()])
-    }
-    await unbuilt(url)
-    await follow(3, npm)
+    const [pnpm, bun] = [command(/`(pnpm add git\+URL\S*)`/), command(/`(bun add git\+URL\S*)`/)]
     // npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package.
     await follow(4, npm, [await tools.node("24"), await tools.npm12()])
+    await follow(3, pnpm, [await tools.pnpm()])
+    await follow(4, bun, [await tools.bun()])
+    await unbuilt(url)
+    if (isQuick) return
+    await follow(3, npm)
+    await follow(4, pnpm, [await tools.pnpm()])
+    await follow(3, bun, [await tools.bun()])
+    for (const edition of editions) await follow(edition, `${npm}#built`)
   })
