@@ -56,6 +56,8 @@ export interface Read {
   readonly version: number
   /** Whether it loads what it misses, and whether its loader may leave keys out. A resolver knows only fresh values. */
   readonly way: "look" | "load" | "load many" | "resolve"
+  /** A load that misses the entry gets these tags of its store, as if it had read the data itself. */
+  readonly fixedTags: ReadonlyArray<string>
   readonly isNested: boolean
   readonly isInTransaction: boolean
   readonly began: number

@@ -89,6 +89,8 @@ export interface Step {
   readonly tenant?: 1 | "both"
   /** So many fibers run the actions at once. */
   readonly callers?: number
+  /** The callers are the elements of a batched traversal, and their loads ask the source by a request. */
+  readonly isBatched?: true
   /** The first caller is interrupted after that time. */
   readonly givesUpAfter?: number
   /** The step belongs to those that show, at the end, that the cache has recovered. */

@@ -13,7 +13,7 @@ import {
   type Write
 } from "./Program.js"
 import type { Code } from "./Servers.js"
-import { Failed, isRecent, type Load, type Store, type Thing } from "./stores.js"
+import { Failed, isRecent, type Load, query, type Store, type Thing } from "./stores.js"
 
 /** Who runs an action, and inside of what. */
 export interface Scene {
@@ -84,6 +84,12 @@ const versionOf = ({ by }: Scene, { options }: H.Entry) => (options.version === 
 const keysOf = (way: string, { key, withOther }: Read | Write) =>
   withOther && /Many|rows|Somes/.test(way) ? [key, 1 - key] : [key]
 
+/** The tags that all entries of a store have. */
+const fixedTagsOf = ({ options: { clearable, extraTags, tags }, store }: H.Entry) =>
+  [tags === "list" ? listedTag : undefined, extraTags, clearable && tagOfStore(store)].filter(
+    (tag) => tag !== undefined
+  )
+
 /** Records a value, and gives it as a store takes it. */
 const produce = (
   scene: Scene,
@@ -101,12 +107,9 @@ const produce = (
     failure: options.failure ?? 0,
     absence: options.absenceTtl ?? 0
   }
-  const ofStore =
-    options.tags === "list" ? listedTag : options.tags && made.kind === "value" ? tagOfKey(key) : undefined
   const all = [
-    ofStore,
-    options.extraTags,
-    options.clearable && tagOfStore(action.store),
+    ...fixedTagsOf(entry),
+    options.tags === "function" && made.kind === "value" ? tagOfKey(key) : undefined,
     ...(options.expiry ? tags : [])
   ]
   const value: H.Value = {
@@ -187,6 +190,7 @@ const read = (scene: Scene, action: Read): Act => {
           : isMany
             ? "load many"
             : "load",
+      fixedTags: fixedTagsOf(entry),
       isNested: scene.loading !== undefined,
       isInTransaction,
       began,
@@ -227,7 +231,8 @@ const read = (scene: Scene, action: Read): Act => {
               options.timeout?.hard !== undefined
         }
       }
-      return Effect.all([declare, run({ ...scene, loading: values }, inner), Effect.sleep(action.takes ?? 1)]).pipe(
+      const wait = scene.step.isBatched ? query(action.takes ?? 1) : Effect.sleep(action.takes ?? 1)
+      return Effect.all([declare, run({ ...scene, loading: values }, inner), wait]).pipe(
         Effect.onExit((exit) => Effect.sync(() => end(Exit.isSuccess(exit)))),
         Effect.flatMap(() =>
           kind === "failure"

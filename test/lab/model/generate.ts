@@ -261,6 +261,7 @@ export const generate = (seed: number, { released, servers }: Choices): Program 
     ...long
   ]
   const changes = pick([0.1, 0.25, 0.4])
+  const batches = pick([0, 0, 0, 0.5])
   let at = 100
   const steps = several(int(8, 30), (): Step => {
     at += pick(gaps)
@@ -268,6 +269,7 @@ export const generate = (seed: number, { released, servers }: Choices): Program 
       at,
       ...who(),
       ...maybe(random, 0.25, () => ({ callers: pick([2, 2, 4]) })),
+      ...flag(random, batches, "isBatched"),
       ...maybe(random, 0.04, () => ({ givesUpAfter: pick([1, 10, 100]) })),
       actions: chance(changes) ? actions.change() : [actions.read()]
     }

@@ -16,6 +16,9 @@ const lookupTime = 5
 /** The bounds of the default pause after a failed reload. */
 const [shortestBackoff, longestBackoff] = [700, 6000]
 
+/** Callers wait for a reload until it has run for so long. */
+const reloadPatience = 5000
+
 export interface Finding {
   readonly judge: "no old value" | "no needless load" | "recovery"
   /** A program is shrunk for as long as it breaks the same rule. */
@@ -58,7 +61,7 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
   const partsOf = (value: Value) => value.reads.flatMap(({ got }) => (got.length === 1 ? got : []))
   const within = (value: Value): Array<Value> => [value, ...value.reads.flatMap(({ got }) => got.flatMap(within))]
 
-  const names = (change: Change, { entry, tags }: Value) =>
+  const names = (change: Change, { entry, tags }: Pick<Value, "entry" | "tags">) =>
     change.entry !== undefined
       ? change.entry === entry
       : change.tag === undefined || (tags.includes(change.tag) && (change.by?.tenant ?? entry.tenant) === entry.tenant)
@@ -154,10 +157,13 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
       const isOfPart = all
         .slice(1)
         .some((part) => names(change, part) && part.askedAt < change.ended && change.began < value.ended + storingTime)
-      return (
-        isOfPart ||
-        (isRecent && relevant.some((one) => names(change, one) && (one === value || change.entry === undefined)))
-      )
+      const isInherited =
+        value.entry.options.inheritTags &&
+        change.entry === undefined &&
+        all.some(
+          (one) => names(change, one) || one.reads.some(({ entry, fixedTags: tags }) => names(change, { entry, tags }))
+        )
+      return isOfPart || (isRecent && (names(change, value) || isInherited))
     })
   }
 
@@ -260,7 +266,8 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
         continue
       if (other.version !== read.version || threats(other, until).length > 0 || threats(load, until).length > 0)
         continue
-      // Of two loads that do not know of each other, the first to be stored counts, and it may have been ended since.
+      // Of two loads that do not know of each other, the first to be stored counts. It may have been ended since, or be
+      // of another version.
       const isOvertaken = values.some(
         (rival) =>
           rival !== other &&
@@ -268,14 +275,15 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
           rival.entry === entry &&
           rival.madeAt < until &&
           rival.ended + storingTime > other.askedAt &&
-          threats(rival, until).length > 0
+          (rival.version !== read.version || threats(rival, until).length > 0)
       )
       if (isOvertaken) continue
       const isNeighbour = other.by === by && !by.isPerRequest
       // In an outage, lookups fail at their own times, and only callers that ask together are sure to meet.
       const isUndisturbed = isCalm(by, theirs.began - by.lateness, until) && isCalm(other.by, theirs.began, until)
-      const isShareable =
-        !other.isAbandoned && (other.kind === "value" || (theirs.way === read.way && !entry.options.lock))
+      const isReload = (one: Value) => one.read?.got.some((got) => got !== one && got.ended < one.askedAt)
+      const isGivenUp = other.isAbandoned || (isReload(other) && until > other.askedAt + reloadPatience)
+      const isShareable = !isGivenUp && (other.kind === "value" || (theirs.way === read.way && !entry.options.lock))
       if (
         isNeighbour &&
         isShareable &&
@@ -294,7 +302,6 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
       ) {
         return ["a load in spite of the lock", `another process was loading #${other.id}`]
       }
-      const isReload = (one: Value) => one.read?.got.some((got) => got !== one && got.ended < one.askedAt)
       if (
         isNeighbour &&
         isUndisturbed &&

@@ -25,6 +25,8 @@ export interface Equipment {
 /** A step that has not ended after this time hangs. */
 const patience = 120_000
 
+const atOnce = { concurrency: "unbounded" } as const
+
 class Run {
   readonly history: History
   readonly loop: Loop
@@ -99,10 +101,11 @@ class Run {
         )
       }
       const awaitIdle = plan.isPerRequest && Stores.isRecent(code) ? code.GhostDB.awaitIdle : Effect.void
-      return Effect.forEach([...Array(step.callers ?? 1).keys()], one, { concurrency: "unbounded" }).pipe(
-        Effect.zipRight(awaitIdle),
-        Effect.provideService(code.GhostDB, all[0]!)
-      )
+      const callerNumbers = [...Array(step.callers ?? 1).keys()]
+      // Beside the sources, the last release is left out of traversals, in which it hangs.
+      const isBatched = step.isBatched && (!plan.isReleased || program.clients.every(({ isReleased }) => isReleased))
+      const traversal = Effect.forEach(callerNumbers, one, isBatched ? { ...atOnce, batching: true } : atOnce)
+      return traversal.pipe(Effect.zipRight(awaitIdle), Effect.provideService(code.GhostDB, all[0]!))
     }
 
     for (const step of program.steps) {

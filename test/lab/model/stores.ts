@@ -24,6 +24,13 @@ class Ask extends Request.TaggedClass("Ask")<
   { readonly key: number; readonly load: Effect.Effect<Thing, Failed> }
 > {}
 
+class Query extends Request.TaggedClass("Query")<void, never, { readonly takes: number }> {}
+
+const database = RequestResolver.fromEffect(({ takes }: Query) => Effect.sleep(takes))
+
+/** Takes some milliseconds in a resolver. */
+export const query = (takes: number): Effect.Effect<void> => Effect.request(new Query({ takes }), database)
+
 const keySchemas = {
   number: Schema.Number,
   struct: Schema.Struct({ id: Schema.Number }),
