@@ -106,7 +106,9 @@ export const cached: {
       Effect.flatMap(Effect.zip(Effect.context<GhostDB>(), Enclosing.current), ([context, loads]) => {
         const join = batchIn(context, loads.length > 0)
         return join((ask) =>
-          complete(requests, (request) => ResolverBatch.received(ask(options.key(request), request), loads))
+          complete(requests, (request) =>
+            ResolverBatch.received(ask(options.key(request), request), Enclosing.ofRequest(request, loads))
+          )
         )
       })
     )

@@ -101,15 +101,6 @@ export const tasksOf = (context: Place): Tasks => {
   return tasks
 }
 
-/** Runs work without an end in the background, until the client's scope closes. Nobody waits for it. */
-export const forkWatcher = <A, E, R>(
-  { scope }: Place,
-  effect: Effect.Effect<A, E, R>
-): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
-  const interruptible = Effect.interruptible(Fibers.interruptible(effect))
-  return scope === undefined ? Effect.forkDaemon(interruptible) : Effect.forkIn(interruptible, scope)
-}
-
 /**
  * Runs the effect in the background until the client's scope closes, as a task that can be waited for. If the scope has
  * already closed, the effect never starts: its own finalizers do not run, but `onEnd` is called.
@@ -118,10 +109,13 @@ export const fork = <A, E, R>(
   context: Place,
   effect: Effect.Effect<A, E, R>,
   onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
-): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> =>
-  Effect.tap(forkWatcher(context, effect), (fiber) =>
+): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
+  const { scope } = context
+  const own = Effect.interruptible(Fibers.interruptible(effect))
+  return Effect.tap(scope === undefined ? Effect.forkDaemon(own) : Effect.forkIn(own, scope), (fiber) =>
     Effect.sync(() => {
       tasksOf(context).add(fiber)
       fiber.addObserver(onEnd)
     })
   )
+}

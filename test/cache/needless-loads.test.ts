@@ -118,3 +118,21 @@ for (const [name, reloadBackoff, expected] of [
     }).pipe(Effect.provide(cluster))
   )
 }
+
+it.effect("callers wait for a reload that outlives the stale value, but not for one that hangs", () =>
+  Effect.gen(function* () {
+    const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: 10, staleFor: "10 seconds" })
+    for (const [reload, expected] of [
+      [Effect.delay(Effect.succeed("reloaded"), "3 seconds"), "reloaded"],
+      [Effect.never, "own"]
+    ] as const) {
+      yield* store.put("a", "old")
+      yield* pass(19)
+      expect(yield* store.getOrElse("a", reload)).toBe("old")
+      yield* pass(2)
+      const late = yield* Effect.fork(store.getOrElse("a", Effect.succeed("own")))
+      yield* pass(4)
+      expect(yield* Fiber.join(late)).toBe(expected)
+    }
+  }).pipe(Effect.provide(cluster))
+)

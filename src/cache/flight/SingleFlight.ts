@@ -72,6 +72,8 @@ class OwnedFlight implements Flight {
   /** A load says which tag versions its entry will record. */
   versions: Versions | undefined = undefined
   readonly frames: Array<Frame> = []
+  /** The leader is told when a caller begins to wait. */
+  onWait: (() => void) | undefined = undefined
   /** The flights of one key form a list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
@@ -202,13 +204,15 @@ export class SingleFlight implements ClientContext.WriteListener {
 
   /**
    * Runs `work` once for the keys that no other caller works on, and ends their flights with its results, which are in
-   * their order. An interruption ends them without any. What others do is left to {@link join}.
+   * their order. An interruption ends them without any. What others do is left to {@link join}. `onWait` is called when
+   * a caller waits for one of the loads.
    */
   lead<T extends Located, A, E, R>(
     asker: Asker,
     kind: "lookup" | "load",
     targets: ReadonlyArray<T>,
-    work: (led: ReadonlyArray<T & { readonly flight: Flight }>) => Effect.Effect<ReadonlyArray<A>, E, R>
+    work: (led: ReadonlyArray<T & { readonly flight: Flight }>) => Effect.Effect<ReadonlyArray<A>, E, R>,
+    onWait?: () => void
   ): Effect.Effect<Leading<A>, E, R> {
     if (targets.length === 0) return Effect.succeed(nothing)
     return Effect.uninterruptibleMask((restore) =>
@@ -219,7 +223,7 @@ export class SingleFlight implements ClientContext.WriteListener {
           const other = this.#joinable(asker, target, kind, own)
           if (other !== undefined) joined.push(other)
           else if (kind === "lookup") led.push({ ...target, flight: this.look(target.key, asker) })
-          else led.push({ ...target, flight: this.#load(asker, target, kind, Infinity) })
+          else led.push({ ...target, flight: this.#load(asker, target, kind, Infinity, onWait) })
         }
         if (led.length === 0) return Effect.succeed({ led: [], joined })
         return Effect.matchCauseEffect(restore(work(led)), {
@@ -295,7 +299,10 @@ export class SingleFlight implements ClientContext.WriteListener {
           frame.waiters ??= new Set()
           frame.waiters.add(waiter)
         }
-        for (const { flight } of wanted) audienceOf(flight).waiters.add(waiter)
+        for (const { flight } of wanted) {
+          audienceOf(flight).waiters.add(waiter)
+          owned(flight).onWait?.()
+        }
         const wait = (from: number): Effect.Effect<void> => {
           // Flights that ended together are passed without a step of the fiber for each.
           for (const [at, { flight, until }] of wanted.entries()) {
@@ -469,9 +476,11 @@ export class SingleFlight implements ClientContext.WriteListener {
     return Fiber.interruptFork(audience.fiber)
   }
 
-  #load(asker: Asker, target: Located, kind: Kind, joinableUntil: number): OwnedFlight {
+  #load(asker: Asker, target: Located, kind: Kind, joinableUntil: number, onWait?: () => void): OwnedFlight {
     const origin = originOf(asker, kind, target)
-    return this.#add(new OwnedFlight(target.key, kind, asker, origin, FlightState.loading(joinableUntil)))
+    const flight = new OwnedFlight(target.key, kind, asker, origin, FlightState.loading(joinableUntil))
+    flight.onWait = onWait
+    return this.#add(flight)
   }
 
   #add(flight: OwnedFlight): OwnedFlight {

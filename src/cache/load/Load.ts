@@ -22,6 +22,7 @@ import * as Versions from "../entry/Versions.js"
 import * as Fill from "../flight/Fill.js"
 import * as Lock from "../flight/Lock.js"
 import type * as SingleFlight from "../flight/SingleFlight.js"
+import * as Traversals from "../flight/Traversals.js"
 import { Dependencies } from "../tags/Dependencies.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
@@ -32,17 +33,28 @@ import * as ReloadPauses from "./ReloadPauses.js"
 /** Background work is interrupted after this many milliseconds. */
 const backgroundLimit = 60_000
 
+/**
+ * Callers wait for a reload that has outlived the old value, but only until it has run for this many milliseconds: their
+ * own timeouts cannot end one that hangs.
+ */
+const reloadPatience = 5000
+
 /** Loads the keys that no other caller loads, in this fiber: all together, or each under its lock. */
 export const inCaller = <A, E, R>(
   lookup: Lookup<A, E, R>,
   missing: ReadonlyArray<Missing>
 ): Effect.Effect<SingleFlight.Leading<Outcome<A, E>>, never, R> => {
   const { flights, settings } = lookup
+  const work = (led: ReadonlyArray<Loading>) => {
+    const loaded = settings.lock === undefined ? run(lookup, led) : Effect.forEach(led, (one) => inTurn(lookup, one))
+    // Yielding lets callers that started at the same time join before the effect begins.
+    return Effect.zipRight(Effect.yieldNow(), loaded)
+  }
   const lead = (missing: ReadonlyArray<Missing>) =>
-    flights.lead(lookup, "load", missing, (led) => {
-      const loaded = settings.lock === undefined ? run(lookup, led) : Effect.forEach(led, (one) => inTurn(lookup, one))
-      // Yielding lets callers that started at the same time join before the effect begins.
-      return Effect.zipRight(Effect.yieldNow(), loaded)
+    Traversals.apart((hurry) => {
+      // Other processes may wait for the lock, and cannot say so.
+      if (settings.lock !== undefined) hurry?.()
+      return flights.lead(lookup, "load", missing, work, hurry)
     })
   if (settings.lock === undefined || missing.length === 1) return lead(missing)
   return Effect.map(
@@ -67,7 +79,7 @@ export const refresh = <A, E, R>(
 ): Effect.Effect<SingleFlight.Joined, never, R> => {
   const { backend, clock, entries, settings, stats } = lookup
   const { key, previous } = old
-  const joinableFor = Math.max(previous.expiresAt + settings.staleFor - clock.unsafeCurrentTimeMillis(), 0)
+  const joinableFor = Math.max(previous.expiresAt + settings.staleFor - clock.unsafeCurrentTimeMillis(), reloadPatience)
   const underLock = (options: Lock.LockSettings, compute: Effect.Effect<Outcome<A, E>, never, R>) => {
     const newer = Effect.map(Entries.find(backend, entries, key, settings.fixedTags, fresh(entries)), (found) => {
       const freshness = found._tag === "Found" ? Freshness.of(found, clock.unsafeCurrentTimeMillis(), settings) : found

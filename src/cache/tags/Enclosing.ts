@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Frames from "../flight/Frames.js"
+import * as Traversals from "../flight/Traversals.js"
 import type { Dependencies, Ingredient } from "./Dependencies.js"
 
 export type Loads = ReadonlyArray<Dependencies>
@@ -20,6 +21,10 @@ export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
 
 export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
 
+/** The loads that have made a request, for a resolver that runs as part of these. */
+export const ofRequest = (request: object, loads: Loads): Loads =>
+  (Traversals.loadsOf(request) as Loads | undefined) ?? loads
+
 /** Runs an effect as part of these loads and their flights, whichever fiber runs it. */
 export const within = <A, E, R>(
   loads: Loads,
@@ -31,14 +36,12 @@ export const within = <A, E, R>(
 export const run = <A, E, R>(
   load: Dependencies,
   effect: Effect.Effect<A, E, R>,
-  flights?: ReadonlyArray<Frames.Framed>
+  flights: ReadonlyArray<Frames.Framed> = []
 ): Effect.Effect<A, E, R> => {
   load.isRunning = true
-  // Effect hands the requests of a batched traversal to the fiber that began it, where their tags would get lost.
-  // `Fibers.interruptible` forks, and the fork runs its requests itself.
-  const own = load.holder.inheritsTags ? Fibers.interruptible(effect) : effect
+  const loads = [load]
   return Effect.ensuring(
-    within([load], own, flights),
+    within(loads, Traversals.asPartOf({ loads, flights }, effect), flights),
     Effect.sync(() => {
       load.isRunning = false
     })
@@ -52,7 +55,13 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
 
 /** Gives the tags with these keys to the entries that are being loaded. */
 export const dependsOn = (keys: ReadonlyArray<string>): Effect.Effect<void> =>
-  Fibers.withCaller((fiber) => {
-    const [first, ...others] = of(fiber)
-    return first === undefined ? Effect.void : first.declare(keys, others)
-  })
+  Fibers.withCaller((fiber) => declare(of(fiber), keys))
+
+/** The loads of a batch may be of different stores and tenants. Those that are alike read the versions together. */
+const declare = ([first, ...others]: Loads, keys: ReadonlyArray<string>): Effect.Effect<void> => {
+  if (first === undefined) return Effect.void
+  const isAlike = ({ backend, holder }: Dependencies) =>
+    backend === first.backend && holder.holdsTags === first.holder.holdsTags
+  const unlike = others.filter((load) => !isAlike(load))
+  return Effect.flatMap(first.declare(keys, others.filter(isAlike)), () => declare(unlike, keys))
+}
