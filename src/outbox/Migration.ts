@@ -51,8 +51,10 @@ const createSchema = (schema: string) => `
     grant usage on schema ${identifier(schema)} to public;
   end if;`
 
+/** PostgreSQL checks the unused query but does not plan it. That would run a policy, which may need a writer's setting. */
 const probe = (schema: string, rule: Rule) =>
-  `insert into ${Names.notes(schema)} (data) select ${Noter.dataOf("r", rule)} from ${Names.table(rule)} as r limit 0`
+  `with unused as (select ${Noter.dataOf("r", rule)} from ${Names.table(rule)} as r)
+  insert into ${Names.notes(schema)} (data) select null where false`
 
 const install = (schema: string, rule: Rule, notifies: boolean) =>
   [

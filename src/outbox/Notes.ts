@@ -26,6 +26,12 @@ export interface Note extends Key {
   readonly replicas: string | null
 }
 
+/**
+ * A note of this process's own transaction. Its id alone does not tell it from another: `RESET ALL` empties the
+ * transaction's list of notes, and the ids then begin again. The list has the data, and the table has the time.
+ */
+export type Own = { readonly id: string; readonly rule: string } & ({ readonly data: unknown } | Pick<Key, "noted">)
+
 /** Each rule has two queues, so that neither new notes nor postponed ones can starve the others. */
 export interface Queue {
   readonly rule: string
@@ -59,8 +65,7 @@ export interface Notes {
   /** Those of the notes that this database has. */
   readonly present: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Key>>
   readonly remove: (keys: ReadonlyArray<Key>) => Query<unknown>
-  /** Removes notes by the ids that their transactions have listed. */
-  readonly removeOwn: (ids: ReadonlyArray<string>) => Query<unknown>
+  readonly removeOwn: (own: ReadonlyArray<Own>) => Query<unknown>
   readonly keep: (notes: ReadonlyArray<Kept>) => Query<unknown>
 }
 
@@ -78,7 +83,7 @@ const keysOf = (keys: ReadonlyArray<Key>) => JSON.stringify(keys.map(({ id, note
 
 const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
 
-/** The first half makes the planner look each id up. */
+/** The second condition would do. The first makes the planner look each id up in the index. */
 const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
 
 type Stored = Key & { readonly data: string; readonly replicas: string | null }
@@ -155,11 +160,14 @@ export const make = (query: Session, { isUpgraded, schema }: Pick<Installation, 
         keysOf(keys)
       ),
     remove: (keys) => query(`delete from ${notes} where ${unlocked}`, keysOf(keys)),
-    removeOwn: (ids) =>
+    removeOwn: (own) =>
       query(
-        `delete from ${notes} where ctid = any (array(select ctid from ${notes}
-           where id = any (array(select jsonb_array_elements_text($1::text::jsonb)::bigint)) for update skip locked))`,
-        JSON.stringify(ids)
+        `delete from ${notes} where ctid = any (array(select address
+           from jsonb_to_recordset($1::text::jsonb) as own (id bigint, rule text, data jsonb, noted timestamptz), lateral (
+             select ctid as address from ${notes} where note.id = own.id and note.rule = own.rule
+               and (note.noted = own.noted or note.data = own.data) for update skip locked
+           ) as found))`,
+        JSON.stringify(own)
       ),
     keep: (kept) =>
       query(

@@ -22,12 +22,18 @@ export interface Settings {
   readonly schema: () => string
   readonly notes: () => Notes.Notes
   readonly health: Health
-  /** Then the notes stay, to be applied again when the replicas have them. */
+  /** With replicas the notes stay, to be applied again when the replicas have them. */
   readonly hasReplicas: boolean
 }
 
 type Listed = readonly [rule: string, id: string, data: unknown]
 
+interface OwnNote {
+  readonly key: Notes.Own
+  readonly rows: ReadonlyArray<string>
+}
+
+/** One layer, as the query before a commit sees it. */
 interface Follower {
   readonly schema: () => string
   readonly apply: (list: string, xid: string, isCommitted: boolean) => Effect.Effect<void>
@@ -84,11 +90,11 @@ const batchesOf = (notes: ReadonlyArray<Notes.Key & { readonly size: string }>) 
 export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { hasReplicas, health, notes, schema, sql, targets } = settings
-    const applied: Array<string> = []
+    const applied: Array<Notes.Own> = []
     const hasApplied = yield* Effect.makeLatch(false)
 
     /** Tells whether the cache could be reached. A commit that has failed may still happen, so its notes must stay. */
-    const applyAll = (target: Target, own: ReadonlyArray<Pick<Notes.Note, "id" | "rows">>, isCommitted: boolean) =>
+    const applyAll = (target: Target, own: ReadonlyArray<OwnNote>, isCommitted: boolean) =>
       Effect.gen(function* () {
         const { outage, rejected, waiting } = yield* apply(
           target,
@@ -96,7 +102,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
         )
         if (isCommitted && !hasReplicas) {
           const done = own.filter(({ rows }) => rows.every((row) => !waiting.has(row) && !rejected.has(row)))
-          for (const { id } of done) applied.push(id)
+          for (const { key } of done) applied.push(key)
           yield* hasApplied.open
           yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
         }
@@ -107,7 +113,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
       Effect.suspend(() => {
         const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
         const own = listed.flatMap(([rule, id, data]) =>
-          rule === target.rule.name ? [{ id, rows: Notes.rowsOf(data) }] : []
+          rule === target.rule.name ? [{ key: { id, rule, data }, rows: Notes.rowsOf(data) }] : []
         )
         return own.length === 0 ? Effect.void : Effect.asVoid(applyAll(target, own, isCommitted))
       })
@@ -115,14 +121,16 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     /** A note that is gone has been applied by another process. In an outage, each batch would wait for the deadline. */
     const fromTable = (xid: string) => (target: Target) =>
       Effect.gen(function* () {
-        for (const batch of batchesOf(yield* notes().writtenBy(xid, target.rule.name))) {
-          if (!(yield* applyAll(target, yield* notes().read(batch), true))) return
+        const rule = target.rule.name
+        for (const batch of batchesOf(yield* notes().writtenBy(xid, rule))) {
+          const own = (yield* notes().read(batch)).map(({ id, noted, rows }) => ({ key: { id, rule, noted }, rows }))
+          if (!(yield* applyAll(target, own, true))) return
         }
       })
 
     const deleteApplied = Effect.suspend(() => {
-      const ids = applied.splice(0)
-      return ids.length === 0 ? Effect.void : notes().removeOwn(ids)
+      const own = applied.splice(0)
+      return own.length === 0 ? Effect.void : notes().removeOwn(own)
     }).pipe(Effect.catchAllCause((cause) => health.failed("applied notes cannot be deleted", cause)))
 
     yield* Effect.addFinalizer(() => deleteApplied)

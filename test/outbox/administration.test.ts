@@ -86,6 +86,14 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
+    it.effect("is installed on a table whose policy needs a setting that the migration lacks", () =>
+      Effect.gen(function* () {
+        yield* ownUnderPolicy("tenants", "team = current_setting('app.team')")
+        yield* run(Outbox.migration([ofUsers()]), "set app.team = 'red'", "update users set name = 'Ada'")
+        assert.strictEqual(yield* noted(), 1)
+      }).pipe(isolated(oneSession))
+    )
+
     it.effect("reports a loss when a policy may hide rows that TRUNCATE removes", () =>
       Effect.gen(function* () {
         yield* ownUnderPolicy("reds", "team = 'red'")

@@ -71,6 +71,16 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
+    it.effect("leaves the notes to the poll that `RESET ALL` has made it forget", () =>
+      Effect.gen(function* () {
+        yield* Effect.all([track, fill(users, [1, 2])])
+        const writes = run("insert into users values (1)", "reset all", "insert into users values (2)")
+        yield* Effect.scoped(Effect.all([start([ofUsers()], noPolls), inTransaction(writes)]))
+        yield* Effect.all([start([ofUsers()]), drained])
+        assert.isEmpty(yield* cached(users, [1, 2]))
+      }).pipe(isolated())
+    )
+
     it.effect("expires the tags of all layers, for one more query", () =>
       Effect.gen(function* () {
         const lists = GhostDB.forSchema(Schema.String, { prefix: "list:", expiry: "exact" })
