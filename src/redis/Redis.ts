@@ -138,7 +138,7 @@ const start = (options: RedisOptions, background: ClientContext.Background) =>
       isTraced
     }
     const recheck = Recheck.make(env)
-    const lastFlush = yield* LastFlush.make(env)
+    const lastFlush = yield* LastFlush.make(env, context)
     const admin = { ...serverCommands(env, lastFlush.flush), topology: topology.changes }
     const locateKey: Backend["locate"] = (key) => locate(env, `${env.prefix}${key}`)
     return Service.ofClient({ ...commands(env), context, admin, locate: locateKey, count: counter(env) }, settings)

@@ -1,7 +1,7 @@
 /** What a server may have lost is never answered with what it replaced, and nothing else is removed. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, TestClock } from "effect"
-import type { GhostDBService } from "effect-ghostdb"
+import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
 import { isInstalled } from "./programs.js"
@@ -83,11 +83,9 @@ for (const [rights, user] of [
         yield* save(server)
         expect(yield* db.flush).toBe("FLUSHED")
         const { client } = yield* crash(server)
-        const left = yield* Effect.repeat(
-          Effect.promise(() => client.keys("*")),
-          { until: (keys) => keys.length < 2 }
-        )
-        expect(left).toEqual(["not ours"])
+        yield* db.get("connected")
+        yield* Effect.provideService(GhostDB.awaitIdle, GhostDB, db)
+        expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["not ours"])
       })
     )
 
@@ -100,8 +98,7 @@ for (const [rights, user] of [
         yield* save(server)
         const { client } = yield* crash(server)
         expect(yield* db.get("kept")).toEqual(Option.some(1))
-        // A flush would have begun with the connection, before these commands.
-        yield* db.put("later", 1)
+        yield* Effect.provideService(GhostDB.awaitIdle, GhostDB, db)
         expect(yield* Effect.promise(() => client.info("commandstats"))).not.toContain("cmdstat_scan")
       })
     )

@@ -8,7 +8,7 @@ import type { JsonText } from "../../model/Wire.js"
 import { crc32 } from "../../ring/Ring.js"
 
 /** Longer than a server that is cut off from its group goes on taking writes, in milliseconds. */
-export const duration = 20_000
+export const lossWindow = 20_000
 
 /** What a key holds after a write: the checksum of a text, or `nothing`. */
 export type Content = number
@@ -91,7 +91,7 @@ export class LastWrites {
     if (this.last === undefined || !this.last.hasRoomFor(bytes, now)) {
       this.last = new Chunk(now, bytes)
       this.chunks.push(this.last)
-      while ((this.chunks[1]?.since ?? now) <= now - duration) this.chunks.shift()
+      while ((this.chunks[1]?.since ?? now) <= now - lossWindow) this.chunks.shift()
     }
     this.last.add(key, content)
   }
