@@ -90,6 +90,18 @@ it.effect("what was loaded while the node of its tag version was away stays when
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
+it.scoped("so does what was loaded after the version that the entry began with had been evicted", () =>
+  Effect.gen(function* () {
+    const { key, start, stop } = yield* apart
+    yield* (yield* client).delete(versionKey)
+    expect(yield* fixed.getOrElse(key, Effect.succeed(2))).toBe(2)
+    yield* stop
+    expect(yield* fixed.getOrElse(key, Effect.succeed(3))).toBe(3)
+    yield* start(true)
+    expect(yield* at(hour, fixed.get(key))).toEqual(Option.some(3))
+  }).pipe(Effect.provide(TestCluster.layer()))
+)
+
 it.effect("a tag version that a node has lost in a restart still ends its entries", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart

@@ -95,7 +95,7 @@ export const keptStale = (before: Version | Missing, now: number, until: number)
 export const isExpiry = ({ id }: Version): boolean => !isAbsence(id)
 
 /** Whether a load has made the version on a fallback node, which has it only until the owner returns. */
-export const isOnFallback = ({ id }: Version): boolean => isAbsence(id) && id.includes(".")
+export const isOnFallback = ({ id }: Pick<Version, "id">): boolean => isAbsence(id) && id.includes(".")
 
 /** Whether two versions differ by `keepStale` at most. */
 export const isSameBase = (one: Version, other: Version): boolean =>
@@ -136,43 +136,68 @@ const isEnds = (ends: unknown): ends is Ends =>
 export const noRecord = ""
 
 /**
- * What an entry records of a version: its name, and for one with a token also the id, by which earlier releases know it.
- * Such a version may only stand in for one whose node is away. So the name from the `replaced` entry's record is added,
- * and the entry stays valid if the node returns with that version.
+ * What an entry records of a version. Earlier releases take each of the first two fields for an id.
+ *
+ * | record                   | written                                                                          |
+ * | ------------------------ | -------------------------------------------------------------------------------- |
+ * | `id`                     | for a version without a token, and by earlier releases                           |
+ * | `id ownerId`             | by earlier releases on a fallback node, with the id that the tag's owner had     |
+ * | `name id`                | for a version with a token, whose name is `base~token~id`                        |
+ * | `name id ownerName`      | the same, with the name of the version that the `replaced` entry had on the owner |
+ *
+ * A version with a token may be a substitute for one whose owner is away. The entry stays valid if that returns.
  */
 export const recordOf = (state: TagState | undefined, replaced?: string): string => {
   if (state?._tag !== "Version") return noRecord
   if (state.token === undefined) return state.id
   const own = nameOf(state)
   if (replaced === undefined) return `${own} ${state.id}`
-  const [name = "", , earlier = name] = replaced.split(" ")
-  const isOfUse = earlier !== own && earlier !== noRecord && !isAbsence(earlier)
-  return isOfUse ? `${own} ${state.id} ${earlier}` : `${own} ${state.id}`
+  const [name = "", id = "", older = name] = replaced.split(" ")
+  const ownerName = name === own || isOnFallback({ id }) ? older : name
+  const isNamed = ownerName !== own && ownerName !== noRecord && !isAbsence(ownerName)
+  return isNamed ? `${own} ${state.id} ${ownerName}` : `${own} ${state.id}`
 }
 
 /** Whether an earlier release has written the record, for a tag that had no version. */
 export const isOfAbsence = (record: string | undefined): boolean => record === undefined || isAbsence(record)
 
+/** The fields of a record, which {@link recordOf} lists. */
+type Fields = ReadonlyArray<string>
+
 /** A number is the time since which an entry is stale. */
 export type Verdict = "valid" | "invalid" | number
 
-/** Compares what an entry has recorded of one tag with the tag's state now. */
-export const compare = (record: string | undefined, loadedAt: number, now: Version | Missing): Verdict => {
-  if (now._tag === "Version" && record === recordOf(now)) return "valid"
-  if (record === undefined) return byTime(loadedAt, now)
-  const [name = "", second, earlier] = record.split(" ")
-  const [base, token, id] = name.split("~")
-  if (id !== undefined) {
-    if (now._tag === "Missing") return "invalid"
-    if (name === nameOf(now) || earlier === nameOf(now)) return "valid"
-    // A `keepStale` of an earlier release drops the token.
-    if ((now.token ?? token) !== token) return "invalid"
-  } else if (name === now.id || second === now.id) return "valid"
-  else if (isAbsence(name) && isAbsence(now.id) && (name === "?" || now.id === "?")) return byTime(loadedAt, now)
-  if (now._tag === "Missing" || !now.id.startsWith(`${base}~`)) return "invalid"
+/** Compares what an entry has recorded of one tag with the tag's current state. */
+export const compare = (record: string | undefined, loadedAt: number, current: Version | Missing): Verdict => {
+  if (current._tag === "Version" && record === recordOf(current)) return "valid"
+  if (record === undefined) return byTime(loadedAt, current)
+  const fields = record.split(" ")
+  const hasToken = (fields[0] ?? "").split("~").length > 2
+  return hasToken ? byName(fields, loadedAt, current) : byId(fields, loadedAt, current)
+}
+
+const byName = ([name = "", , ownerName]: Fields, loadedAt: number, current: Version | Missing): Verdict => {
+  if (current._tag === "Missing") return "invalid"
+  if (name === nameOf(current) || ownerName === nameOf(current)) return "valid"
+  const [, token] = name.split("~")
+  // A `keepStale` of an earlier release drops the token.
+  return (current.token ?? token) === token ? staleSince(name, loadedAt, current) : "invalid"
+}
+
+const byId = ([id = "", ownerId]: Fields, loadedAt: number, current: Version | Missing): Verdict => {
+  if (id === current.id || ownerId === current.id) return "valid"
+  // Of two absences, one from a server without epochs says nothing about the other.
+  if (isAbsence(id) && isAbsence(current.id) && (id === "?" || current.id === "?")) return byTime(loadedAt, current)
+  return current._tag === "Missing" ? "invalid" : staleSince(id, loadedAt, current)
+}
+
+/** An entry whose version has been replaced is stale if only `keepStale` has done that, and otherwise invalid. */
+const staleSince = (recorded: string, loadedAt: number, { at, ends, id }: Version): Verdict => {
+  if (!id.startsWith(`${baseOf(recorded)}~`)) return "invalid"
+  // Release 0.1.0 lists no ends, so the latest expiry is the only time that is known.
+  if (ends === undefined) return at
   // If the end of the recorded version is forgotten, the entry's load is the earliest time that it can have been.
-  if (now.ends === undefined) return now.at
-  return now.ends.find(([end]) => end === shortened(name))?.[1] ?? Math.min(loadedAt, now.at)
+  return ends.find(([end]) => end === shortened(recorded))?.[1] ?? Math.min(loadedAt, at)
 }
 
 /** An entry without a time has one that is earlier than all, but only an expiry invalidates it. */
