@@ -224,13 +224,15 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     dropAll,
     setNotified,
     answerUntil: entries.answerUntil,
-    find: (key: string) => {
+    find: (key: string, withTimeLeft: boolean) => {
       const found = entries.find(key)
       if (found !== undefined) {
         hits++
         ClientMetrics.nearCacheHits.unsafeUpdate(1, registry)
       }
-      return found
+      if (!withTimeLeft || found?._tag !== "Hit") return found
+      // A near cache above this one would otherwise hold the entry beyond its end.
+      return Object.assign(new Hit(found.value, entries.timeLeft(key)), { origin: found.origin })
     },
     missed: (count: number) => {
       // The reply to an earlier request may be from before a write.

@@ -8,6 +8,8 @@ import { Lru } from "../runtime/Lru.js"
  */
 export interface NearEntries {
   readonly find: (key: string) => Read | undefined
+  /** For how long a key that has been found is still held. */
+  readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is distrusted. */
   readonly hold: (key: string, value: Read, lifetime: number) => void
   readonly drop: (key: string) => void
@@ -67,6 +69,7 @@ export const make = (
       held.delete(key)
       return undefined
     },
+    timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {
       const time = now()
       if ((distrusted.get(key) ?? time) > time) return

@@ -23,7 +23,7 @@ import type { NearRequests } from "./NearRequests.js"
 export interface Tier {
   readonly requests: NearRequests
   /** The held value of a key; counts a hit if there is one. */
-  readonly find: (key: string) => Read | undefined
+  readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
   /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
   readonly now: () => number
@@ -42,7 +42,7 @@ export type Reads = Pick<Backend, "get" | "getMany" | "peek">
 
 export const make = (backend: Backend, tier: Tier): Reads => {
   const held = (key: string, options: ReadOptions | undefined) =>
-    options?.fresh === true || !isNear(key) ? undefined : tier.find(key)
+    options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
   const fetch = (keys: ReadonlyArray<string>, options: ReadOptions = {}): Results<Read> => {
     const { fresh, strict } = options
