@@ -318,7 +318,12 @@ export const calls: Readonly<Record<string, Rule>> = {
     // With one type parameter, the encoded type is the same.
     if (encoded === undefined) return `${member("effect/Schema#Codec", cx, true)}${generics(node, cx)}`
     const both = services === undefined ? "" : `, ${services}, ${services}`
-    return `${member("effect/Schema#Codec", cx, true)}<${type}, ${encoded}${both}>`
+    const types = `<${type}, ${encoded}${both}>`
+    const codec = `${member("effect/Schema#Codec", cx, true)}${types}`
+    // A user's schema is given where it must also be `JsonEncoded`. From a `Model.Class`, `Codec` infers `unknown`.
+    return ts.isIntersectionTypeNode(node.parent)
+      ? `${member("effect/Schema#ConstraintCodec", cx, true)}${types} & NoInfer<${codec}>`
+      : codec
   },
   // Without an identifier, the error's name is its tag, as in Effect 3.
   "effect/Schema#TaggedError": call("effect/Schema#TaggedError", () => []),

@@ -101,6 +101,17 @@ describe("a schema that does not encode JSON itself", () => {
     )
   }
 
+  it.effect("has the type of a Model.Class, as a value, a key and a result", () =>
+    Effect.gen(function* () {
+      const order = new Order({ id: 1, at })
+      const store = GhostDB.forSchema(Order, { key: Order })
+      const stored: Order = yield* store.getOrElse(order, Effect.succeed(order))
+      const cached: Order = yield* GhostDB.cached("order", { schema: Order })(Effect.succeed(order))
+      const [key] = (yield* store.getSomes([order])).keys()
+      expect([stored.id, cached.id, key?.id]).toEqual([1, 1, 1])
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+
   it.effect("gives equal Sets one key, whatever their order", () =>
     Effect.gen(function* () {
       const store = GhostDB.forSchema(Schema.Number, { key: Schema.ReadonlySet(Schema.BigInt) })
