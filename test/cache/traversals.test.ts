@@ -42,6 +42,38 @@ for (const concurrency of [undefined, 2, "unbounded"] as const) {
       }).pipe(Effect.provide(cluster))
     )
 
+    it.effect("keeps one batch if it has each key twice, also inside other loads", () =>
+      Effect.gen(function* () {
+        for (const isNested of [false, true]) {
+          const { batches, nameOf } = database()
+          yield* GhostDB.flush
+          yield* traverse(["1a", "1b", "2a", "3a", "2b", "3b"], (post) => {
+            const author = cards.getOrElse(post[0]!, nameOf(post[0]!))
+            return isNested ? pages.getOrElse(post, author) : author
+          })
+          expect(batches.map((ids) => ids.toSorted().join())).toEqual(["1,2,3"])
+        }
+      }).pipe(Effect.provide(cluster))
+    )
+
+    it.effect("stores nothing from its caller's request cache, and does not wait for a request in there", () =>
+      Effect.gen(function* () {
+        let row = "old"
+        const resolver = RequestResolver.fromFunction((_: NameOf) => row)
+        const query = Effect.request(new NameOf({ id: "1" }), resolver)
+        const card = cards.getOrElse("1", query, { timeout: { hard: "1 hour" } })
+        const all = traverse(["query", "card", "card"], (what) => (what === "query" ? query : card))
+        expect(yield* all).toEqual(["old", "old", "old"])
+        row = "new"
+        yield* cards.delete("1")
+        expect(yield* all).toEqual(["old", "new", "new"])
+      }).pipe(
+        Effect.withRequestCaching(true),
+        Effect.provide(Layer.setRequestCache(Request.makeCache({ capacity: 10, timeToLive: "1 hour" }))),
+        Effect.provide(cluster)
+      )
+    )
+
     const callers: Record<
       string,
       (id: string, load: Effect.Effect<string>) => Effect.Effect<string, unknown, GhostDB>

@@ -17,6 +17,7 @@ import * as Fibers from "../../runtime/Fibers.js"
 import type { TagState } from "../tags/TagState.js"
 import * as FlightState from "./FlightState.js"
 import { type Frame, type Framed, innermost, outwards, waitsFor } from "./Frames.js"
+import * as Traversals from "./Traversals.js"
 
 /** A flight reads an entry, loads a value that is missing, loads one that replaces an old one, or makes one stale. */
 export type Kind = "lookup" | "load" | "refresh" | "expiry"
@@ -59,6 +60,8 @@ export interface Flight extends Framed {
   readonly state: FlightState.FlightState
   /** True if a caller has joined after the work began, and so may know of a write that the work has missed. */
   readonly hasLateCallers: boolean
+  /** True if a load of the key has stored its value during this lookup, which may have come too early to see it. */
+  readonly isOvertaken: boolean
 }
 
 /**
@@ -69,6 +72,7 @@ class OwnedFlight implements Flight {
   /** The first waiting caller creates the audience. Most flights have none, and it costs as much as all the rest. */
   audience: Audience | undefined = undefined
   hasLateCallers = false
+  isOvertaken = false
   /** A load says which tag versions its entry will record. */
   versions: Versions | undefined = undefined
   readonly frames: Array<Frame> = []
@@ -142,6 +146,12 @@ export interface Joined {
    * `before`, `during` or `after` its work.
    */
   readonly since: "start" | "earlier" | "before" | "during" | "after"
+}
+
+/** A caller waits for this flight until a time of the monotonic clock. */
+interface Awaited {
+  readonly flight: Flight
+  readonly until: number
 }
 
 /** What {@link SingleFlight.lead} has done, and what is left to wait for. */
@@ -285,11 +295,14 @@ export class SingleFlight implements ClientContext.WriteListener {
    * Waits for flights, for each until a time of the monotonic clock. A flight that did not end by then, or that waits for
    * this caller, is still in another state than `ended`.
    */
-  join(
-    clock: Clock.Clock,
-    joined: ReadonlyArray<{ readonly flight: Flight; readonly until: number }>
-  ): Effect.Effect<void> {
+  join(clock: Clock.Clock, joined: ReadonlyArray<Awaited>): Effect.Effect<void> {
     if (joined.length === 0) return Effect.void
+    // A wait would take the load's requests out of their batch, which may be that of the caller's own traversal.
+    const mayBeBatched = joined.some(({ flight }) => isOpen(flight) && owned(flight).onWait !== undefined)
+    return mayBeBatched ? Effect.zipRight(Traversals.awaitBatch, this.#join(clock, joined)) : this.#join(clock, joined)
+  }
+
+  #join(clock: Clock.Clock, joined: ReadonlyArray<Awaited>): Effect.Effect<void> {
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(innermost.get, (own) => {
         // The caller joins all at once, although it waits for one after the other: a flight that nobody needs is ended.
@@ -327,6 +340,9 @@ export class SingleFlight implements ClientContext.WriteListener {
   end(ending: Flight, result?: unknown): void {
     const flight = owned(ending)
     if (flight.state._tag === "ended") return
+    if (flight.state._tag === "storing") {
+      for (let other = this.#flights.get(flight.key); other !== undefined; other = other.next) other.isOvertaken = true
+    }
     flight.state = FlightState.end(flight.state, result)
     flight.frames.length = 0
     if (flight.audience !== undefined) Deferred.unsafeDone(flight.audience.ended, Exit.void)

@@ -7,67 +7,85 @@ import * as Arr from "effect/Array"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as Request from "effect/Request"
+import * as FiberRef from "effect/FiberRef"
+import * as Request from "effect/Request"
 import * as RequestBlock from "effect/RequestBlock"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Frames from "./Frames.js"
 
 /** The loads that have made a request, and their flights. */
-export interface Owner {
+export interface Requester {
   readonly loads: Frames.Frame["loads"]
   readonly flights: ReadonlyArray<Frames.Framed>
 }
 
 /** Effect gives each request that is made an object of its own, so equal requests have separate entries here. */
-const owners = /* @__PURE__ */ new WeakMap<object, Owner>()
+const requesters = /* @__PURE__ */ new WeakMap<object, Requester>()
 
 /** These requests have been given to their resolvers. */
 const sent = /* @__PURE__ */ new WeakSet<Request.Entry<unknown>>()
 
 /** The loads that have made a request, if that was in a traversal. */
-export const loadsOf = (request: object): Owner["loads"] | undefined => owners.get(request)?.loads
+export const loadsOf = (request: object): Requester["loads"] | undefined => requesters.get(request)?.loads
 
-/** Runs the requests of a load's effect as part of that load. */
-export const asPartOf = <A, E, R>(owner: Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.withFiberRuntime((fiber) =>
-    isInTraversal(fiber) ? intercept(effect, (requests) => Effect.blocked(adopt(requests, owner), Effect.void)) : effect
-  )
+/**
+ * Runs the requests of a load's effect as part of that load. They bypass the caller's request cache, whose results may
+ * be from before a write, and would be stored as fresh for all processes.
+ */
+export const asPartOf = <A, E, R>(requester: Requester, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.withFiberRuntime((fiber) => {
+    const uncached = fiber.getFiberRef(FiberRef.currentRequestCacheEnabled)
+      ? Effect.withRequestCaching(effect, false)
+      : effect
+    if (!isInTraversal(fiber)) return uncached
+    return intercept(uncached, (requests) => Effect.blocked(adopt(requests, requester), Effect.void))
+  })
+
+/** Parks a fiber that is in a traversal until its next batch goes out, with a request that asks for nothing. */
+export const awaitBatch: Effect.Effect<void> = /* @__PURE__ */ Effect.withFiberRuntime((fiber) =>
+  isInTraversal(fiber) ? Effect.withRequestCaching(Effect.request(nothing(), ofNothing), false) : Effect.void
+)
+
+const nothing = /* @__PURE__ */ Request.of<Request.Request<void>>()
+const ofNothing = /* @__PURE__ */ RequestResolver.fromFunction((_: Request.Request<void>) => undefined)
 
 /**
  * Runs work that others may wait for. In a traversal it gets a fiber of its own, which is never parked. Its requests go
- * out with those of the traversal, or by themselves once `hurry` has been called.
+ * out with those of the traversal, or by themselves once `hurry` has been called. A caller who waits for the work
+ * calls that, because the traversal sends nothing while one of its elements waits.
  */
-export const apart = <A, E, R>(work: (hurry?: () => void) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+export const unparked = <A, E, R>(work: (hurry?: () => void) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiberRuntime((fiber) => (isInTraversal(fiber) ? forked(work) : work()))
 
 const forked = <A, E, R>(work: (hurry: () => void) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
-  const [hurried, news] = [Effect.unsafeMakeLatch(), Effect.unsafeMakeLatch()]
+  const [hurried, offeredOrEnded] = [Effect.unsafeMakeLatch(), Effect.unsafeMakeLatch()]
   const offered: Array<RequestBlock.RequestBlock> = []
-  const offer = (own: RequestBlock.RequestBlock) => {
-    const requests = adopt(own, { loads: [], flights: [] })
+  const offer = (made: RequestBlock.RequestBlock) => {
+    // Requests from outside the user's effect are adopted too, because only that keeps them from being sent twice.
+    const requests = adopt(made, { loads: [], flights: [] })
     offered.push(requests)
-    news.unsafeOpen()
+    offeredOrEnded.unsafeOpen()
     const alone = Effect.zipRight(Fibers.stay(hurried.await), Effect.blocked(requests, Effect.void))
     return Effect.fork(Effect.interruptible(alone))
   }
   const relay = (fiber: Fiber.RuntimeFiber<A, E>): Effect.Effect<A, E> =>
     Effect.suspend(() => {
-      news.unsafeClose()
+      offeredOrEnded.unsafeClose()
       if (fiber.unsafePoll() !== null) return Fiber.join(fiber)
       const requests = offered.shift()
       return Effect.zipRight(
-        requests === undefined ? Fibers.stay(news.await) : Effect.blocked(requests, Effect.void),
+        requests === undefined ? Fibers.stay(offeredOrEnded.await) : Effect.blocked(requests, Effect.void),
         relay(fiber)
       )
     })
-  const own = intercept(
+  const intercepted = intercept(
     work(() => hurried.unsafeOpen()),
     offer
   )
   return Effect.uninterruptibleMask((restore) =>
-    Effect.flatMap(Effect.forkDaemon(restore(own)), (fiber) => {
-      fiber.addObserver(() => news.unsafeOpen())
+    Effect.flatMap(Effect.forkDaemon(restore(intercepted)), (fiber) => {
+      fiber.addObserver(() => offeredOrEnded.unsafeOpen())
       // Work that cannot be interrupted still needs its results, and the traversal no longer asks for them.
       const end = Effect.all([Fiber.interruptFork(fiber), hurried.open, Fibers.stay(Fiber.await(fiber))])
       return Effect.onInterrupt(restore(relay(fiber)), () => end)
@@ -75,7 +93,7 @@ const forked = <A, E, R>(work: (hurry: () => void) => Effect.Effect<A, E, R>): E
   )
 }
 
-/** Effect has no public way to ask this. Its fibers list the `Effect.step`s that they are in, as a traversal's are. */
+/** Effect runs each element of a traversal inside `Effect.step`, and only a private list of the fiber shows that. */
 const isInTraversal = (fiber: object): boolean =>
   "_steps" in fiber && Array.isArray(fiber._steps) && fiber._steps.length > 0
 
@@ -84,26 +102,26 @@ const intercept = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   send: (requests: RequestBlock.RequestBlock) => Effect.Effect<unknown>
 ): Effect.Effect<A, E, R> => {
-  const from = (part: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  const stepThrough = (part: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.flatMap(Effect.step(part), (step) =>
       step._op === "Blocked"
-        ? Effect.zipRight(send(step.effect_instruction_i0), from(step.effect_instruction_i1))
+        ? Effect.zipRight(send(step.effect_instruction_i0), stepThrough(step.effect_instruction_i1))
         : step
     )
   // The rest of the effect holds its finalizers, so no interruption may come between two parts.
-  return Effect.uninterruptibleMask((restore) => from(restore(effect)))
+  return Effect.uninterruptibleMask((restore) => stepThrough(restore(effect)))
 }
 
-/** Gives requests an owner, unless an inner load has. */
-const adopt = (requests: RequestBlock.RequestBlock, owner: Owner): RequestBlock.RequestBlock =>
+/** Gives requests a requester, unless an inner load has. */
+const adopt = (requests: RequestBlock.RequestBlock, requester: Requester): RequestBlock.RequestBlock =>
   RequestBlock.reduce(requests, {
     emptyCase: () => RequestBlock.empty,
     parCase: RequestBlock.parallel,
     seqCase: RequestBlock.sequential,
     singleCase: (resolver, entry) => {
-      if (owners.has(requestOf(entry))) return RequestBlock.single(resolver, entry)
-      owners.set(requestOf(entry), owner)
-      return RequestBlock.single(forOwners(resolver), entry)
+      if (requesters.has(requestOf(entry))) return RequestBlock.single(resolver, entry)
+      requesters.set(requestOf(entry), requester)
+      return RequestBlock.single(forRequesters(resolver), entry)
     }
   })
 
@@ -114,13 +132,13 @@ const requestOf = ({ request }: Request.Entry<unknown>) => request as object
  * Runs a resolver as part of all loads that have asked it. A request that was hurried comes here twice. The second time
  * it is only waited for, since Effect interrupts the requests that a resolver leaves open.
  */
-const forOwners = (resolver: RequestResolver.RequestResolver<unknown>): RequestResolver.RequestResolver<unknown> =>
+const forRequesters = (resolver: RequestResolver.RequestResolver<unknown>): RequestResolver.RequestResolver<unknown> =>
   RequestResolver.makeWithEntry((batches: Array<Array<Request.Entry<unknown>>>) =>
     Effect.suspend(() => {
       const earlier = batches.flat().filter((entry) => sent.has(entry))
       const fresh = batches.map((batch) => batch.filter((entry) => !sent.has(entry))).filter(Arr.isNonEmptyArray)
       for (const entry of fresh.flat()) sent.add(entry)
-      const all = [...new Set(fresh.flat().flatMap((entry) => owners.get(requestOf(entry)) ?? []))]
+      const all = [...new Set(fresh.flat().flatMap((entry) => requesters.get(requestOf(entry)) ?? []))]
       const [loads, flights] = [all.flatMap(({ loads }) => loads), all.flatMap(({ flights }) => flights)]
       return Effect.zipRight(
         fresh.length === 0 ? Effect.void : Frames.enter(loads, flights, resolver.runAll(fresh)),

@@ -51,7 +51,7 @@ export const inCaller = <A, E, R>(
     return Effect.zipRight(Effect.yieldNow(), loaded)
   }
   const lead = (missing: ReadonlyArray<Missing>) =>
-    Traversals.apart((hurry) => {
+    Traversals.unparked((hurry) => {
       // Other processes may wait for the lock, and cannot say so.
       if (settings.lock !== undefined) hurry?.()
       return flights.lead(lookup, "load", missing, work, hurry)

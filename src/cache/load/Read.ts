@@ -11,6 +11,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Backend, CommandError, KeyResult } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
 import { originOf } from "../../backend/Origins.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import type { Json } from "../../model/Json.js"
@@ -205,22 +206,30 @@ const findOne = <A, E, R>(caller: Caller<A, E, R>, key: string, first: Step<A, E
 
 // Reading
 
-/** Reads the keys that no other caller reads or loads. */
+/**
+ * Reads the keys that no other caller reads or loads. A lookup of several keys is as slow as its slowest node, so a load
+ * may store one of them meanwhile. That key is read once more, since its miss would start a needless load.
+ */
 const read = <A, E, R>(
   caller: Caller<A, E, R>,
   keys: ReadonlyArray<string>
-): Effect.Effect<SingleFlight.Leading<Outcome<A, E>>> =>
-  caller.flights.lead(
-    caller,
-    "lookup",
-    keys.map((key) => ({ key })),
-    (led) => {
-      const keys = led.map(({ key }) => key)
-      return Effect.map(Entries.findMany(caller.backend, caller.entries, keys, caller.settings.fixedTags), (all) =>
-        all.map(outcomeOf<A, E>)
-      )
-    }
+): Effect.Effect<SingleFlight.Leading<Outcome<A, E>>> => {
+  const lookUp = (targets: ReadonlyArray<{ readonly key: string }>) => {
+    const keys = targets.map(({ key }) => key)
+    return Entries.findMany(caller.backend, caller.entries, keys, caller.settings.fixedTags)
+  }
+  const targets = keys.map((key) => ({ key }))
+  return caller.flights.lead(caller, "lookup", targets, (led) =>
+    Effect.flatMap(lookUp(led), (all) => {
+      const overtaken = led.filter(({ flight }, at) => flight.isOvertaken && all[at]?._tag === "Right")
+      if (overtaken.length === 0) return Effect.succeed(all.map(outcomeOf<A, E>))
+      return Effect.map(lookUp(overtaken), (again) => {
+        const latest = Batch.zip(overtaken, again)
+        return Array.from(Batch.zip(led, all), ([one, first]) => outcomeOf<A, E>(latest.get(one) ?? first))
+      })
+    })
   )
+}
 
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
 const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> => {

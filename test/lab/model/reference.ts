@@ -230,7 +230,7 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
           theirs.entry === entry &&
           theirs.step === read.step &&
           !theirs.isNested &&
-          read.began - theirs.began < 0.01
+          read.began - read.step.at < 0.01
       )
       return twin && !read.isNested
         ? ["a load that is not shared", `the same process was loading #${twin.id}`]

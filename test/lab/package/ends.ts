@@ -20,7 +20,7 @@ const ends = [
   { sources: target, name: "effect-ghostdb/v4", packages: ["effect@4", "fast-check@3"] }
 ]
 
-const programs = ["limiter", "transaction"]
+const programs = ["limiter", "transaction", "traversal"]
 
 const tryEnd = async ({ name, packages, sources }: (typeof ends)[number], folder: string) => {
   const { tarball } = await support.pack(folder, { build: false })
