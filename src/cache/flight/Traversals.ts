@@ -44,7 +44,7 @@ export const asPartOf = <A, E, R>(requester: Requester, effect: Effect.Effect<A,
 
 /** Parks a fiber that is in a traversal until its next batch goes out, with a request that asks for nothing. */
 export const awaitBatch: Effect.Effect<void> = /* @__PURE__ */ Effect.withFiberRuntime((fiber) =>
-  isInTraversal(fiber) ? Effect.withRequestCaching(Effect.request(nothing(), ofNothing), false) : Effect.void
+  isInTraversal(fiber) ? Effect.withRequestCaching(Effect.request(nothing({}), ofNothing), false) : Effect.void
 )
 
 const nothing = /* @__PURE__ */ Request.of<Request.Request<void>>()
