@@ -1,6 +1,7 @@
 /**
  * Runs the suite of the second package, and checks that every test of the main line also runs there, or that a reason says why
- * not. Exits with 1 if a test fails, or if a reason is missing.
+ * not. Exits with 1 if a test fails, or if a reason is missing. Its arguments may be the JSON reports of a run of the
+ * main line, which saves the minute that vitest needs to list its tests.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -55,7 +56,14 @@ const reasonOf = (file: string, name: string): string | undefined =>
   Object.entries(excluded.tests).find(([part]) => name.includes(part))?.[1] ??
   (existsSync(join(replacing, file)) ? "written anew for Effect 4" : undefined)
 
-const { content: listed } = vitest(root, (file) => ["list", `--json=${file}`])
+/** Of a file that is in several reports, the last has skipped no test. */
+const listedIn = (reports: ReadonlyArray<string>) => {
+  const files = reports.flatMap((file): Report["testResults"] => JSON.parse(readFileSync(file, "utf8")).testResults)
+  return passedIn({ testResults: [...new Map(files.map((file) => [file.name, file])).values()] })
+}
+
+const reports = process.argv.slice(2)
+const listed = reports.length > 0 ? listedIn(reports) : vitest(root, (file) => ["list", `--json=${file}`]).content
 const { content: report, status } = vitest(target, (file) => [
   "run",
   "--reporter=default",
