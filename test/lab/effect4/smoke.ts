@@ -137,6 +137,9 @@ await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () =>
   console.log(
     `${effect}: ${programs.size} programs run, of the documents, the examples and releases, and ${compiled.size} more compile`
   )
-  match(await succeed("npx", ["ghostdb", "get", "quote:AMZN"]), /"price":3107\.3/)
-  match(await succeed("npx", ["ghostdb", "delete", "quote:AMZN"]), /^REMOVED$/m)
+  // README's program with a store runs once more, since its entry may have ended. The command needs the same ring.
+  const [quote] = [...programs].find(([name, code]) => name.startsWith("README") && code.includes('"quote:"')) ?? []
+  await succeed(process.execPath, [`${quote}.js`])
+  match(await succeed("npx", ["ghostdb", "get", "quote:AMZN", "--replicas", "40"]), /"price":3107\.3/)
+  match(await succeed("npx", ["ghostdb", "delete", "quote:AMZN", "--replicas", "40"]), /^REMOVED$/m)
 })
