@@ -1,15 +1,29 @@
 /**
  * Runs the suite of the second package, and checks that every test of the main line also runs there, or that a reason says why
- * not. Exits with 1 if a test fails, or if a reason is missing. Its arguments may be the JSON reports of a run of the
- * main line, which saves the minute that vitest needs to list its tests.
+ * not. Exits with 1 if a test fails, or if a reason is missing.
+ *
+ * `--quick` leaves out the files in `long`. Other arguments are the JSON reports of a run of the main line, which save the
+ * minute that vitest needs to list its tests.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, relative } from "node:path"
 import process from "node:process"
+import { parseArgs } from "node:util"
 import * as excluded from "../../../src/build/effect4/excluded.js"
 import { replacing, root, target } from "../../../src/build/effect4/paths.js"
+
+const { positionals: reports, values } = parseArgs({ allowPositionals: true, options: { quick: { type: "boolean" } } })
+
+/** These take a third of the time. They put load on what shorter files test too, or test SQL and parsers without Effect. */
+const long = [
+  /\.more\.test/,
+  /^test\/(pressure|http)\//,
+  /^test\/outbox\/(administration|checker|killed|replicas|triggers|writers)\./,
+  /^test\/server\/(eviction|NodeServer)\./,
+  /^test\/client\/(hostile-nodes|many)\./
+]
 
 const folder = mkdtempSync(join(tmpdir(), "ghostdb-effect4-"))
 
@@ -62,17 +76,18 @@ const listedIn = (reports: ReadonlyArray<string>) => {
   return passedIn({ testResults: [...new Map(files.map((file) => [file.name, file])).values()] })
 }
 
-const reports = process.argv.slice(2)
 const listed = reports.length > 0 ? listedIn(reports) : vitest(root, (file) => ["list", `--json=${file}`]).content
+const main = byFile(listed, root)
+const leftOut = values.quick ? [...main.keys()].filter((file) => long.some((pattern) => pattern.test(file))) : []
 const { content: report, status } = vitest(target, (file) => [
   "run",
+  ...leftOut.map((file) => `--exclude=${file}`),
   "--reporter=default",
   "--reporter=json",
   `--outputFile.json=${file}`
 ])
 rmSync(folder, { recursive: true })
 
-const main = byFile(listed, root)
 const run = byFile(passedIn(report), target)
 const sizeOf = (names: Names) => [...names.values()].reduce((sum, { length }) => sum + length, 0)
 const line = (count: number, text: string) => console.log(`${String(count).padStart(6)}  ${text}`)
@@ -82,7 +97,9 @@ let expected = sizeOf(main)
 let unexplained = 0
 for (const [file, names] of main) {
   const others = new Set(run.get(file))
-  const reasons = names.filter((name) => !others.has(name)).map((name) => reasonOf(file, name))
+  const reasons = names
+    .filter((name) => !others.has(name))
+    .map((name) => (leftOut.includes(file) ? "not in a quick run" : reasonOf(file, name)))
   for (const reason of new Set(reasons)) {
     const count = reasons.filter((other) => other === reason).length
     line(-count, `${file}: ${reason ?? "NO REASON"}`)
