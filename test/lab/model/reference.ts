@@ -43,8 +43,9 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
   }
 
   /** From when on a change is guaranteed. One that a trouble may have dropped or hidden counts later, or never. */
-  const holdsFrom = ({ began, by, ended, isDone, isInTransaction }: Change): number => {
-    if (!isDone || by === undefined) return Infinity
+  const holdsFrom = ({ began, by, ended, isDone, isInTransaction, value }: Change): number => {
+    // The last release keeps the old value if a write stores nothing.
+    if (!isDone || by === undefined || (value?.ttl === 0 && isMixed(by))) return Infinity
     const troubles = during(by, began, ended)
     if (troubles.length === 0) return ended
     if (by.failsOpen && !isInTransaction) return Infinity
