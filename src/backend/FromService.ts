@@ -30,7 +30,7 @@ import type {
 import * as ClientContext from "./ClientContext.js"
 import * as Interception from "./Interception.js"
 import { announce, announcingWrites } from "./Middleware.js"
-import { isElsewhere, withOrigin } from "./Origins.js"
+import { isElsewhere, originOf, withOrigin } from "./Origins.js"
 import { isOutage } from "./Outage.js"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
@@ -187,11 +187,20 @@ const read = Effect.fnUntraced(function* (
 ) {
   const places: Array<Place> = []
   let answer: Read | undefined
+  // A place may have another wrapper beneath it, as `failOpen` may, and that one may choose a tenant.
+  let further = ""
   const get: Interception.Interceptor["get"] = (backend, to) => {
     places.push({ backend, key: to })
-    return Effect.map(beneath(options, backend, to !== key).get(to, options), (read) => {
-      answer = read
-      return read
+    return Effect.mapBoth(beneath(options, backend, to !== key).get(to, options), {
+      onFailure: (error) => {
+        if (isOutage(error)) further += originOf(error)?.name ?? ""
+        return error
+      },
+      onSuccess: (read) => {
+        further += read.origin?.name ?? ""
+        answer = read
+        return read
+      }
     })
   }
   const result = yield* Effect.either(call(context, { get }, () => service.get(key)))
@@ -200,7 +209,7 @@ const read = Effect.fnUntraced(function* (
     places.push({ backend: spreads, key })
   }
   const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
-  const origin = { name: isDirect ? "" : JSON.stringify(places.map(nameOf)), places }
+  const origin = { name: isDirect && further === "" ? "" : JSON.stringify(places.map(nameOf)) + further, places }
   if (Either.isLeft(result)) {
     return yield* Effect.fail(isOutage(result.left) ? withOrigin(result.left, origin) : result.left)
   }

@@ -32,12 +32,16 @@ it.scopedLive(
           const found = yield* GhostDB.get(key)
           expect(found).toEqual(moved.includes(key) ? Option.none() : Option.some("before"))
         }
-        yield* Effect.forEach(moved, (key) => GhostDB.put(key, "elsewhere"))
         const without = Ring.remove(ring, gone!.address)
         for (const key of moved) {
           const owner = servers.find(({ address }) => address === Ring.owner(without, key))
-          const entries = yield* owner!.node.entries
-          expect(entries.find((entry) => entry.key === key)?.value).toBe('"elsewhere"')
+          const stored = Effect.map(owner!.node.entries, (entries) => entries.find((entry) => entry.key === key)?.value)
+          // A node whose process was held up drops what it holds for others, so the key may have to be written again.
+          const found = yield* Effect.repeat(Effect.zipRight(GhostDB.put(key, "elsewhere"), stored), {
+            until: (value) => value !== undefined,
+            times: 5
+          })
+          expect(found).toBe('"elsewhere"')
         }
         const topology = yield* topologyWhere(dead(1))
         expect(topology.dead[0]).toMatchObject({ node: gone!.address, failure: { reason: "Refused" } })

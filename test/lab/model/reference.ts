@@ -181,6 +181,18 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
     return value.askedAt + value.ttl * (1 - jitter) - early - storingTime
   }
 
+  /** Redis refuses the value of a `refresh` during which it has ended the old entry. */
+  const outlivesEntry = ({ askedAt, ended, entry, read }: Value) =>
+    program.server.kind === "redis" &&
+    read === undefined &&
+    entry.options.expiry === undefined &&
+    values.some(
+      (old) =>
+        old.entry === entry &&
+        old.ended + old.ttl + 1000 > askedAt &&
+        old.askedAt + old.ttl * (1 - (entry.options.jitter ?? 0)) < ended
+    )
+
   /**
    * The values of which one is surely in the cache for a read, unless a change has ended it: the last that was stored
    * before the read, and those that may have replaced it. There are none if a trouble may have kept one from being stored.
@@ -199,6 +211,7 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
     )
     const isSure = (one: Value) =>
       one.version === read.version &&
+      !outlivesEntry(one) &&
       within(one).every(({ askedAt, by, ended }) =>
         isCalm(by, askedAt - by.lateness, Math.min(ended + storingTime, until))
       )
@@ -233,7 +246,7 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
           !theirs.isNested &&
           read.began - read.step.at < 0.01
       )
-      return twin && !read.isNested
+      return twin?.isAbandoned === false && !read.isNested
         ? ["a load that is not shared", `the same process was loading #${twin.id}`]
         : undefined
     }
