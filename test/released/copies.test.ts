@@ -16,7 +16,8 @@ class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id:
 const oldest = await load("0.1.0-61ab8d7")
 const released = await load("0.1.0-450521b")
 const third = await load("0.1.0-7e3bb5f")
-const newest = await load("0.2.0-8f2ed6e")
+const fourth = await load("0.2.0-8f2ed6e")
+const fifth = await load("0.3.0-7b125c3")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
@@ -24,8 +25,10 @@ describe.each([
   { name: "0.1.0-450521b, on the sources' client", before: released, client: sources },
   { name: "0.1.0-7e3bb5f, on its client", before: third, client: third },
   { name: "0.1.0-7e3bb5f, on the sources' client", before: third, client: sources },
-  { name: "0.2.0-8f2ed6e, on its client", before: newest, client: newest },
-  { name: "0.2.0-8f2ed6e, on the sources' client", before: newest, client: sources }
+  { name: "0.2.0-8f2ed6e, on its client", before: fourth, client: fourth },
+  { name: "0.2.0-8f2ed6e, on the sources' client", before: fourth, client: sources },
+  { name: "0.3.0-7b125c3, on its client", before: fifth, client: fifth },
+  { name: "0.3.0-7b125c3, on the sources' client", before: fifth, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -65,7 +68,8 @@ describe.each([
 it.effect.each([
   { name: "0.1.0-450521b", before: released },
   { name: "0.1.0-7e3bb5f", before: third },
-  { name: "0.2.0-8f2ed6e", before: newest }
+  { name: "0.2.0-8f2ed6e", before: fourth },
+  { name: "0.3.0-7b125c3", before: fifth }
 ])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
     const [one, other] = [storeOf(before), storeOf(sources)]
@@ -106,8 +110,10 @@ it.effect("0.1.0-450521b takes absences, versions and stale entries for misses, 
 describe.each([
   { name: "0.1.0-7e3bb5f and the sources, on its client", release: third, client: third },
   { name: "0.1.0-7e3bb5f and the sources, on the sources' client", release: third, client: sources },
-  { name: "0.2.0-8f2ed6e and the sources, on its client", release: newest, client: newest },
-  { name: "0.2.0-8f2ed6e and the sources, on the sources' client", release: newest, client: sources }
+  { name: "0.2.0-8f2ed6e and the sources, on its client", release: fourth, client: fourth },
+  { name: "0.2.0-8f2ed6e and the sources, on the sources' client", release: fourth, client: sources },
+  { name: "0.3.0-7b125c3 and the sources, on its client", release: fifth, client: fifth },
+  { name: "0.3.0-7b125c3 and the sources, on the sources' client", release: fifth, client: sources }
 ])("$name", ({ client, release }) => {
   for (const [who, mine, theirs] of [
     ["the release", release, sources],
@@ -144,8 +150,10 @@ describe.each([
 })
 
 describe.each([
-  { name: "0.2.0 in one of the sources", outer: sources, inner: newest },
-  { name: "the sources in one of 0.2.0", outer: newest, inner: sources }
+  { name: "0.2.0 in one of the sources", outer: sources, inner: fourth },
+  { name: "the sources in one of 0.2.0", outer: fourth, inner: sources },
+  { name: "0.3.0 in one of the sources", outer: sources, inner: fifth },
+  { name: "the sources in one of 0.3.0", outer: fifth, inner: sources }
 ])("a transaction of $name", ({ inner, outer }) => {
   it.effect("leaves its removals to the outer one", () =>
     Effect.gen(function* () {
@@ -159,12 +167,16 @@ describe.each([
   )
 })
 
-it.effect("awaitIdle waits for a reload of the sources on a client of 0.2.0", () =>
+it.effect.each([
+  { name: "the sources on a client of 0.2.0", own: sources, client: fourth },
+  { name: "the sources on a client of 0.3.0", own: sources, client: fifth },
+  { name: "0.3.0 on a client of the sources", own: fifth, client: sources }
+])("awaitIdle waits for a reload of $name", ({ client, own }) =>
   Effect.gen(function* () {
-    const store = sources.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
+    const store = own.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
     yield* Effect.zipRight(store.put("a", 1), store.expire("a", { keepStale: true }))
     expect(yield* store.getOrElse("a", Effect.as(settle, 2))).toBe(1)
-    yield* sources.GhostDB.awaitIdle
+    yield* own.GhostDB.awaitIdle
     expect(yield* store.get("a")).toEqual(Option.some(2))
-  }).pipe(Effect.provide(newest.GhostDBTest))
+  }).pipe(Effect.provide(client.GhostDBTest))
 )

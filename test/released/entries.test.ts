@@ -18,9 +18,13 @@ const recordOf = (release: string): { readonly at: number; readonly nodes: Entri
 
 /**
  * A node gives a tag that was never expired a random id, and entries with the id of another node count as ended. So a
- * recorded entry gets the id `?` of a server that names none, as it has on Redis.
+ * recorded entry gets the id `?` of a server that names none, as it has on Redis. From 0.3.0 on, each tag has a
+ * stored version, which is recorded with the entry.
  */
-const portable = (entry: Entry): Entry => ({ ...entry, value: entry.value.replace(/"\?[0-9a-f]{8}/g, '"?') })
+const portable =
+  (release: string) =>
+  (entry: Entry): Entry =>
+    isSince("0.3.0-7b125c3", release) ? entry : { ...entry, value: entry.value.replace(/"\?[0-9a-f]{8}/g, '"?') }
 
 /** Redis counts by its own clock, which no test sets. So the times in a recorded count move to the present. */
 const countedNow = (entry: Entry): Entry => {
@@ -86,6 +90,7 @@ for (const name of releases) {
   ]
 
   for (const { at, entries, make } of places) {
+    const adapted = make === redis ? countedNow : portable(name)
     describe.skipIf(make === redis && !isInstalled)(`${name}, on ${at}`, () => {
       it.scoped("the sources read what was recorded", () =>
         Effect.gen(function* () {
@@ -95,10 +100,7 @@ for (const name of releases) {
           const place = yield* make
           yield* TestClock.setTime(recorded.at + 60_000)
           const found = yield* forKinds(kinds, place, sources, (kind, name) =>
-            Effect.zipRight(
-              Effect.forEach((entries[name] ?? []).map(make === redis ? countedNow : portable), place.write),
-              kind.read(sources)
-            )
+            Effect.zipRight(Effect.forEach((entries[name] ?? []).map(adapted), place.write), kind.read(sources))
           )
           assert.deepStrictEqual(found, expectedOf(kinds))
         })
@@ -169,6 +171,14 @@ const changes = {
     ["the count of a fixed window", "tokens", "taken"],
     ["the count of a token bucket", ":bucket:", ":buckets:"],
     ["a report of stores", "savedMillis", "saved"]
+  ],
+  "0.3.0-7b125c3": [
+    ["a tag version with a TTL, which a longer-lived entry extends", '"until"', '"expiresAt"'],
+    ["a tag version that was lost, and made again", '"token"', '"nonce"'],
+    ["values with inherited tags", '"tags"', '"inherited"'],
+    ["values with tags from dependsOn", '"tags"', '"dependsOn"'],
+    ["values made of those of clearable stores", '"stores"', '"prefixes"'],
+    ["a value that was made stale, which an outer load does not take", '"kept":', '"stale":']
   ]
 } as const
 
@@ -183,7 +193,7 @@ for (const [release, changed] of Object.entries(changes)) {
       const before = yield* Effect.promise(() => load(release))
       const run = inProcess(yield* place.join(before))
       for (const [name, text, replacement] of changed) {
-        const entries = (nodes[name] ?? []).map(portable)
+        const entries = (nodes[name] ?? []).map(portable(release))
         assert.include(entries.flatMap(({ key, value }) => [key, value]).join(), text)
         for (const { key, value } of entries) {
           yield* place.write({ key: key.replace(text, replacement), value: value.replace(text, replacement) })

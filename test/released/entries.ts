@@ -4,7 +4,7 @@
  */
 import { RateLimiter } from "@effect/experimental"
 import type { Scope } from "effect"
-import { Deferred, Effect, Fiber, Option, Redacted, Request, RequestResolver, Schema, TestClock } from "effect"
+import { Clock, Deferred, Effect, Fiber, Option, Redacted, Request, RequestResolver, Schema, TestClock } from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { isSince, type Release } from "./releases.js"
@@ -424,9 +424,100 @@ const since8f2ed6e: Kinds = {
   ...keysOf("strings or numbers", Schema.Union(Schema.String, Schema.Number), ["7", 7, "a"])
 }
 
+/** A store of texts that has the tag of its own name. */
+const texts = ({ GhostDB }: Release, name: string) =>
+  GhostDB.forSchema(Schema.String, { prefix: `${name}:`, ttl: "1 hour", expiry: "exact", tags: [name] })
+
+/** A store whose entries are made of others. */
+const outer = ({ GhostDB }: Release, name: string) =>
+  GhostDB.forSchema(Schema.String, { prefix: `${name}:`, ttl: "1 hour", expiry: "exact", inheritTags: true })
+
+const inner = ({ GhostDB }: Release, name: string) =>
+  GhostDB.forSchema(Schema.String, {
+    prefix: `${name}:`,
+    ttl: "1 hour",
+    expiry: "exact",
+    staleFor: "1 hour",
+    tags: (text) => [`inner:${text}`],
+    clearable: true
+  })
+
+/** Of two outer values, one loses what it was made of. The other shows that a miss has no other cause. */
+const madeOf = (
+  name: string,
+  load: (from: Release, part: string) => Effect.Effect<string, unknown, GhostDB>,
+  end: (from: Release, part: string) => ReturnType<Kind["read"]>
+): Kind => ({
+  write: (from) =>
+    Effect.forEach(["ended", "valid"], (key) => outer(from, name).getOrElse(key, load(from, `${name}-${key}`))),
+  end: (from) => end(from, `${name}-ended`),
+  read: (from) => Effect.all([outer(from, name).get("ended"), outer(from, name).get("valid")]),
+  expected: [Option.none(), Option.some(`${name}-valid`)]
+})
+
+const loadInner = (from: Release, part: string) => inner(from, part).getOrElse("1", Effect.succeed(part))
+
+/** Takes tokens by a new limiter, and gives how many of 20 are left. */
+const takeOfMany = (from: Release, tokens: number) =>
+  RateLimiter.RateLimiter.pipe(
+    Effect.flatMap((limiter) => limiter.consume({ key: "many", limit: 20, window: "20 days", tokens })),
+    Effect.map(({ remaining }) => remaining),
+    Effect.provide(from.RateLimiter.layer())
+  )
+
+const hasUntil = Schema.is(Schema.Struct({ until: Schema.Number }))
+
+const since7b125c3: Kinds = {
+  "a tag version with a TTL, which a longer-lived entry extends": {
+    write: (from) => texts(from, "extended").getOrElse("short", Effect.succeed("short")),
+    read: (from) =>
+      Effect.gen(function* () {
+        yield* texts(from, "extended").getOrElse("long", Effect.succeed("long"), { ttl: "1 day" })
+        yield* from.GhostDB.awaitIdle
+        const version = Option.getOrNull(yield* (yield* from.GhostDB).get("\u0001tag:extended"))
+        const outlives = hasUntil(version) && version.until > (yield* Clock.currentTimeMillis) + 86_400_000
+        return [outlives, yield* texts(from, "extended").get("short")]
+      }),
+    expected: [true, Option.some("short")]
+  },
+  "a tag version that was lost, and made again": {
+    write: (from) => texts(from, "lost").getOrElse("before", Effect.succeed("before")),
+    end: (from) =>
+      Effect.zipRight(
+        Effect.flatMap(from.GhostDB, (db) => db.delete("\u0001tag:lost")),
+        texts(from, "lost").getOrElse("after", Effect.succeed("after"))
+      ),
+    read: (from) => Effect.all([texts(from, "lost").get("before"), texts(from, "lost").get("after")]),
+    expected: [Option.none(), Option.some("after")]
+  },
+  "values with inherited tags": madeOf("inherits", loadInner, ({ GhostDB }, part) =>
+    GhostDB.expireTags([`inner:${part}`])
+  ),
+  "values with tags from dependsOn": madeOf(
+    "depends",
+    ({ GhostDB }, part) => Effect.as(GhostDB.dependsOn([part]), part),
+    ({ GhostDB }, part) => GhostDB.expireTags([part])
+  ),
+  "values made of those of clearable stores": madeOf("clears", loadInner, (from, part) => inner(from, part).clear),
+  "a value that was made stale, which an outer load does not take": {
+    write: (from) => inner(from, "kept").put("1", "old"),
+    end: (from) => inner(from, "kept").expire("1", { keepStale: true }),
+    read: (from) => outer(from, "of-kept").getOrElse("1", inner(from, "kept").getOrElse("1", Effect.succeed("new"))),
+    expected: "new"
+  },
+  // With so many senders, the later ones have their receipts in entries of their own.
+  "the count of many rate limiters": {
+    write: (from) => Effect.replicateEffect(takeOfMany(from, 1), 18),
+    end: (from) => takeOfMany(from, 1),
+    read: (from) => takeOfMany(from, 0),
+    expected: 1
+  }
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
   ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {}),
-  ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {})
+  ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {}),
+  ...(isSince("0.3.0-7b125c3", release) ? since7b125c3 : {})
 })

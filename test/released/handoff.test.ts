@@ -10,7 +10,10 @@ for (const [name, earlier] of [
   ["0.1.0-7e3bb5f", "owner"],
   ["0.2.0-8f2ed6e", "client"],
   ["0.2.0-8f2ed6e", "owner"],
-  ["0.2.0-8f2ed6e", "stand-in"]
+  ["0.2.0-8f2ed6e", "stand-in"],
+  ["0.3.0-7b125c3", "client"],
+  ["0.3.0-7b125c3", "owner"],
+  ["0.3.0-7b125c3", "stand-in"]
 ] as const) {
   it.scoped(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of ${name}`, () =>
     Effect.gen(function* () {

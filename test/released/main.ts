@@ -1,6 +1,6 @@
 /**
  * `npm run check:released`: whether everything that a release offered is still there: exports, members, arguments, options and
- * their words, command lines, and the routes of the servers. Runs the programs of those releases, too.
+ * their words in both editions, command lines, and the routes of the servers. Runs the programs of those releases, too.
  */
 import process from "node:process"
 import { Cause, Effect, Exit, Logger, LogLevel } from "effect"
@@ -10,7 +10,8 @@ import * as third from "./0.1.0-7e3bb5f/program.js"
 import * as first from "./0.1.0-61ab8d7/program.js"
 import * as second from "./0.1.0-450521b/program.js"
 import * as fourth from "./0.2.0-8f2ed6e/program.js"
-import { missing, record } from "./check.js"
+import * as fifth from "./0.3.0-7b125c3/program.js"
+import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
 import { unansweredRoutes } from "./routes.js"
@@ -25,7 +26,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-61ab8d7": first.program,
   "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
   "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis)),
-  "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis))
+  "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis)),
+  "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis))
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")
@@ -40,9 +42,15 @@ const broken = Effect.forEach(Object.entries(programs), ([release, program]) =>
   )
 )
 
+/** Each edition has a compiler in a process of its own, so the one works while the other's sources are translated. */
+const declarations = async () => {
+  const [ofRoot, ofV4] = await Promise.all([missing("root"), missing("v4")])
+  return [...ofRoot, ...ofV4.map(({ name, reason }) => ({ name: `effect-ghostdb/v4: ${name}`, reason }))]
+}
+
 const found = await Effect.runPromise(
   Effect.all([
-    Effect.promise(() => missing(record)),
+    Effect.promise(declarations),
     refused(accepted),
     unansweredRoutes(),
     Effect.map(broken, (all) => all.flat())

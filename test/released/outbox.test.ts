@@ -1,13 +1,18 @@
-/** The outbox of 0.2.0, with its notes, is upgraded while processes of both releases run. */
+/** The outbox of a release, with its notes, is upgraded while processes of both releases run. */
+import { readFileSync } from "node:fs"
+import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import {
   cached,
   count,
+  drained,
   fill,
   isolated,
   leaveOpen,
+  noted,
+  notes,
   ofUsers,
   run,
   serverLayer,
@@ -18,7 +23,7 @@ import {
   value
 } from "../outbox/support.js"
 import * as Postgres from "../support/postgres.js"
-import { load } from "./releases.js"
+import { load, type Release, sources } from "./releases.js"
 
 const old = await load("0.2.0-8f2ed6e")
 
@@ -56,88 +61,165 @@ const expectRemovals = (...schemas: ReadonlyArray<string>) =>
 
 const oldTriggers = count("tgname in ('ghostdb_rows_users', 'ghostdb_truncate_users')", "pg_trigger")
 
+/** Release 0.3.0 has the second format: packed notes, triggers for statements, and the schema `ghostdb`. */
+const packing = await load("0.3.0-7b125c3")
+
+const recordedSql = readFileSync(new URL("./0.3.0-7b125c3/outbox.sql", import.meta.url), "utf8")
+
+/** The rule of the recorded SQL, as a program of this release has it. */
+const namesOf = ({ GhostDB, Outbox }: Release) => [
+  Outbox.rule({
+    name: "names",
+    table: "users",
+    columns: { id: Schema.NumberFromString, team: Schema.NullOr(Schema.String) },
+    store: GhostDB.forSchema(Schema.String, { prefix: "user:", key: Schema.Number, expiry: "exact" }),
+    keys: ({ id }) => [id]
+  })
+]
+
+const drain = (release: Release, pollInterval: "10 millis" | "1 hour" = "10 millis") =>
+  Layer.build(release.Outbox.layer(namesOf(release), { pollInterval }))
+
+const currentSql = Outbox.migration(namesOf(sources))
+
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
-  layer(serverLayer, { excludeTestServices: true })("the outbox of 0.2.0", (it) => {
-    for (const options of [{}, { schema: "public" }, { schema: "cache", listen: false }]) {
-      it.effect(`is upgraded where it is, with waiting, leased and rejected notes: ${JSON.stringify(options)}`, () =>
+  layer(serverLayer, { excludeTestServices: true })("the outbox", (it) => {
+    describe("of 0.2.0", () => {
+      for (const options of [{}, { schema: "public" }, { schema: "cache", listen: false }]) {
+        it.effect(`is upgraded where it is, with waiting, leased and rejected notes: ${JSON.stringify(options)}`, () =>
+          Effect.gen(function* () {
+            const schema = options.schema ?? "public"
+            yield* run("create schema cache", old.Outbox.migration(oldRules, options))
+            yield* run(
+              "insert into users select generate_series(1, 1200)",
+              `update ${schema}.ghostdb_outbox set due = now() + interval '500 milliseconds' where id = 2`,
+              `update ${schema}.ghostdb_outbox set due = 'infinity', error = 'no' where id = 700`,
+              Outbox.migration([ofUsers()], options)
+            )
+            assert.deepStrictEqual([yield* count("true", `${schema}.ghostdb_outbox`), yield* oldTriggers], [1200, 0])
+            assert.isNull(yield* value("to_regnamespace('ghostdb')"))
+            yield* Effect.all([fill(users, ids), start([ofUsers()], options), isEmpty(schema)])
+            assert.isEmpty(yield* cached(users, ids))
+            yield* expectRemovals(schema)
+          }).pipe(isolated())
+        )
+      }
+
+      it.effect("is not locked while the upgrade waits for a writer, who would need it to get done", () =>
         Effect.gen(function* () {
-          const schema = options.schema ?? "public"
-          yield* run("create schema cache", old.Outbox.migration(oldRules, options))
-          yield* run(
-            "insert into users select generate_series(1, 1200)",
-            `update ${schema}.ghostdb_outbox set due = now() + interval '500 milliseconds' where id = 2`,
-            `update ${schema}.ghostdb_outbox set due = 'infinity', error = 'no' where id = 700`,
-            Outbox.migration([ofUsers()], options)
-          )
-          assert.deepStrictEqual([yield* count("true", `${schema}.ghostdb_outbox`), yield* oldTriggers], [1200, 0])
-          assert.isNull(yield* value("to_regnamespace('ghostdb')"))
-          yield* Effect.all([fill(users, ids), start([ofUsers()], options), isEmpty(schema)])
-          assert.isEmpty(yield* cached(users, ids))
-          yield* expectRemovals(schema)
+          yield* run(old.Outbox.migration(oldRules))
+          const commit = yield* leaveOpen("lock users in row exclusive mode")
+          const upgrade = yield* Effect.fork(run(Outbox.migration([ofUsers()])))
+          const waiting = `select bool_or(relation = 'ghostdb_outbox'::regclass and mode = 'AccessExclusiveLock')
+          from pg_locks group by pid having bool_or(not granted and relation = 'users'::regclass)`
+          assert.strictEqual(yield* Effect.repeat(value(waiting), { until: (isLocked) => isLocked !== null }), "false")
+          yield* Effect.all([commit, Fiber.join(upgrade)])
         }).pipe(isolated())
       )
-    }
 
-    it.effect("is not locked while the upgrade waits for a writer, who would need it to get done", () =>
-      Effect.gen(function* () {
-        yield* run(old.Outbox.migration(oldRules))
-        const commit = yield* leaveOpen("lock users in row exclusive mode")
-        const upgrade = yield* Effect.fork(run(Outbox.migration([ofUsers()])))
-        const waiting = `select bool_or(relation = 'ghostdb_outbox'::regclass and mode = 'AccessExclusiveLock')
-          from pg_locks group by pid having bool_or(not granted and relation = 'users'::regclass)`
-        assert.strictEqual(yield* Effect.repeat(value(waiting), { until: (isLocked) => isLocked !== null }), "false")
-        yield* Effect.all([commit, Fiber.join(upgrade)])
-      }).pipe(isolated())
-    )
+      it.effect("is drained before its migration, and through it", () =>
+        Effect.gen(function* () {
+          yield* run(old.Outbox.migration(oldRules))
+          yield* Layer.build(Outbox.layer([ofUsers()]))
+          yield* Effect.all([expectRemovals("public"), run(Outbox.migration([ofUsers()])), expectRemovals("public")])
+        }).pipe(isolated())
+      )
 
-    it.effect("is drained before its migration, and through it", () =>
-      Effect.gen(function* () {
-        yield* run(old.Outbox.migration(oldRules))
-        yield* Layer.build(Outbox.layer([ofUsers()]))
-        yield* Effect.all([expectRemovals("public"), run(Outbox.migration([ofUsers()])), expectRemovals("public")])
-      }).pipe(isolated())
-    )
+      it.effect("is drained by a process of 0.2.0 alone after the upgrade, packed notes included", () =>
+        Effect.gen(function* () {
+          yield* Effect.all([startOld(), run(Outbox.migration([ofUsers()])), expectRemovals("public")])
+        }).pipe(isolated())
+      )
 
-    it.effect("is drained by a process of 0.2.0 alone after the upgrade, packed notes included", () =>
-      Effect.gen(function* () {
-        yield* Effect.all([startOld(), run(Outbox.migration([ofUsers()])), expectRemovals("public")])
-      }).pipe(isolated())
-    )
+      it.effect("loses nothing while both releases start and migrate in turns", () =>
+        Effect.gen(function* () {
+          yield* Effect.scoped(Effect.all([startOld(), start([ofUsers()]), expectRemovals("public")]))
+          yield* Effect.scoped(Effect.all([startOld(), expectRemovals("public")]))
+          const logs = yield* startLogged([ofUsers()])
+          yield* Effect.all([Effect.scoped(startOld()), expectRemovals("public"), logs(/0.2.0 has installed triggers/)])
+          yield* run(Outbox.removal("users"))
+          assert.strictEqual(yield* count("tgrelid = 'users'::regclass", "pg_trigger"), 0)
+        }).pipe(isolated())
+      )
 
-    it.effect("loses nothing while both releases start and migrate in turns", () =>
-      Effect.gen(function* () {
-        yield* Effect.scoped(Effect.all([startOld(), start([ofUsers()]), expectRemovals("public")]))
-        yield* Effect.scoped(Effect.all([startOld(), expectRemovals("public")]))
-        const logs = yield* startLogged([ofUsers()])
-        yield* Effect.all([Effect.scoped(startOld()), expectRemovals("public"), logs(/0.2.0 has installed triggers/)])
-        yield* run(Outbox.removal("users"))
-        assert.strictEqual(yield* count("tgrelid = 'users'::regclass", "pg_trigger"), 0)
-      }).pipe(isolated())
-    )
+      it.effect("works beside a new one, whose next migration takes its notes over", () =>
+        Effect.gen(function* () {
+          yield* Effect.scoped(Effect.all([start([ofUsers()]), startOld(), expectRemovals("public", "ghostdb")]))
+          yield* run(
+            "delete from users where id = 1",
+            "delete from ghostdb.ghostdb_outbox",
+            Outbox.migration([ofUsers()])
+          )
+          assert.deepStrictEqual([yield* count(), yield* count("true", "public.ghostdb_outbox")], [1, 0])
+          assert.strictEqual(yield* oldTriggers, 0)
+        }).pipe(isolated())
+      )
 
-    it.effect("works beside a new one, whose next migration takes its notes over", () =>
-      Effect.gen(function* () {
-        yield* Effect.scoped(Effect.all([start([ofUsers()]), startOld(), expectRemovals("public", "ghostdb")]))
-        yield* run(
-          "delete from users where id = 1",
-          "delete from ghostdb.ghostdb_outbox",
-          Outbox.migration([ofUsers()])
+      it.effect("moves out of `public` when a migration names the schema, partitions included", () =>
+        Effect.gen(function* () {
+          yield* run("drop table users", "create table users (id int primary key, name text) partition by range (id)")
+          yield* run("create table rest partition of users default", old.Outbox.migration(oldRules))
+          yield* run(
+            "insert into users values (1)",
+            Outbox.migration([ofUsers()]),
+            "insert into users values (2), (700)"
+          )
+          yield* run(Outbox.migration([ofUsers()], { schema: "ghostdb" }), "drop table public.ghostdb_outbox")
+          yield* Effect.all([fill(users, ids), start([ofUsers()]), isEmpty("ghostdb")])
+          assert.deepStrictEqual(yield* cached(users, ids), [1200])
+          yield* expectRemovals("ghostdb")
+        }).pipe(isolated())
+      )
+    })
+
+    describe("of 0.3.0", () => {
+      for (const [whose, made, release] of [
+        ["the sources, on the SQL of 0.3.0,", recordedSql, sources],
+        ["0.3.0, on the SQL of the sources,", currentSql, packing]
+      ] as const) {
+        it.effect(`a process of ${whose} applies single and packed notes`, () =>
+          Effect.gen(function* () {
+            yield* run(made, "insert into users values (1)", "insert into users select generate_series(2, 1200)")
+            assert.isAbove(yield* count("size > 1"), 0)
+            yield* Effect.all([fill(users, ids), drain(release), drained])
+            assert.isEmpty(yield* cached(users, ids))
+            yield* expectRemovals("ghostdb")
+          }).pipe(isolated())
         )
-        assert.deepStrictEqual([yield* count(), yield* count("true", "public.ghostdb_outbox")], [1, 0])
-        assert.strictEqual(yield* oldTriggers, 0)
-      }).pipe(isolated())
-    )
 
-    it.effect("moves out of `public` when a migration names the schema, partitions included", () =>
-      Effect.gen(function* () {
-        yield* run("drop table users", "create table users (id int primary key, name text) partition by range (id)")
-        yield* run("create table rest partition of users default", old.Outbox.migration(oldRules))
-        yield* run("insert into users values (1)", Outbox.migration([ofUsers()]), "insert into users values (2), (700)")
-        yield* run(Outbox.migration([ofUsers()], { schema: "ghostdb" }), "drop table public.ghostdb_outbox")
-        yield* Effect.all([fill(users, ids), start([ofUsers()]), isEmpty("ghostdb")])
-        assert.deepStrictEqual(yield* cached(users, ids), [1200])
-        yield* expectRemovals("ghostdb")
-      }).pipe(isolated())
-    )
+        it.effect(`a transaction of ${whose} applies its own notes`, () =>
+          Effect.gen(function* () {
+            const sql = yield* SqlClient.SqlClient
+            yield* Layer.build(
+              Layer.succeed(SqlClient.SqlClient, sql).pipe(release.Transactions.track(SqlClient.SqlClient))
+            )
+            yield* Effect.all([run(made), drain(release, "1 hour"), fill(users, ids)])
+            yield* sql.withTransaction(
+              run("insert into users values (1)", "insert into users select generate_series(3, 700)")
+            )
+            assert.deepStrictEqual(yield* cached(users, ids), [2, 1200])
+          }).pipe(isolated())
+        )
+      }
+
+      it.effect(
+        "keeps waiting, leased and rejected notes, and notes a row once, while both releases migrate in turns",
+        () =>
+          Effect.gen(function* () {
+            for (const [at, made] of [recordedSql, currentSql, recordedSql, currentSql].entries()) {
+              yield* run(made, `insert into users values (${ids[at]})`)
+              assert.strictEqual(yield* noted(), at + 1)
+              if (at === 0) yield* run(`update ${notes} set due = 'infinity', error = 'no'`)
+              if (at === 1)
+                yield* run(`update ${notes} set due = now() + interval '500 milliseconds' where error is null`)
+            }
+            yield* Effect.all([fill(users, ids), drain(sources), drained])
+            assert.isEmpty(yield* cached(users, ids))
+            yield* Effect.all([drain(packing), expectRemovals("ghostdb")])
+            yield* run(Outbox.removal("names"))
+            assert.strictEqual(yield* count("tgrelid = 'users'::regclass", "pg_trigger"), 0)
+          }).pipe(isolated())
+      )
+    })
   })
 )

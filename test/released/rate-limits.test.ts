@@ -6,7 +6,9 @@ import { inProcess } from "../support/clusters.js"
 import { algorithms, built, passed } from "../support/limits.js"
 import { load, nodesOf, type Place, type Release, redis, sources } from "./releases.js"
 
-const [first, second] = [await load("0.1.0-7e3bb5f"), await load("0.2.0-8f2ed6e")]
+const first = await load("0.1.0-7e3bb5f")
+const second = await load("0.2.0-8f2ed6e")
+const third = await load("0.3.0-7b125c3")
 
 const limiterOf = (place: Place, release: Release) =>
   Effect.flatMap(place.join(release), (db) => inProcess(db)(built(release.RateLimiter.layer())))
@@ -17,7 +19,10 @@ for (const [name, before, make] of [
   ["0.1.0, on Redis", first, redis],
   ["0.2.0, on nodes of the sources", second, nodesOf(sources)],
   ["0.2.0, on its nodes", second, nodesOf(second)],
-  ["0.2.0, on Redis", second, redis]
+  ["0.2.0, on Redis", second, redis],
+  ["0.3.0, on nodes of the sources", third, nodesOf(sources)],
+  ["0.3.0, on its nodes", third, nodesOf(third)],
+  ["0.3.0, on Redis", third, redis]
 ] as const) {
   describe.skipIf(make === redis && !isInstalled)(name, () => {
     it.scoped("a limit holds however the two releases take turns", () =>

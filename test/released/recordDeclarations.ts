@@ -1,11 +1,12 @@
 /**
- * Writes what a built package offers as statements that the compiler proves of each later one, in the words of its declarations;
- * `npx tsx test/released/recordDeclarations.ts [FOLDER]`.
+ * Writes what an edition of a built package offers as statements that the compiler proves of each later one, in the words of its
+ * declarations; `npx tsx test/released/recordDeclarations.ts FOLDER [root | v4]`.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
 import ts from "typescript"
+import { editions, effect4In } from "./editions.js"
 
 /**
  * Lists of words that may get longer, because they tell what happened or what was chosen: a program that reads them has a branch
@@ -20,20 +21,30 @@ const options = /(Options|Tls)$/
 /** Interfaces that the package gives and that programs also write themselves. */
 const written = /^(GhostDBService|DataCommands|Transport\.Connections|Invalidations\.Invalidations)$/
 
-const out = "test/released/declarations.ts"
-const root = resolve(process.argv[2] ?? ".")
+const [folder = ".", chosen = "root"] = process.argv.slice(2)
+if (chosen !== "root" && chosen !== "v4") throw new Error(`the editions are root and v4, not ${chosen}`)
+const edition = editions[chosen]
+const out = `test/released/${edition.record}`
+const root = resolve(folder)
 const manifest: {
-  readonly name: string
   readonly version: string
   readonly exports: Readonly<Record<string, string | { readonly types: string }>>
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 
 const entries = Object.entries(manifest.exports).flatMap(([name, target]) =>
-  typeof target === "string" || name.startsWith("./v4") ? [] : [{ name: name.slice(2), file: join(root, target.types) }]
+  typeof target === "string" || name.startsWith("./v4")
+    ? []
+    : [{ name: name.slice(2), file: join(root, target.types.replace("./dist", edition.built)) }]
 )
 const program = ts.createProgram(
   entries.map(({ file }) => file),
-  { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, strict: true, skipLibCheck: true }
+  {
+    module: ts.ModuleKind.NodeNext,
+    target: ts.ScriptTarget.ES2022,
+    strict: true,
+    skipLibCheck: true,
+    paths: chosen === "v4" ? effect4In(root) : {}
+  }
 )
 const checker = program.getTypeChecker()
 
@@ -69,7 +80,7 @@ const modules = entries.map(({ file, name }) => {
   if (module === undefined) throw new Error(`${file} is not a module: build the package first`)
   const path = `ghostdb${name}`
   collect(path, module)
-  return { path, specifier: join(manifest.name, name), exports: checker.getExportsOfModule(module) }
+  return { path, specifier: join(edition.name, name), exports: checker.getExportsOfModule(module) }
 })
 
 /** `Client.make`; for what only an entry point of its own has, `KeyValueStore/make`. */
@@ -240,24 +251,34 @@ const members = (path: string, symbol: ts.Symbol, node: ts.InterfaceDeclaration)
   state(`${path} needs no more`, `Takes<${type}, ${enough}>`, node)
 }
 
+/** The fields of an error of `Schema`. In Effect 3 they are an argument of its base, and in Effect 4 one of a struct. */
+const fieldsOf = ({ typeArguments, typeName }: ts.TypeReferenceNode) => {
+  const [, struct, fields] = typeArguments ?? []
+  if (fields && ts.isIntersectionTypeNode(fields)) {
+    return { fields, literals: fields.types.filter(ts.isTypeLiteralNode), input: "Schema.Struct.Constructor" }
+  }
+  if (typeName.getText() !== "Schema.Class" || !struct || !ts.isTypeReferenceNode(struct)) return undefined
+  const [tag, own] = struct.typeName.getText() === "Schema.TaggedStruct" ? (struct.typeArguments ?? []) : []
+  if (own === undefined || !ts.isTypeLiteralNode(own)) return undefined
+  return { fields: own, literals: [own], input: "Schema.Struct.MakeIn", tag }
+}
+
 /** What a class has from its base: the service of a tag, or the fields of an error. */
 const base = (path: string, declaration: ts.ClassDeclaration): ts.TypeNode | undefined => {
   const expression = declaration.heritageClauses?.[0]?.types[0]?.expression
   const variable = expression && checker.getSymbolAtLocation(expression)?.valueDeclaration
   const type = variable && ts.isVariableDeclaration(variable) ? variable.type : undefined
   if (type === undefined || !ts.isTypeReferenceNode(type)) return type
-  const fields = type.typeArguments?.[2]
-  if (fields === undefined || !ts.isIntersectionTypeNode(fields)) {
+  const found = fieldsOf(type)
+  if (found === undefined) {
     state(path, `Gives<${text(type)}, typeof ${path}>`)
     return type
   }
   imports.set("Schema", 'import type * as Schema from "effect/Schema"')
-  const released = text(fields)
-  state(
-    `${path}, made by new`,
-    `Takes<ConstructorParameters<typeof ${path}>[0], Schema.Struct.Constructor<${released}>>`
-  )
-  for (const field of fields.types.filter(ts.isTypeLiteralNode).flatMap(({ members }) => [...members])) {
+  const { fields, input, literals, tag } = found
+  state(`${path}, made by new`, `Takes<ConstructorParameters<typeof ${path}>[0], ${input}<${text(fields)}>>`)
+  if (tag) state(`${path}._tag`, `Gives<${text(tag)}, ${path}["_tag"]>`)
+  for (const field of literals.flatMap(({ members }) => [...members])) {
     const name = `${path}.${field.name?.getText()}`
     const [released, current] = [`Schema.Struct.Type<{ ${text(field)} }>`, `Pick<${path}, "${field.name?.getText()}">`]
     state(name, growing.test(shown(name)) ? `Takes<${current}, ${released}>` : `Gives<${released}, ${current}>`)
@@ -282,7 +303,7 @@ for (const { node, path } of all) {
   if (ts.isVariableDeclaration(node) && node.type && node.type.getText() !== "unique symbol") {
     const words =
       schemas.has(node.type.getText()) && ts.isTypeReferenceNode(node.type) ? node.type.typeArguments?.[0] : undefined
-    if (words) state(path, `Takes<${path}, ${text(words)}[number]>`)
+    if (words) state(path, `Takes<${path}, ${ts.isTypeOperatorNode(words) ? `(${text(words)})` : text(words)}[number]>`)
     else given(path, node.type, `typeof ${path}`)
   }
   if (!ts.isClassDeclaration(node)) continue
@@ -316,7 +337,7 @@ for (const { node, path, symbol } of all) {
 const used = modules.filter(({ path }) => [...paths.values()].some((one) => one.startsWith(`${path}.`)))
 writeFileSync(
   out,
-  `/** What ${manifest.name} ${manifest.version} offers. Written by recordDeclarations.ts; README.md explains it. */
+  `/** What ${edition.name} ${manifest.version} offers. Written by recordDeclarations.ts; README.md explains it. */
 ${[...imports.values()].sort().join("\n")}
 ${used.map(({ path, specifier }) => `import type * as ${path} from "${specifier}"`).join("\n")}
 import type { Calls, Gives, Takes } from "./promise.js"

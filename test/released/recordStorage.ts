@@ -1,13 +1,13 @@
 /**
- * Records a release in a folder of its own: its modules, and how they store each kind of entry. Needs `redis-server`.
- * `npx tsx test/released/recordStorage.ts [FOLDER]`, where the release is checked out and built.
+ * Records a release in a folder of its own: its modules, how they store each kind of entry, and the SQL of their outbox.
+ * Needs `redis-server`. `npx tsx test/released/recordStorage.ts [FOLDER]`, where the release is checked out and built.
  */
 import { execFileSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import { Effect, type Scope, TestClock, TestContext } from "effect"
+import { Effect, Schema, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
 import { inProcess } from "../support/clusters.js"
 import { kindsOf } from "./entries.js"
@@ -70,4 +70,13 @@ const stored = {
   ...("Redis" in release ? { redis: await record(redis) } : {})
 }
 writeFileSync(join(out, "entries.json"), `${JSON.stringify(stored, undefined, 1)}\n`)
+
+if ("Outbox" in release) {
+  const columns = { id: Schema.NumberFromString, team: Schema.NullOr(Schema.String) }
+  const sql = release.Outbox.migration([
+    release.Outbox.rule({ name: "names", table: "users", columns, tags: () => [] })
+  ])
+  const about = `What Outbox.migration of release ${version} gives for a rule "names" on a table "users" with the columns "id" and "team".`
+  writeFileSync(join(out, "outbox.sql"), `-- ${about}\n${sql}\n`)
+}
 console.log(`${out}: ${["index", ...others.map(([as]) => as)].join(", ")}`)

@@ -1,12 +1,16 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { missing, record } from "./check.js"
+import { missing, recordOf } from "./check.js"
 import { refused } from "./commandLines.js"
+import type { Edition } from "./editions.js"
 import { unansweredRoutes } from "./routes.js"
 
-/** The record with statements changed: each by its name, the text to replace in it, and what replaces that. */
-const changed = (changes: ReadonlyArray<readonly [name: string, text: string, replacement: string]>) => {
-  const lines = record.split("\n")
+/** An edition's record with statements changed: each by its name, the text to replace in it, and what replaces that. */
+const changed = (
+  edition: Edition,
+  changes: ReadonlyArray<readonly [name: string, text: string, replacement: string]>
+) => {
+  const lines = recordOf(edition).split("\n")
   for (const [name, text, replacement] of changes) {
     const at = lines.findIndex((line) => line.startsWith(name === "" ? "export {" : `  "${name}": `))
     assert.include(lines[at], text)
@@ -44,12 +48,31 @@ describe("the record of a release", () => {
       ["GhostDBOptions.deadline", "ghostdb.DurationLike | ghostdb.ShortText", '"5 seconds"'],
       ["TestCluster.layer", "?: ghostdb.TestClusterOptions", ": ghostdb.TestClusterOptions"]
     ] as const
-    const found = await missing(changed([...lost, ...gained]))
+    const found = await missing("root", changed("root", [...lost, ...gained]))
     assert.sameMembers(
       [...new Set(found.map(({ name }) => name))],
       lost.map(([name]) => name || "an export")
     )
     assert.match(found[0]?.reason ?? "", /has no exported member '?Vanished/)
+  })
+
+  it("does so for the edition for Effect 4, whose schemas and errors have other types", async () => {
+    const lost = [
+      ["", "LoadTimeout as", "Vanished as ghostdb_Vanished, LoadTimeout as"],
+      ["Persistence/layerGhostDB", "ghostdbPersistence.layerGhostDB", "ghostdbPersistence.layerVanished"],
+      ["GhostDB.put", "StoreResult, ghostdb.NoMoreServers | ghostdb.KeyError", "StoreResult, ghostdb.KeyError"],
+      ["GhostDBOptions.failover", '"none" |', '"none" | "vanished" |'],
+      ["FailureReason", '"Refused", ', '"Refused", "Vanished", '],
+      ["KeyError._tag", '<"KeyError"', '<"Vanished"'],
+      ["NodesFileError.file", "Schema.String", "Schema.Number"],
+      ["NodesFileError, made by new", "readonly file: Schema.String;", ""]
+    ] as const
+    const gained = [["KeyError.reason", '"NotAString", ', ""]] as const
+    const found = await missing("v4", changed("v4", [...lost, ...gained]))
+    assert.sameMembers(
+      [...new Set(found.map(({ name }) => name))],
+      lost.map(([name]) => name || "an export")
+    )
   })
 
   it.live("names a command line that is refused, a route that is gone, and output that is lost", () =>

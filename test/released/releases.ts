@@ -26,7 +26,7 @@ export type Release = typeof current & {
 export const sources: Release = { ...current, KeyValueStore, Outbox, Persistence, RateLimiter, Redis, Reports }
 
 /** The folders of the releases on record, the oldest first: a version and the commit from which it was built. */
-export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e"] as const
+export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e", "0.3.0-7b125c3"] as const
 
 /** The folder of a release on record. */
 export type ReleaseName = (typeof releases)[number]

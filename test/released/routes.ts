@@ -82,6 +82,13 @@ const addedLater = (dialect: OwnDialect): ReadonlyArray<Route> => [
   ["handover", { Owner: "other.example:7991", IsBack: false }, '"Awaits":[]']
 ]
 
+/** Since 0.3.0, a node also checks the fence of an `add`: a load makes the version of a tag by it. */
+const fencedAdd = (dialect: OwnDialect): ReadonlyArray<Route> => [
+  ["add", entry(dialect, "d", { Fence: "broken" }), "NOT_STORED"],
+  ["get", entry(dialect, "d"), "CACHE_MISS"],
+  ["add", entry(dialect, "d", { Fence: "" }), '"Message":"STORED"']
+]
+
 /**
  * A node stands in for an owner until that returns. The owner's address is only a name to it. A node for production
  * is not asked, because its first term is the time of its start instead of 0.
@@ -110,9 +117,10 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ["getWatchdogMetrics", {}, '"Message":'],
     ...added("v1"),
     ...standingIn("v1"),
-    ...addedLater("v1")
+    ...addedLater("v1"),
+    ...fencedAdd("v1")
   ],
-  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2"), ...addedLater("v2")],
+  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2"), ...addedLater("v2"), ...fencedAdd("v2")],
   raft: [
     ...gobj("raft", "-1"),
     ["put", { Gobj: { Key: "b", Value: 1, TTL: "-1" } }, '"Message":"STORED"'],
@@ -125,6 +133,8 @@ export const page: ReadonlyArray<Route> = [
   ["", "GET", "<html"],
   ["events", "GET", "event: started\ndata: {"],
   ["ring", { add: "10.0.0.4", remove: "", replicas: "10" }, '"moves":'],
+  // Since 0.3.0.
+  ["ring", { add: "10.0.0.4", remove: "", replicas: "10" }, '"starved":'],
   ["put", { key: "a", value: '{"b":1}', ttl: "60" }, '"result":"STORED"'],
   ["lookup", { key: "a" }, '"found":true'],
   ["delete", { key: "a" }, '"result":"REMOVED"'],
@@ -155,7 +165,8 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ["metrics", "GET", '\nghostdb_build_info{version="'],
     ["metrics", "GET", '\nghostdb_dropped_entries_total{reason="written_while_away"} '],
     ...added("v2"),
-    ...addedLater("v2")
+    ...addedLater("v2"),
+    ...fencedAdd("v2")
   ]
 }
 
@@ -214,6 +225,8 @@ export const outputs: ReadonlyArray<Output> = [
     ]
   ],
   ["ring --json", ['"replicas":17'], { GHOSTDB_REPLICAS: "17" }],
+  // Since 0.3.0.
+  ["ring --json", ['"starved":[]']],
   // The complaint about the file shows that the command has looked for it.
   ["size", ["no-such-authority.pem"], { GHOSTDB_CA: "no-such-authority.pem" }]
 ]

@@ -12,7 +12,7 @@ import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { root, target } from "../../../src/build/effect4/paths.js"
 import { onBothEditions } from "../../../src/build/effect4/phrases.js"
-import { importingV4, programsOf } from "../../../src/build/programs.js"
+import { importingRoot, importingV4, programsOf } from "../../../src/build/programs.js"
 import * as support from "../package/support.js"
 import * as tools from "../package/tools.js"
 
@@ -103,11 +103,16 @@ for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
   else if (dirname(path) === "examples") programs.set(name, text)
 }
 const surface = Surface.make(target)
-for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e"]) {
+for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e", "0.3.0-7b125c3"]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
   deepStrictEqual(problems, [])
   programs.set(`released-${release.replace(/\W/g, "-")}`, `${text}\nEffect.runPromise(program)\n`)
+  // A program for this edition alone needs no translation. Its imports get their `/v4` again below, as all others do.
+  const own = join(root, "test/released", release, "program-v4.ts")
+  if (!existsSync(own)) continue
+  const code = importingRoot(readFileSync(own, "utf8"))
+  programs.set(`released-${release.replace(/\W/g, "-")}-v4`, `${code}\nEffect.runPromise(program)\n`)
 }
 ok(programs.size > 20 && compiled.size > 10)
 const suites = ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts", "test/json-codecs.test.ts"]
