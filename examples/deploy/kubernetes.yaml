@@ -94,7 +94,7 @@ spec:
       containers:
         - name: ghostdb
           # Built from the Dockerfile beside this file, and pushed to your registry.
-          image: ghostdb:0.3.0
+          image: ghostdb:0.4.0
           args: ["--memory", "1g", "--token", "@/etc/ghostdb/token"]
           securityContext:
             allowPrivilegeEscalation: false
