@@ -95,7 +95,7 @@ export const make = (
     if (keys?.length === 0 && filter === undefined) return
     const invalidateAll = send(owner, { _tag: "InvalidateAll" })
     const invalidate = (keys: ReadonlyArray<string>): Effect.Effect<void, Fault> =>
-      Effect.catchIf(send(owner, { _tag: "Invalidate", keys }), isTooLarge, () => {
+      Effect.catchIf(send(owner, { _tag: "Invalidate", keys, renewsVersions: true }), isTooLarge, () => {
         const half = keys.length >> 1
         if (half === 0) return invalidateAll
         return Effect.zipRight(invalidate(keys.slice(0, half)), invalidate(keys.slice(half)))

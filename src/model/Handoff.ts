@@ -20,8 +20,8 @@ export type Message =
   | { readonly _tag: "Status"; readonly away: number | undefined }
   /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
-  /** Has an owner drop keys that were written on a fallback node. */
-  | { readonly _tag: "Invalidate"; readonly keys: ReadonlyArray<string> }
+  /** Has an owner drop keys that were written on a fallback node. A client that `renewsVersions` lets those of tags end. */
+  | { readonly _tag: "Invalidate"; readonly keys: ReadonlyArray<string>; readonly renewsVersions?: boolean | undefined }
   /** The same for the keys in a Bloom filter. */
   | { readonly _tag: "InvalidateMatching"; readonly filter: string }
   | { readonly _tag: "InvalidateAll" }
@@ -51,6 +51,7 @@ const members = {
   Owner: Schema.optional(Schema.String),
   IsBack: Schema.optional(Schema.Boolean),
   Written: Schema.optional(Schema.NullOr(Texts)),
+  Renews: Schema.optional(Schema.Boolean),
   Filter: Schema.optional(Schema.String),
   Told: Schema.optional(Schema.String),
   Id: Schema.optional(Schema.Finite),
@@ -85,7 +86,7 @@ export const encode = (message: Message): Document => {
     case "Collect":
       return { Owner: message.owner, IsBack: message.isBack }
     case "Invalidate":
-      return { Written: message.keys }
+      return { Written: message.keys, Renews: message.renewsVersions }
     case "InvalidateMatching":
       // A node of 0.1.0 knows of no filter, and drops all keys.
       return { Written: null, Filter: message.filter }
@@ -125,7 +126,7 @@ export const decode = (document: unknown): Message | Malformed => {
   if (Written === null) {
     return Filter === undefined ? { _tag: "InvalidateAll" } : { _tag: "InvalidateMatching", filter: Filter }
   }
-  if (Written !== undefined) return { _tag: "Invalidate", keys: Written }
+  if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
   if (Known !== undefined) {
     // A client of 0.1.0 sends one age for all peers, whether they have answered or not.
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)

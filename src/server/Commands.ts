@@ -23,7 +23,7 @@ import {
   type ServerDialect,
   withTimeLeft
 } from "./node/ServerDialect.js"
-import { isTagVersion, madeAt, nextVersion } from "./node/TagEpochs.js"
+import { isForPut, isOfTag, isTagVersion, madeAt, nextVersion } from "./node/TagEpochs.js"
 import type { Membership } from "./RaftGroup.js"
 
 /** The parts of a node that its commands use. */
@@ -85,8 +85,8 @@ export const make = (parts: NodeParts): Commands => {
   /** The fence of a miss. A tag version that is missing on a fallback node or in quarantine gets an epoch of its own. */
   const fenceOf = (request: NodeRequest, key: string, place: Place | undefined): string => {
     const interim = place ?? handoff.quarantine
-    const fence = fences.next(interim?.since)
-    return isTagVersion(request.key) ? `${fence}-${fences.epochs.of(key)}${interim?.name ?? ""}` : fence
+    if (!isTagVersion(request.key)) return fences.next(interim?.since)
+    return `${fences.next(interim?.since, key)}-${fences.epochs.of(key)}${interim?.name ?? ""}`
   }
 
   const get: OnKey = (request, now, key, place) => {
@@ -110,14 +110,18 @@ export const make = (parts: NodeParts): Commands => {
       }
       if (place === undefined) handoff.beforeWrite(key, now)
       const at = _tag === "Put" && !isImitation ? madeAt(request.key, value) : undefined
-      const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now)?.value) ?? at)
+      const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now, true)?.value) ?? at)
       // Release 0.1.0 writes tag versions again that it remembers. Others mean a new one, whatever their clocks say.
       if (isOlder && request.fence === undefined) return reply(request)
       const isFill = fence !== "" && !isForWrite(fence)
       if (!isFill) recordWrite(request, key, now)
       const entry = { value: kept(value), expiresAt: ttl === -1 ? Infinity : now + ttl * 1000 }
-      const isLoaded = isFill && !Keyspace.isState(request.key)
-      const write = isOlder ? nextVersion(dialect, entries, key, now) : { _tag, key, entry, isLoaded }
+      // Clients that send no fence cannot tell that a tag version was lost, so theirs get no probation.
+      const isTag = request.fence !== undefined && isOfTag(request.key)
+      const isLoaded = isFill && (isTag ? !isForPut(value) : !Keyspace.isState(request.key))
+      const write = isOlder
+        ? nextVersion(dialect, entries, key, now, entry.expiresAt)
+        : { _tag, key, entry, isLoaded, isSuccessor: isTag && _tag === "Put" }
       const done = membership.commit(write, now)
       if (done || _tag === "Put") writes.written(request.key, now)
       metrics.record(done ? "stored" : "notStored")

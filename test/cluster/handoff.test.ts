@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schedule, TestClock } from "effect"
-import { CacheNode, Client, type Dialect, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
+import { Effect, Option, Schedule, Schema, TestClock } from "effect"
+import { CacheNode, Client, type Dialect, GhostDB, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
 import { HintStore } from "../../src/server/handoff/HintStore.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 
@@ -110,7 +110,9 @@ for (const [dialect, configured] of [
           for (const key of stamps) yield* db.put(key, { at: 2, id: "b" })
           yield* cluster.start(owner, { keep: true })
           const found = yield* Effect.forEach(stamps, (yield* client).get)
-          expect([...values(found)]).toEqual(stamps.map(() => ({ at: 10, id: expect.stringMatching(/.{8}/) })))
+          expect([...values(found)]).toEqual(
+            stamps.map(() => ({ at: 10, id: expect.stringMatching(/.{8}/), until: 30 * 86_400_000 }))
+          )
         })
       )
     )
@@ -246,4 +248,68 @@ describe("what a client has fetched for an owner, and has not passed on", () => 
       expect(hints.owners(10)).toEqual(isMore ? ["a"] : [])
     }
   })
+})
+
+describe("a tag version that a node makes", () => {
+  const day = 86_400_000
+  const tag = "\u0001tag:a"
+  const made = Effect.map(CacheNode.make(), (node) => ({
+    node,
+    hint: (key: string, Renews?: boolean) => node.handle("handover", JSON.stringify({ Written: [key], Renews })),
+    send: (command: string, Value?: object, TTL = -1) =>
+      Effect.map(node.handle(command, JSON.stringify({ Gobj: { Key: tag, Value, TTL }, Fence: "" })), ({ body }) =>
+        JSON.parse(body)
+      ),
+    ends: Effect.map(node.entries, (all) => all.map(({ expiresAt, value }) => [JSON.parse(value).until, expiresAt]))
+  }))
+
+  it.effect("for a hint ends when it says, and leaves another epoch, so that no entry of 0.2.0 is valid again", () =>
+    Effect.gen(function* () {
+      const { ends, hint, node, send } = yield* made
+      const epoch = Effect.map(send("get"), ({ Fence }) => Fence.split("-")[3])
+      const before = yield* epoch
+      yield* hint(tag, true)
+      expect(yield* ends).toEqual([[30 * day, 30 * day + 60_000]])
+      yield* TestClock.adjust(31 * day)
+      expect(yield* node.size).toBe(0)
+      expect(yield* epoch).not.toBe(before)
+    })
+  )
+
+  it.effect("for a hint is renewed by a load whose entry would outlive it", () =>
+    Effect.gen(function* () {
+      const { hint, node } = yield* made
+      const transport = FakeTransport.layer((_, command, body) => node.handle(command, body))
+      const db = yield* Effect.provide(Client.make({ nodes: ["a"], ...options }), transport)
+      const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: "90 days", tags: ["a"] })
+      yield* hint(tag, true)
+      const found = yield* Effect.gen(function* () {
+        yield* store.getOrElse("key", Effect.succeed("value"))
+        yield* GhostDB.awaitIdle
+        yield* TestClock.adjust(80 * day)
+        return yield* store.get("key")
+      }).pipe(Effect.provideService(GhostDB, db))
+      expect(found).toEqual(Option.some("value"))
+    }).pipe(Effect.scoped)
+  )
+
+  it.effect(
+    "for a hint has no end if nobody would renew it: a generation, or that of an earlier release's client",
+    () =>
+      Effect.gen(function* () {
+        const { ends, hint } = yield* made
+        yield* hint("\u0001Persistence-generation:a", true)
+        yield* hint(tag)
+        expect(yield* ends).toEqual(Array(2).fill([undefined, Infinity]))
+      })
+  )
+
+  it.effect("for an expiry by a clock that is behind lives as long as that asked", () =>
+    Effect.gen(function* () {
+      const { ends, send } = yield* made
+      yield* send("put", { at: 9, id: "a", until: 600_000 }, 660)
+      yield* send("put", { at: 2, id: "b", until: 3_600_000 }, 3660)
+      expect(yield* ends).toEqual([[3_600_000, 3_660_000]])
+    })
+  )
 })

@@ -1,9 +1,10 @@
 /** What a full node for production keeps. The requests are those that clients send. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, Schema } from "effect"
+import { Effect, Fiber, Layer, Option, Queue, Schema, TestClock } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import * as FakeTransport from "../support/FakeTransport.js"
 import { inEntries, inMemory } from "../support/misses.js"
 import { standalone } from "../support/standalone.js"
 import { workloads } from "../support/workloads.js"
@@ -62,7 +63,7 @@ for (const [limit, options] of Object.entries(limits)) {
       const { kept, load, put } = makeNode()
       const [hot, sessions] = [keys("hot", 250), keys("session", 100)]
       const state = ["\u0001tag:a", "\u0001prefix:a", "\u0001RateLimiter:a:1", "\u0001Persistence-generation:a"]
-      load(state)
+      load([...state, "\u0001tag:a"])
       put(sessions)
       load([...hot, ...hot])
       load(keys("scan", 1000))
@@ -104,12 +105,28 @@ for (const [limit, options] of Object.entries(limits)) {
     it("keeps tag versions with a TTL while they are read, and evicts the others", () => {
       const { kept, load, put, send } = makeNode()
       put(["\u0001tag:read", "\u0001tag:idle"], 3600)
+      load(["\u0001tag:read", "\u0001tag:idle"])
       for (let round = 0; round < 10; round++) {
         put(keys(`new${round}`, 150))
         load(keys(`scan${round}`, 500))
         send("get", { Key: "\u0001tag:read" })
       }
       expect([kept(["\u0001tag:read"]), kept(["\u0001tag:idle"])]).toEqual([1, 0])
+    })
+
+    it("keeps the unread version of a value that was put, and the epoch of a tag whose unread version it evicts", () => {
+      const { kept, load, send } = makeNode()
+      const add = (Key: string, more: object) => {
+        const { Fence } = send("get", { Key })
+        send("add", { Key, Value: { at: -1, id: "?epoch", token: "a", ...more }, TTL: 3600 }, Fence)
+        return Fence
+      }
+      const [given, loaded] = ["\u0001tag:given", "\u0001tag:loaded"]
+      add(given, { put: true })
+      const fence = add(loaded, {})
+      load(keys("scan", 1000))
+      expect([kept([given]), kept([loaded])]).toEqual([1, 0])
+      expect(send("get", { Key: loaded }).Fence).toBe(fence)
     })
 
     it("resists a scan again after a time in which probation needed most of the node", () => {
@@ -189,10 +206,84 @@ it.scopedLive("a store's scan leaves what the store has read or put", () =>
       yield* Effect.forEach(sessions, (key) => store.put(key, key))
       yield* load([...hot, ...hot, ...keys("scan", 200)])
       yield* store.getOrElseMany(keys("batch", 200), { rows: Effect.succeed, key: (row: string) => row })
-      return yield* store.getMany([...hot, ...sessions])
+      return yield* store.getSomes([...hot, ...sessions])
     }).pipe(
       Effect.provide(Layer.provide(Client.layer({ nodes: [address], deadline: "1 minute" }), SocketTransport.layer))
     )
     expect(found.size).toBe(70)
   })
 )
+
+describe("a job with tags", () => {
+  const options = { expiry: "exact", ttl: "1 hour" } as const
+  const tags = (_: string, key: string) => [key]
+  const tagged = GhostDB.forSchema(Schema.String, { ...options, tags })
+  const plain = GhostDB.forSchema(Schema.String, options)
+  const lasting = GhostDB.forSchema(Schema.String, { ...options, tags, ttl: () => "30 days" })
+  const rows = keys("row", 400)
+  const each = <A, E>(run: (key: string) => Effect.Effect<A, E, GhostDB>) =>
+    Effect.forEach(rows, (key) => Effect.zipRight(run(key), GhostDB.awaitIdle))
+  const jobs: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
+    "loads each row": each((key) => tagged.getOrElse(key, Effect.succeed(key))),
+    "lists the tag of each row": each((key) => plain.getOrElse(key, Effect.succeed(key), { tags: [key] })),
+    "loads in a batch": tagged.getOrElseMany(rows, { rows: Effect.succeed, key: (row: string) => row }),
+    "declares ten tags for each page": Effect.forEach(keys("page", 40), (page) =>
+      plain.getOrElse(page, Effect.as(GhostDB.dependsOn(keys(page, 10)), page))
+    ),
+    "renews each version": each((key) => lasting.getOrElse(key, Effect.succeed(key), { tags: [key] })),
+    "expires each row's tag": each((key) => GhostDB.expireTags([key])),
+    "expires each row's tag, and keeps stale values": each((key) => GhostDB.expireTags([key], { keepStale: true })),
+    "loads each row, and expires its tag twice": each((key) =>
+      Effect.all([tagged.getOrElse(key, Effect.succeed(key)), GhostDB.expireTags([key]), GhostDB.expireTags([key])])
+    )
+  }
+  const small = { keyspaceSize: 200, maxMemory: 2 ** 20 }
+  const onNode = Effect.flatMap(CacheNode.make({ makeEntries: () => new OffHeapKeyspace(small) }), (node) =>
+    Client.make({ nodes: ["a"], deadline: "1 minute" }).pipe(
+      Effect.provide(FakeTransport.layer((_, command, body) => node.handle(command, body)))
+    )
+  )
+  const withNode = <A, E>(test: Effect.Effect<A, E, GhostDB>) =>
+    Effect.flatMap(onNode, (db) => Effect.provideService(test, GhostDB, db))
+
+  for (const [name, job] of Object.entries(jobs)) {
+    it.scoped(`leaves the values that were read once, with their versions, if it ${name}`, () =>
+      withNode(
+        Effect.gen(function* () {
+          const hot = keys("hot", 50)
+          const read = Effect.forEach(hot, (key) => tagged.getOrElse(key, Effect.succeed(key)))
+          yield* Effect.all([read, GhostDB.expireTags(hot.slice(0, 10)), read, tagged.getSomes(hot.slice(0, 10)), job])
+          expect((yield* tagged.getSomes(hot)).size).toBe(50)
+        })
+      )
+    )
+
+    it.scoped(`leaves a first load of another tag valid, if it ${name} meanwhile`, () =>
+      withNode(
+        Effect.gen(function* () {
+          const loads = keys("slow", 20)
+          const finish = yield* Effect.makeLatch(false)
+          const began = yield* Queue.unbounded<void>()
+          const slow = (key: string) => Effect.as(Effect.zipRight(began.offer(undefined), finish.await), key)
+          const fiber = yield* Effect.fork(
+            Effect.forEach(loads, (key) => tagged.getOrElse(key, slow(key)), { concurrency: "unbounded" })
+          )
+          yield* Effect.forEach(loads, () => Queue.take(began))
+          yield* Effect.all([TestClock.adjust("1 second"), job, finish.open, Fiber.join(fiber)])
+          // A tag shares its group with one in 65,536 of those whose expiries were evicted.
+          expect((yield* tagged.getSomes(loads)).size).toBeGreaterThan(15)
+        })
+      )
+    )
+  }
+
+  it.scoped("does not hide an expiry from a first load of that tag by evicting it", () =>
+    withNode(
+      Effect.gen(function* () {
+        const expiries = Effect.zipRight(GhostDB.expireTags(["slow"]), GhostDB.expireTags(rows))
+        yield* tagged.getOrElse("slow", Effect.as(Effect.zipRight(TestClock.adjust("1 second"), expiries), "old"))
+        expect(yield* tagged.get("slow")).toEqual(Option.none())
+      })
+    )
+  )
+})

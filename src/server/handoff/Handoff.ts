@@ -6,11 +6,12 @@ import type { Dialect } from "../../model/Dialect.js"
 import { maxAddressLength, type Redirect } from "../../model/Fallback.js"
 import * as Messages from "../../model/Handoff.js"
 import { jsonText, stringOf } from "../../model/JsonCodec.js"
+import { serverSlack } from "../../model/Ttl.js"
 import type { OnDrop, Reason } from "../node/Drops.js"
 import type { Fences } from "../node/Fences.js"
 import type { Keyspace, Write } from "../node/Keyspace.js"
 import type { RecentWrites } from "../node/RecentWrites.js"
-import { isTagVersion, nextVersion } from "../node/TagEpochs.js"
+import { isGeneration, isTagVersion, nextVersion } from "../node/TagEpochs.js"
 import { Fallback } from "./Fallback.js"
 import * as HandoffState from "./HandoffState.js"
 import { KeyFilter } from "./KeyFilter.js"
@@ -33,6 +34,9 @@ const maxFilters = 32
 
 /** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
 const maxRescuedBytes = 32 * 1024 * 1024
+
+/** A hint does not say how long a tag version was to live, so it gets the most that an expiry gives, in milliseconds. */
+const versionLife = 30 * 86_400_000 + serverSlack
 
 const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyArray<HandoffState.PeerReport> =>
   peers
@@ -94,7 +98,10 @@ export class Handoff {
         this.fallback.confirm(message.owner, message.id)
         break
       case "Invalidate":
-        this.node.onDrop("written_while_away", message.keys.filter((key) => this.#invalidate(key, now)).length)
+        this.node.onDrop(
+          "written_while_away",
+          message.keys.filter((key) => this.#invalidate(key, message.renewsVersions === true, now)).length
+        )
         break
       case "InvalidateMatching":
         this.#invalidateMatching(KeyFilter.decode(message.filter), now)
@@ -187,7 +194,7 @@ export class Handoff {
   }
 
   /** A key was written on a fallback node. Returns whether an entry was dropped. */
-  #invalidate(key: string, now: number): boolean {
+  #invalidate(key: string, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, writes } = this.node
     if (key === fallbackPrefix) {
       this.fallback.dropAll(now)
@@ -195,7 +202,12 @@ export class Handoff {
     }
     fences.written(key)
     fences.epochs.written(key)
-    const write: Write = isTagVersion(key) ? nextVersion(dialect, entries, key, now) : { _tag: "Delete", key }
+    const ends = renewsVersions && isTagVersion(key) && !isGeneration(key)
+    // The expiry may be that of a client of 0.2.0, whose entries would be valid again when the version has ended.
+    if (ends) fences.epochs.lost(key, now)
+    const write: Write = isTagVersion(key)
+      ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)
+      : { _tag: "Delete", key }
     const isDone = entries.apply(write, now)
     this.quarantine?.verify(key)
     writes.written(key, now)

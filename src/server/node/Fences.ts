@@ -41,8 +41,8 @@ export class Fences {
   }
 
   /** A fence for a value that is loaded from now on: `<TagEpochs.since>-<run>-<number of the last write>`. */
-  next(since?: number): string {
-    return `${this.epochs.since(since)}-${this.#run}-${this.#history.count}`
+  next(since?: number, place?: string): string {
+    return `${this.epochs.since(since, place)}-${this.#run}-${this.#history.count}`
   }
 
   /** The key was stored or deleted by someone who had no fence. */

@@ -14,15 +14,17 @@ export interface NodeEntry {
   readonly expiresAt: number
 }
 
+/** Where an entry comes from, which tells a full node what it is worth. */
+export interface Origin {
+  /** Whether a program has made the entry after a miss, and so can make it again. */
+  readonly isLoaded?: boolean
+  /** Whether the entry is the next version of a tag, which is worth no more than the one before. */
+  readonly isSuccessor?: boolean
+}
+
 /** A change of the entries. */
 export type Write =
-  | {
-      readonly _tag: "Put" | "Add"
-      readonly key: string
-      readonly entry: NodeEntry
-      /** Whether a program has loaded the value after a miss, and so can load it again. */
-      readonly isLoaded?: boolean
-    }
+  | ({ readonly _tag: "Put" | "Add"; readonly key: string; readonly entry: NodeEntry } & Origin)
   | { readonly _tag: "Delete"; readonly key: string }
   | { readonly _tag: "Flush" }
 
@@ -30,8 +32,8 @@ export type Write =
 export interface Keyspace {
   /** Is called with each evicted entry whose key begins with U+0001, as this package's own keys do. */
   onEvict?: ((key: string, value: JsonText) => void) | undefined
-  /** The entry of a key, which becomes the most recently used. */
-  readonly use: (key: string, now: number) => NodeEntry | undefined
+  /** The entry of a key, which becomes the most recently used. A look before a write need not count as a use. */
+  readonly use: (key: string, now: number, isBeforeWrite?: boolean) => NodeEntry | undefined
   /**
    * Whether the write took effect. An `Add` of an existing key and a `Delete` of a missing one do not, and neither does
    * a `Put` or `Add` of an entry that is larger than all the memory: the old entry of that key is dropped.
@@ -55,8 +57,8 @@ export interface Limits {
   readonly maxMemory: number
 }
 
-/** The keys of tag versions, generations, locks and the counts of rate limits. */
-const stateKey = /^\u0001(?:tag|prefix|lock|RateLimiter|\w+-generation):/
+/** The keys of the versions that clear stores, of generations, of locks and of the counts of rate limits. */
+const stateKey = /^\u0001(?:prefix|lock|RateLimiter|\w+-generation):/
 
 /** Whether a key holds state of this package's own, which no loader can bring back, even if it came with a fence. */
 export const isState = (key: string): boolean => key.charCodeAt(0) === 1 && stateKey.test(key)

@@ -1,12 +1,14 @@
 /**
- * What a node knows of tag versions. It serves only clients up to 0.2.0, to whom a missing tag version means that the
- * tag was never expired. They must therefore learn when a node may have lost one, which its epoch says, and a node must
- * replace a tag version where it would drop any other entry.
+ * What a node knows of tag versions, and whether it may have lost the version of an expiry. Two kinds of clients need that:
  *
- * Once no such client is supported, this file can go with all its callers. Fences then begin with any number.
+ * - A load that learns its tags from its value reads their versions afterwards. If one is missing, the time that comes
+ *   with the miss tells whether an expiry during the load may have been lost.
+ * - To clients up to 0.2.0, a missing version means that the tag was never expired. The epoch tells them when that is no
+ *   longer so, and for their sake a node replaces a version where it would drop any other entry.
  */
 import type { Dialect } from "../../model/Dialect.js"
 import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
+import { serverSlack } from "../../model/Ttl.js"
 import type { JsonText } from "../../model/Wire.js"
 import { Lru } from "../../runtime/Lru.js"
 import type { KeyHash } from "./KeyHash.js"
@@ -20,24 +22,53 @@ export const isTagVersion = (key: string): boolean => key.charCodeAt(0) === 1 &&
 /** Parsed JSON takes up to fifty times the memory of its text, so a longer value is not parsed. */
 const maxVersionLength = 1024
 
-const timeIn = (json: JsonText | undefined): number | undefined => {
-  if (json === undefined || json.length > maxVersionLength) return undefined
+/** The members of a version, which `cache/tags/TagState.ts` explains. */
+const membersOf = (json: JsonText | undefined): Readonly<Record<string, unknown>> => {
+  if (json === undefined || json.length > maxVersionLength) return {}
   let version: unknown = parse(stringOf(json))
   // In v1, a value is a document inside a string.
   if (typeof version === "string") version = parse(version)
-  return isRecord(version) && typeof version.at === "number" ? version.at : undefined
+  return isRecord(version) ? version : {}
 }
+
+const timeIn = ({ at }: Readonly<Record<string, unknown>>): number | undefined =>
+  typeof at === "number" ? at : undefined
 
 /** When a tag version was made; undefined if the entry is none. */
 export const madeAt = (key: string, json: JsonText | undefined): number | undefined =>
-  isTagVersion(key) ? timeIn(json) : undefined
+  isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 
-/** Makes a new tag version where two compete and their order is unknown. It invalidates whatever either one did. */
-export const nextVersion = (dialect: Dialect, entries: Keyspace, key: string, now: number): Write => {
-  const at = Math.max(now, (timeIn(entries.use(key, now)?.value) ?? 0) + 1)
-  const version = JSON.stringify({ at, id: crypto.randomUUID() })
+/** When an expiry made a tag version. That of a load invalidates nothing, so its loss is none, and this is undefined. */
+export const expiredAt = (key: string, json: JsonText): number | undefined => {
+  const version = isTagVersion(key) ? membersOf(json) : {}
+  return typeof version.id === "string" && /^\?[^~]*$/.test(version.id) ? undefined : timeIn(version)
+}
+
+/** Whether the key is that of a tag, of which there may be one for each row. */
+export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
+
+/** Whether a tag's first version was made for a value that is put, and so must last as that does. */
+export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
+
+/** Whether the key holds the generation of an adapter's entries, which never extend its life. */
+export const isGeneration = (key: string): boolean => isTagVersion(key) && !/^\u0001(?:tag|prefix):/.test(key)
+
+/**
+ * Makes a new tag version where two compete and their order is unknown. It invalidates whatever either one did. It says
+ * when it expires, so that a load whose entry would outlive it renews it.
+ */
+export const nextVersion = (
+  dialect: Dialect,
+  entries: Keyspace,
+  key: string,
+  now: number,
+  expiresAt: number
+): Write => {
+  const at = Math.max(now, (timeIn(membersOf(entries.use(key, now, true)?.value)) ?? 0) + 1)
+  const until = Number.isFinite(expiresAt) ? expiresAt - serverSlack : undefined
+  const version = JSON.stringify({ at, id: crypto.randomUUID(), until })
   const value = dialect === "v1" ? JSON.stringify(version) : version
-  return { _tag: "Put", key, entry: { value, expiresAt: Infinity } }
+  return { _tag: "Put", key, entry: { value, expiresAt }, isSuccessor: isOfTag(key) }
 }
 
 const groups = 65_536
@@ -48,10 +79,14 @@ const maxPinned = 100_000
 const randomName = (): string => crypto.randomUUID().slice(0, 8)
 
 export class TagEpochs {
-  /** The node has lost no tag version since this time. */
+  /** The node has lost no tag version since this time, but for the single ones in `#lostInGroup`. */
   #since: number
-  /** The time of the latest tag version that the node may have lost. */
+  /** The time up to which the node may have lost any tag's version. */
   #lostAt = -Infinity
+  /** The time of the latest single version that each group has lost, so that a loss leaves loads of other tags valid. */
+  #lostInGroup: Float64Array | undefined
+  /** The latest of those times. */
+  #lostInAny = -Infinity
   /** Changes when any tag version may have been lost, as in a flush or a crash. */
   #epoch: string
   /** How many tag versions of each group were lost in this epoch. */
@@ -74,12 +109,16 @@ export class TagEpochs {
 
   /** What the node may keep after a restart. An epoch in which a tag version was lost is not kept. */
   get saved(): { readonly since: number; readonly epoch: string | undefined } {
-    return { since: this.#since, epoch: this.#losses === undefined ? this.#epoch : undefined }
+    return {
+      since: Math.max(this.#since, this.#lostInAny + 1),
+      epoch: this.#losses === undefined ? this.#epoch : undefined
+    }
   }
 
-  /** From when on a missing tag version means that its tag was not expired, for entries that are served from `from` on. */
-  since(from = this.#since): number {
-    return Math.max(from, this.#lostAt + 1)
+  /** The time since which the node has lost no version of the tag at `place`, or else of any tag. It is `from` or later. */
+  since(from = this.#since, place?: string): number {
+    const single = place === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(place) & (groups - 1)]
+    return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)
   }
 
   /** The epoch of a missing tag version. A client that gets it twice knows that the tag was not expired in between. */
@@ -110,7 +149,9 @@ export class TagEpochs {
     this.#pinned.delete(hash)
     this.#losses ??= new Uint32Array(groups)
     this.#losses[group] = (this.#losses[group] ?? 0) + 1
-    this.lostUpTo(at)
+    this.#lostInGroup ??= new Float64Array(groups).fill(-Infinity)
+    this.#lostInGroup[group] = Math.max(this.#lostInGroup[group] ?? at, at)
+    this.#lostInAny = Math.max(this.#lostInAny, at)
     this.onChange()
   }
 

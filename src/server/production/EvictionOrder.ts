@@ -3,12 +3,15 @@
  *
  * - A value that a program has loaded after a miss is on probation until it is read. That list gives up its entries
  *   first while it has more than its share of the node, so that a scan does not flush the rest.
+ * - So is a tag version that a load has made, or an expiry of a tag that nobody reads. Each hit reads the versions of
+ *   its entry, so they leave probation with it.
  * - All other entries are in the main list.
  *
  * The share adapts as in ARC (Megiddo and Modha, FAST 2003). A key that comes back to its ghost needs no probation, and
  * shows which list was too short. The keys of a scan do not come back, so a scan does not raise the share.
  */
 
+import type { Origin } from "../node/Keyspace.js"
 import type { BlockMemory } from "./BlockMemory.js"
 import { keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
 import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./Ghosts.js"
@@ -16,7 +19,7 @@ import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from 
 // The flags of an entry.
 const onProbation = 1
 const wasLoaded = 2
-/** The entry was read or replaced. */
+/** The entry was read or replaced in the main list. */
 const wasUsed = 4
 const allFlags = 7
 
@@ -75,7 +78,12 @@ export class EvictionOrder {
    * The flags for {@link add} of an entry that is about to be stored. They are decided before others make room for it,
    * whose ghosts could overwrite its own. `replaced` is the key's present entry, or 0.
    */
-  admit(hash: number, isLoaded: boolean, replaced: number): number {
+  admit(hash: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
+    if (isSuccessor) {
+      // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves nothing.
+      const isUnproven = replaced === 0 || (this.has(replaced, wasLoaded) && !this.has(replaced, wasUsed))
+      return isUnproven ? wasLoaded | onProbation : this.flagsOf(replaced) | wasUsed
+    }
     const flags = isLoaded ? wasLoaded : 0
     if (replaced !== 0) return flags | (isLoaded && this.has(replaced, onProbation) ? onProbation : wasUsed)
     const { ghosts } = this
@@ -130,9 +138,10 @@ export class EvictionOrder {
   /** Notes that an entry was read. */
   use(entry: number): void {
     const flags = this.flagsOf(entry)
-    if ((flags & onProbation) === 0) this.adapt(-decay)
+    const isInMain = (flags & onProbation) === 0
+    if (isInMain) this.adapt(-decay)
     this.remove(entry)
-    this.add(entry, (flags & ~onProbation) | wasUsed)
+    this.add(entry, isInMain ? flags | wasUsed : flags & ~onProbation)
   }
 
   /** The entry to evict next. */

@@ -13,7 +13,7 @@ import { serverSlack } from "../../model/Ttl.js"
 import type { JsonText } from "../../model/Wire.js"
 import { isCountKey } from "../node/Count.js"
 import { KeyHash } from "../node/KeyHash.js"
-import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
+import type { Keyspace, Limits, NodeEntry, Origin, Write } from "../node/Keyspace.js"
 import { BlockMemory } from "./BlockMemory.js"
 import { EarliestExpiries } from "./EarliestExpiries.js"
 import {
@@ -118,9 +118,10 @@ export class OffHeapKeyspace implements Keyspace {
     return this.memory.taken + this.buckets.length * bucketCost
   }
 
-  use(key: string, now: number): NodeEntry | undefined {
+  use(key: string, now: number, isBeforeWrite = false): NodeEntry | undefined {
     const entry = this.lookup(key, now)
     if (entry === 0) return undefined
+    if (isBeforeWrite) return this.entryOf(entry)
     this.memory.setWord(entry, usedAt, this.useOf(now))
     this.order.use(entry)
     return this.entryOf(entry)
@@ -129,9 +130,9 @@ export class OffHeapKeyspace implements Keyspace {
   apply(write: Write, now: number): boolean {
     switch (write._tag) {
       case "Put":
-        return this.put(write.key, write.entry, now, write.isLoaded)
+        return this.put(write.key, write.entry, now, write)
       case "Add":
-        return this.lookup(write.key, now) === 0 && this.put(write.key, write.entry, now, write.isLoaded)
+        return this.lookup(write.key, now) === 0 && this.put(write.key, write.entry, now, write)
       case "Delete": {
         const entry = this.lookup(write.key, now)
         if (entry !== 0) this.end(entry, this.hash)
@@ -212,7 +213,7 @@ export class OffHeapKeyspace implements Keyspace {
     this.scratch.set(content.subarray(0, keyLength))
     this.keySize = keyLength
     this.hash = this.hasher.of(this.scratch, keyLength)
-    this.store(content.subarray(keyLength), expiresAt, usedAt, false, -Infinity)
+    this.store(content.subarray(keyLength), expiresAt, usedAt, {}, -Infinity)
   }
 
   /** Puts the entries in the order of their last use, as far as seconds tell, and the last 24 days. */
@@ -220,16 +221,16 @@ export class OffHeapKeyspace implements Keyspace {
     this.lastUse = this.order.sortByUse()
   }
 
-  private put(key: string, { expiresAt, value }: NodeEntry, now: number, isLoaded = false): boolean {
+  private put(key: string, { expiresAt, value }: NodeEntry, now: number, origin: Origin = {}): boolean {
     this.selectKey(key)
-    return this.store(this.bytesOf(value), expiresAt, this.useOf(now), isLoaded, now)
+    return this.store(this.bytesOf(value), expiresAt, this.useOf(now), origin, now)
   }
 
   /** Stores an entry whose key is in {@link scratch}. */
-  private store(value: Uint8Array, expiry: number, use: number, isLoaded: boolean, now: number): boolean {
+  private store(value: Uint8Array, expiry: number, use: number, origin: Origin, now: number): boolean {
     const { hash, keySize, memory, scratch } = this
     const old = this.find()
-    const flags = this.order.admit(hash, isLoaded, old)
+    const flags = this.order.admit(hash, origin, old)
     if (old !== 0) this.drop(old, hash)
     const bytes = headerBytes + keySize + value.length
     if (!memory.canHold(bytes)) return false
