@@ -228,11 +228,16 @@ export const storeStats: typeof GhostDB.storeStats = /* @__PURE__ */ Effect.map(
  * @category caching
  * @since 0.1.0
  */
-export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, options?: StoreOptions.ExpireOptions) =>
-  Fibers.withService(tag, (db, fiber) => {
+export const expireTags: typeof GhostDB.expireTags = (
+  given: Iterable<string>,
+  options?: StoreOptions.ExpireOptions
+) => {
+  const tags = Batch.repeatable(given)
+  return Fibers.withService(tag, (db, fiber) => {
     const [backend, keys] = [Service.backendOf(db), Writes.keysOfTags(tags)]
     return Rule.expiring(Fibers.contextOf(fiber), backend, keys, TagVersions.expire(backend, keys, keepsStale(options)))
   })
+}
 
 /**
  * {@link GhostDB.dependsOn} as a function: gives tags to the entry that is being loaded.
@@ -240,8 +245,10 @@ export const expireTags: typeof GhostDB.expireTags = (tags: Iterable<string>, op
  * @category caching
  * @since 0.3.0
  */
-export const dependsOn: typeof GhostDB.dependsOn = (tags) =>
-  Effect.suspend(() => Enclosing.dependsOn(Writes.keysOfTags(tags)))
+export const dependsOn: typeof GhostDB.dependsOn = (given) => {
+  const tags = Batch.repeatable(given)
+  return Effect.suspend(() => Enclosing.dependsOn(Writes.keysOfTags(tags)))
+}
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -287,8 +294,10 @@ export const requireLive: typeof GhostDB.requireLive = (layer) =>
  * @category commands
  * @since 0.1.0
  */
-export const getMany: typeof GhostDB.getMany = (keys) =>
-  Fibers.withService(tag, (db) => Service.getMany(Service.backendOf(db), keys))
+export const getMany: typeof GhostDB.getMany = (given) => {
+  const keys = Batch.repeatable(given)
+  return Fibers.withService(tag, (db) => Service.getMany(Service.backendOf(db), keys))
+}
 
 /**
  * {@link GhostDB.getSomes} as a function: the values of the keys that have one.
@@ -305,7 +314,8 @@ export const getSomes: typeof GhostDB.getSomes = (keys) =>
  * @category commands
  * @since 0.1.0
  */
-export const putMany: typeof GhostDB.putMany = (entries, options) => {
+export const putMany: typeof GhostDB.putMany = (given, options) => {
+  const entries = Batch.repeatable(given)
   const run = Fibers.withService(tag, (db) =>
     Service.storeMany(Service.backendOf(db), "put", entries, Ttl.known(options?.ttl))
   )
@@ -318,7 +328,8 @@ export const putMany: typeof GhostDB.putMany = (entries, options) => {
  * @category commands
  * @since 0.1.0
  */
-export const addMany: typeof GhostDB.addMany = (entries, options) => {
+export const addMany: typeof GhostDB.addMany = (given, options) => {
+  const entries = Batch.repeatable(given)
   const run = Fibers.withService(tag, (db) =>
     Service.storeMany(Service.backendOf(db), "add", entries, Ttl.known(options?.ttl))
   )
@@ -331,12 +342,14 @@ export const addMany: typeof GhostDB.addMany = (entries, options) => {
  * @category commands
  * @since 0.1.0
  */
-export const deleteMany: typeof GhostDB.deleteMany = (keys) =>
-  Fibers.withService(tag, (db, fiber) => {
+export const deleteMany: typeof GhostDB.deleteMany = (given) => {
+  const keys = Batch.repeatable(given)
+  return Fibers.withService(tag, (db, fiber) => {
     const [backend, distinct] = [Service.backendOf(db), Batch.distinctKeys(keys)]
     const command = Service.deleteMany(backend, distinct)
     return Rule.deleting(Fibers.contextOf(fiber), backend, distinct.map(ReservedKeys.ofUser), command)
   })
+}
 
 /** A ping shows that no node answers; a command that runs on each node shows why. */
 const failUnlessLive = /* @__PURE__ */ Effect.fnUntraced(function* (db: GhostDBService) {

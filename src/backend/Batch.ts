@@ -12,6 +12,41 @@ export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
   throw illegal(`many ${what} are an array or another iterable, not ${shown(items)}`)
 }
 
+/**
+ * The iterable for an effect that may run again, as a retry does. It is read in each run, since a collection may have
+ * changed. If reading uses it up, as it does `map.keys()`, later runs get the same items, or the same error. What is no
+ * iterable is left to {@link iterable}.
+ */
+export const repeatable = <A>(items: Iterable<A>): Iterable<A> => {
+  if (Array.isArray(items) || typeof items === "string" || !Predicate.isIterable(items)) return items
+  let kept: ReadonlyArray<A> = []
+  let failure: { readonly thrown: unknown } | undefined
+  return {
+    [Symbol.iterator]: () => {
+      if (failure !== undefined) throw failure.thrown
+      try {
+        const read = [...items]
+        if (read.length === 0) return kept.values()
+        kept = isUsedUp(items) ? read : []
+        return read.values()
+      } catch (thrown) {
+        failure = { thrown }
+        throw thrown
+      }
+    }
+  }
+}
+
+/** Only a second reading tells, because a view of an iterator looks like a collection. */
+const isUsedUp = (items: Iterable<unknown>): boolean => {
+  try {
+    for (const _ of items) return false
+    return true
+  } catch {
+    return true
+  }
+}
+
 export const distinctKeys = <K>(keys: Iterable<K>): ReadonlyArray<K> => [...new Set(iterable("keys", keys))]
 
 /** The last of several entries for a key wins. */

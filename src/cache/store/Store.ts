@@ -128,12 +128,14 @@ const withFormerKeys = <A, R, B, F, S>(
 
 const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { client, keyOf, tag } = parts
-  const getMany = (given: Iterable<K>) =>
-    withBackend(parts, (backend, operations, fiber) => {
-      const ids = Batch.distinctKeys(given)
+  const getMany = (given: Iterable<K>) => {
+    const all = Batch.repeatable(given)
+    return withBackend(parts, (backend, operations, fiber) => {
+      const ids = Batch.distinctKeys(all)
       const results = operations.getMany(backend, ids.map(keyOf), fiber)
       return Effect.map(results, (results) => Batch.zip(ids, results))
     })
+  }
   // Any fiber may run a batch, so each load has batches of its own, which run as part of it.
   const requests = new WeakMap<Enclosing.Loads, ReturnType<typeof requestIn>>()
   const requestIn = (loads: Enclosing.Loads) =>
@@ -175,12 +177,14 @@ const writes = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     })
   const one = (command: Command) => (id: K, value: A, options?: unknown) =>
     withOptions(command, command, id, options, (write) => Batch.only(write([{ ...fix(id), value }])))
-  const many = (command: Command) => (pairs: Iterable<readonly [K, A]>, options?: object) =>
-    withOptions(`${command}Many`, command, undefined, { ...options }, (write) => {
-      const distinct = Batch.distinctEntries(pairs)
+  const many = (command: Command) => (pairs: Iterable<readonly [K, A]>, options?: object) => {
+    const all = Batch.repeatable(pairs)
+    return withOptions(`${command}Many`, command, undefined, { ...options }, (write) => {
+      const distinct = Batch.distinctEntries(all)
       const results = write(Array.from(distinct, ([id, value]) => ({ ...fix(id), value })))
       return Effect.map(results, (results) => Batch.zip(distinct.keys(), results))
     })
+  }
   return { put: one("put"), add: one("add"), putMany: many("put"), addMany: many("add") }
 }
 
@@ -218,12 +222,13 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
           return operations.getOrElse(new Read.Caller(backend, entries, own, source, fiber), key)
         })
       ),
-    getOrElseMany: (ids: Iterable<K>, loader: Loader<K, A, E, R>, call?: Call) =>
-      withOptions("getOrElseMany", undefined, call, (own) =>
+    getOrElseMany: (ids: Iterable<K>, loader: Loader<K, A, E, R>, call?: Call) => {
+      const all = Batch.repeatable(ids)
+      return withOptions("getOrElseMany", undefined, call, (own) =>
         withBackend(parts, (backend, operations, fiber) => {
           const keys = new Map<K, string>()
           const copies = new Map<string, K>()
-          for (const id of Batch.iterable("keys", ids)) {
+          for (const id of Batch.iterable("keys", all)) {
             const { id: copy, key } = fix(id)
             keys.set(id, key)
             copies.set(key, copy)
@@ -231,7 +236,8 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
           const source = sourceOf(backend.context, copies, keyOf, loader)
           return operations.getOrElseMany(new Read.Caller(backend, entries, own, source, fiber), keys)
         })
-      ),
+      )
+    },
     refresh: (id: K, effect: Effect.Effect<A, E, R>, call?: Call) =>
       withOptions("refresh", id, call, (own) =>
         withBackend(parts, (backend, operations) => {
@@ -257,21 +263,25 @@ const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     })
   return {
     delete: (id: K) => withBackend(parts, (backend, operations) => Batch.only(remove(backend, operations, [id]))),
-    deleteMany: (given: Iterable<K>) =>
-      withBackend(parts, (backend, operations) => {
-        const ids = Batch.distinctKeys(given)
+    deleteMany: (given: Iterable<K>) => {
+      const all = Batch.repeatable(given)
+      return withBackend(parts, (backend, operations) => {
+        const ids = Batch.distinctKeys(all)
         return Effect.map(remove(backend, operations, ids), (results) => Batch.zip(ids, results))
-      }),
+      })
+    },
     expire: (id: K, options?: ExpireOptions) =>
       withBackend(parts, (backend, operations) => {
         if (!keepsStale(options)) return Effect.asVoid(Batch.only(remove(backend, operations, [id])))
         const fixed = fix(id)
         return withFormerKeys(backend, operations, [fixed], operations.makeStale(backend, entries, fixed.key))
       }),
-    expireTags: (tags: Iterable<string>, options?: ExpireOptions) =>
-      withBackend(parts, (backend, operations) =>
+    expireTags: (given: Iterable<string>, options?: ExpireOptions) => {
+      const tags = Batch.repeatable(given)
+      return withBackend(parts, (backend, operations) =>
         operations.expire(backend, Writes.keysOfTags(tags), keepsStale(options))
-      ),
+      )
+    },
     expireAll,
     clear: expireAll()
   }
