@@ -11,6 +11,7 @@ import * as Predicate from "effect/Predicate"
 import * as Callback from "./cache/transactions/Callback.js"
 import * as Transaction from "./cache/transactions/Transaction.js"
 import * as misuse from "./model/misuse.js"
+import { perProcess } from "./model/perProcess.js"
 import { illegal, shown } from "./model/shown.js"
 import * as Fibers from "./runtime/Fibers.js"
 
@@ -24,7 +25,8 @@ export interface Transactional {
   readonly withTransaction: <R, E, A>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, unknown, R>
 }
 
-const tracking = /* @__PURE__ */ new WeakSet<object>()
+/** The methods that any copy of the package has put in. Tracked twice, a transaction would pass for a savepoint. */
+const tracking = /* @__PURE__ */ perProcess("Transaction/1/tracking", () => new WeakSet<object>())
 
 /** This reads no getter, since that of a service may throw. */
 const methodOf = (service: unknown): unknown =>

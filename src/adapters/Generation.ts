@@ -3,9 +3,9 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError, Read } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
-import * as ClientContext from "../backend/ClientContext.js"
 import * as TagState from "../cache/tags/TagState.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
+import { perOwner } from "../model/perProcess.js"
 
 /** The generation that a read has found, if any. */
 export const of = (read: Read): string | undefined => {
@@ -28,8 +28,8 @@ export const readOrMake = (backend: Backend, key: string): Effect.Effect<string,
     return other ?? (yield* Effect.as(Batch.only(backend.put([entry])), version.id))
   })
 
-/** The keys of the generations whose `clear` has reached no server. */
-const owed = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+/** The keys of the generations whose `clear` has reached no server, for each client. */
+const owed = /* @__PURE__ */ perOwner("owedClears/1", () => new Set<string>())
 
 /** Begins a new generation, which ends all entries. Behind a wrapper a key may stand for others, so none is owed. */
 export const replace = (backend: Backend, key: string): Effect.Effect<void, CommandError> =>

@@ -9,3 +9,16 @@ export const perProcess = <A>(name: string, make: () => A): A => {
   // Only the line above writes it.
   return Reflect.get(globalThis, id) as A
 }
+
+/** Keeps one value for each owner, such as a client, which all copies share. The name is that of {@link perProcess}. */
+export const perOwner = <Owner extends object, A>(name: string, make: () => A): ((owner: Owner) => A) => {
+  const values = perProcess(name, () => new WeakMap<Owner, A>())
+  return (owner) => {
+    let value = values.get(owner)
+    if (value === undefined) {
+      value = make()
+      values.set(owner, value)
+    }
+    return value
+  }
+}

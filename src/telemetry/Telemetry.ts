@@ -4,6 +4,7 @@ import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import { Hit, Miss } from "../model/Answer.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
+import { perProcess } from "../model/perProcess.js"
 import { boundaries, counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.js"
 import type { Registry } from "../runtime/Registry.js"
 
@@ -28,9 +29,12 @@ const memoize = <A>(make: (label: string) => A) => {
 }
 
 /** In seconds, from 0.05 ms to 10 s: those of the conventions, and lower ones for a cache. */
-const durations = boundaries([
+const ownDurations = boundaries([
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 10
 ])
+
+/** Effect 3 compares boundaries by identity, so each copy of the package would have a series of its own. Effect 4 has a list. */
+const durations = Array.isArray(ownDurations) ? ownDurations : perProcess("durations/1", () => ownDurations)
 
 /** Records the outcomes of the commands with one name. */
 export interface Recorder {

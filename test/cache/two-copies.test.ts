@@ -6,20 +6,27 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Layer, Option, Schema, Scope, TestClock } from "effect"
+import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope, TestClock } from "effect"
 import * as One from "effect-ghostdb"
+import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import { build } from "esbuild"
+import * as Reports from "../../src/cache/stats/Reports.js"
+import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.js"
 import { settle } from "../support/cache.js"
+import * as Series from "../support/Series.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const folder = mkdtempSync(join(root, "build", "copy-"))
-let Two: typeof One
+let Two: typeof One & { readonly KeyValueStore: typeof KeyValueStore }
 
 beforeAll(async () => {
   const outfile = join(folder, "index.js")
   await build({
     absWorkingDir: root,
-    entryPoints: ["src/index.ts"],
+    stdin: {
+      contents: 'export * from "./src/index.ts"; export * as KeyValueStore from "./src/adapters/KeyValueStore.ts"',
+      resolveDir: root
+    },
     bundle: true,
     format: "esm",
     platform: "node",
@@ -83,6 +90,18 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
     )
   )
 
+  it.effect("the numbers of stores are those of both copies, and are reported once", () =>
+    scene((mine, other) =>
+      Effect.gen(function* () {
+        const lookUps = Effect.forEach([mine, other], (copy) => storeOf(copy).getOrElse("a", Effect.succeed(1)))
+        yield* Effect.provide(lookUps, Layer.merge(mine.Stats.layer(), other.Stats.layer()))
+        const numbers = [{ store: "n", hits: 1, misses: 1 }]
+        expect(yield* mine.GhostDB.storeStats).toMatchObject(numbers)
+        expect(yield* Effect.flatMap(One.GhostDB, Reports.read)).toMatchObject([{ stores: numbers }])
+      })
+    )
+  )
+
   it.effect("background work ends with the client", () =>
     Effect.gen(function* () {
       const [mine, other] = copies()
@@ -113,3 +132,72 @@ it.scoped("a request that is too large is not sent over the other's transport", 
     }
   })
 )
+
+it.effect("the durations of both copies' clients are one series", () =>
+  Effect.gen(function* () {
+    for (const copy of [One, Two]) yield* Effect.provide(copy.GhostDB.delete("a"), copy.GhostDBTest)
+    const series = (yield* Series.all).filter(({ name }) => name === "db.client.operation.duration")
+    const labels = series.map(({ labels }) => JSON.stringify(labels))
+    expect(labels).not.toEqual([])
+    expect(labels).toEqual([...new Set(labels)])
+  })
+)
+
+it.effect("a clear that has reached no node holds for the other copy too", () =>
+  Effect.gen(function* () {
+    const cluster = yield* One.TestCluster
+    const [one, two] = [yield* KeyValueStore.make({ prefix: "a" }), yield* Two.KeyValueStore.make({ prefix: "a" })]
+    yield* one.set("a", "old")
+    yield* Effect.forEach(cluster.nodes, cluster.stop)
+    yield* Effect.flip(one.clear)
+    yield* Effect.forEach(cluster.nodes, (node) => cluster.start(node, { keep: true }))
+    yield* TestClock.adjust("1 minute")
+    expect(yield* two.has("a")).toBe(false)
+  }).pipe(Effect.provide(One.TestCluster.layer()))
+)
+
+describe("an SQL client that the other copy tracks", () => {
+  const Client = Context.GenericTag<One.Transactions.Transactional>("test/Client")
+  const trackedBy = (copy: typeof One, client: One.Transactions.Transactional) =>
+    Layer.build(copy.Transactions.track(Client)(Layer.succeed(Client, client)))
+
+  it.scoped("runs the steps before a commit, as those of the outbox", () =>
+    Effect.gen(function* () {
+      const client: One.Transactions.Transactional = { withTransaction: (body) => body }
+      const ends: Array<boolean> = []
+      yield* trackedBy(Two, client)
+      yield* BeforeCommit.add(
+        client,
+        Effect.succeed((isCommitted) => Effect.sync(() => void ends.push(isCommitted)))
+      )
+      yield* client.withTransaction(Effect.void)
+      expect(ends).toEqual([true])
+    })
+  )
+
+  it.scoped("is not tracked twice", () =>
+    Effect.gen(function* () {
+      const client: One.Transactions.Transactional = { withTransaction: (body) => body }
+      yield* trackedBy(Two, client)
+      const { withTransaction } = client
+      yield* trackedBy(One, client)
+      expect(client.withTransaction).toBe(withTransaction)
+    })
+  )
+
+  it.scoped("defers the removals of an effect that gets only the connection, as a batch of SqlResolver does", () =>
+    Effect.gen(function* () {
+      // The clients of Effect 3 have a transaction under the first key. Those of Effect 4 name its key under the second.
+      const connection = Context.GenericTag<object>("@effect/sql/SqlClient/TransactionConnection")
+      const current = Context.GenericTag<object>("effect/sql/CurrentTransactionService")
+      const services = Context.add(Context.make(connection, {}), current, connection)
+      const client: One.Transactions.Transactional = { withTransaction: (body) => Effect.provide(body, services) }
+      yield* trackedBy(Two, client)
+      const store = yield* storeOf(One).bound
+      const inBatch = Effect.promise(() => Effect.runPromise(Effect.provide(store.delete("a"), services)))
+      // A reader outside the transaction caches the old row again.
+      yield* client.withTransaction(Effect.zipRight(inBatch, One.Transactions.outside(store.put("a", 1))))
+      expect(yield* store.get("a")).toEqual(Option.none())
+    }).pipe(Effect.provide(One.GhostDBTest))
+  )
+})

@@ -12,11 +12,11 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { Backend, Read } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
-import * as ClientContext from "../../backend/ClientContext.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import * as Service from "../../backend/Service.js"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
+import { perOwner } from "../../model/perProcess.js"
 import * as StoreStats from "./StoreStats.js"
 
 /** The numbers of one process, since its start. */
@@ -88,7 +88,7 @@ const write = (db: GhostDBService, process: string, lifetime: number): Effect.Ef
   })
 
 /** The numbers belong to the client, so all who report them do it under one name: otherwise they would count twice. */
-const reporters = /* @__PURE__ */ ClientContext.slot(() => ({
+const reporters = /* @__PURE__ */ perOwner("reporters/1", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()
 }))

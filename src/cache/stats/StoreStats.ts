@@ -1,6 +1,7 @@
 /** What the lookups of each store come to: as numbers of the client, as metrics, and as events. */
 import type * as Clock from "effect/Clock"
-import * as ClientContext from "../../backend/ClientContext.js"
+import type * as ClientContext from "../../backend/ClientContext.js"
+import { perOwner } from "../../model/perProcess.js"
 import type { CacheEvent } from "../../telemetry/CacheEvents.js"
 import * as ClientMetrics from "../../telemetry/ClientMetrics.js"
 
@@ -29,7 +30,7 @@ export interface StoreStats {
   readonly unchanged: number
 }
 
-/** Counts for one store of one client. */
+/** Counts for one store of one client. Other copies of the package call it too, so members may only be added. */
 export class Recorder {
   readonly numbers = { hits: 0, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
   readonly #metrics: ClientMetrics.StoreMetrics
@@ -112,7 +113,8 @@ export const nameOf = (name: string | undefined, prefix: string): Name => ({
 /** From this many names on, those that come from a prefix count together: each name is a series of each metric. */
 const mostNames = 100
 
-const recorders = /* @__PURE__ */ ClientContext.slot(() => new Map<string, Recorder>())
+/** The numbers belong to the client, whichever copy of the package has made a store. */
+const recorders = /* @__PURE__ */ perOwner("recorders/1", () => new Map<string, Recorder>())
 
 export const of = (context: ClientContext.ClientContext, { isChosen, text }: Name): Recorder => {
   const all = recorders(context)

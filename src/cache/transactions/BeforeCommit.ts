@@ -1,6 +1,7 @@
 /** Steps that run in each outermost tracked transaction of an SQL client, after its body and before its commit. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { perProcess } from "../../model/perProcess.js"
 
 /**
  * Runs once and uninterruptibly, when the transaction has returned its connection and the program's own removals have
@@ -11,7 +12,8 @@ export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
 /** Runs on the transaction's connection, if the body has succeeded. */
 export type Step = Effect.Effect<AfterEnd | undefined>
 
-const steps = /* @__PURE__ */ new WeakMap<object, ReadonlyArray<Step>>()
+/** One copy of the package may track a client, and another add its steps. */
+const steps = /* @__PURE__ */ perProcess("Transaction/1/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 
 /** The steps of an SQL client. */
 export const of = (client: object): ReadonlyArray<Step> => steps.get(client) ?? []

@@ -6,6 +6,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { Backend } from "../../backend/Backend.js"
+import { perProcess } from "../../model/perProcess.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SqlTransaction from "../../runtime/SqlTransaction.js"
 import * as BeforeCommit from "./BeforeCommit.js"
@@ -121,7 +122,7 @@ const declaredIn = (context: Context.Context<never>) => Fibers.optional(context,
  * The tracked transactions, by the objects that stand for them in their SQL clients. `SqlResolver` runs its batches
  * with only that object of the caller's context, so it is all that a store there can find the transaction by.
  */
-const registered = /* @__PURE__ */ new WeakMap<object, Tracked>()
+const registered = /* @__PURE__ */ perProcess("Transaction/1/registered", () => new WeakMap<object, Tracked>())
 
 /** The innermost transaction. A fiber that was forked in one keeps it after its end, as it keeps its connection. */
 export const of = (context: Context.Context<never>): Tracked | Untracked | undefined => {
