@@ -54,7 +54,18 @@ export const showPath = (
 }
 
 /** Objects that keep what they hold where JSON does not look. */
-const opaque = /^\[object (Map|Set|WeakMap|WeakSet|Error|RegExp|Promise|ArrayBuffer|DataView|\w+Array)\]$/
+const opaque = /^(Map|Set|WeakMap|WeakSet|Error|RegExp|Promise|ArrayBuffer|DataView|\w+Array)$/
+
+/**
+ * The kind of an object whose members are not its content. With `isStrict`, that is also any other that names its kind and
+ * has no members, such as `Headers` or an iterator.
+ */
+const hidingKind = (part: object, isStrict: boolean): string | undefined => {
+  const text = Object.prototype.toString.call(part)
+  if (text === "[object Object]") return undefined
+  const kind = text.slice("[object ".length, -1)
+  return opaque.test(kind) || (isStrict && Object.keys(part).length === 0) ? kind : undefined
+}
 
 /** The maximum depth of values that a store reads back. */
 export const maxDepth = 512
@@ -118,8 +129,8 @@ class Walk {
       else if (part instanceof Date && Number.isNaN(part.getTime())) this.#add("an invalid Date")
       return false
     }
-    if (this.isStrict || Object.getPrototypeOf(part) === Object.prototype) return true
-    const [, kind] = opaque.exec(Object.prototype.toString.call(part)) ?? []
+    if (Object.getPrototypeOf(part) === Object.prototype) return true
+    const kind = hidingKind(part, this.isStrict)
     if (kind !== undefined) this.#add(`a value of type ${kind}`, "is stored without its content")
     return kind === undefined
   }

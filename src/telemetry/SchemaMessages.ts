@@ -11,18 +11,19 @@ const mostNodes = 10_000
 /** A union has a problem for each of its members. */
 const mostProblems = 5
 
-const declaredNames = (ast: SchemaAST.AST): ReadonlySet<PropertyKey> => {
+/** The nodes of a schema that `childrenOf` leads to, the nearest first. */
+export const nodesOf = (ast: SchemaAST.AST, childrenOf = SchemaParts.childrenOf): ReadonlyArray<SchemaAST.AST> => {
   const nodes = new Set([ast])
   for (const node of nodes) {
     if (nodes.size > mostNodes) break
-    for (const child of SchemaParts.childrenOf(node)) nodes.add(child)
+    for (const child of childrenOf(node)) nodes.add(child)
   }
-  return new Set([...nodes].flatMap(SchemaParts.namesOf))
+  return [...nodes]
 }
 
 /** Formats paths. A name that the schema does not declare, such as a key of a record, is part of the value. */
 export const paths = (ast: SchemaAST.AST): ((path: ReadonlyArray<PropertyKey>) => string) => {
-  const names = declaredNames(ast)
+  const names = new Set(nodesOf(ast).flatMap(SchemaParts.namesOf))
   return (path) => showPath(path, (name) => names.has(name))
 }
 

@@ -3,7 +3,9 @@
  * compiler refuses one that does not encode JSON. The edition for Effect 4 derives the encoding.
  */
 import type * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
 import type { ToJson } from "../../model/Json.js"
+import * as SchemaParts from "../../telemetry/SchemaParts.js"
 
 /** The encoded types that a store accepts. */
 export type Accepted<I> = ToJson<I>
@@ -13,3 +15,10 @@ export const ofValue = <A, I, R>(schema: Schema.Schema<A, I, R>): Schema.Schema<
 
 /** The schema by which keys become text. */
 export const ofKey = <K, I>(schema: Schema.Schema<K, I>): Schema.Schema<K, I> => schema
+
+/** The nodes that describe the encoded form of a node. */
+export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
+  ast._tag === "Transformation" ? [ast.from] : SchemaParts.childrenOf(ast)
+
+/** Whether a node is a declared type whose values are stored as they are, although its guard may refuse their JSON. */
+export const isGuarded = (ast: SchemaAST.AST): boolean => ast._tag === "Declaration"

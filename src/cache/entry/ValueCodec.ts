@@ -4,22 +4,31 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
 import type { Json } from "../../model/Json.js"
 import * as Losses from "../../model/Losses.js"
 import { shown } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
+import * as SchemaParts from "../../telemetry/SchemaParts.js"
 import * as Withheld from "../../telemetry/Withheld.js"
+import * as AsJson from "./AsJson.js"
 import * as FastPath from "./FastPath.js"
 import * as SafeDecode from "./SafeDecode.js"
 
 /** Both functions do their work when they are called, and return the result directly if the schema is synchronous. */
 export interface ValueCodec<A, R> {
-  /** The JSON of a value. Fails if JSON cannot represent it exactly; the error names the key and the path. */
+  /** The JSON of a value. Fails if that would not be read back; the error names the key and the path. */
   readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
   /** Decodes untrusted JSON. If a decoder of the user's throws, the effect dies. */
   readonly decode: (json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>
 }
+
+/** The issues of Effect 4 do not name their schema, so that edition has no use for `_ast`. */
+const notStorable = (_ast: SchemaAST.AST, key: string, json: unknown, why: string): ParseResult.ParseError =>
+  ParseResult.parseError(
+    new ParseResult.Type(_ast, json, `the value for the key ${shown(key)} cannot be stored: ${why}`)
+  )
 
 /** Encodes by Effect's parser, and then checks the result. */
 export const encoder = <A, I, R>(
@@ -32,8 +41,7 @@ export const encoder = <A, I, R>(
       // The compiler has checked that the encoded type is JSON, and `unstorable` that the value is.
       if (wrong === undefined) return Fibers.succeed(json as Json)
       const place = SchemaMessages.paths(schema.ast)(wrong.path)
-      const message = `the value for the key ${shown(key)} cannot be stored: ${wrong.found} at ${place}`
-      return Fibers.fail(ParseResult.parseError(new ParseResult.Type(schema.ast, json, message)))
+      return Fibers.fail(notStorable(schema.ast, key, json, `${wrong.found} at ${place}`))
     }
     const encoded = encode(value)
     const result = Fibers.resultOf(encoded)
@@ -43,26 +51,57 @@ export const encoder = <A, I, R>(
   }
 }
 
+const doubts = /* @__PURE__ */ new WeakMap<SchemaAST.AST, boolean>()
+
+/** Whether a schema may refuse its own JSON, which keeps neither the class of an object nor members named by symbols. */
+const isDoubtful = (ast: SchemaAST.AST): boolean => {
+  const mayRefuse = (node: SchemaAST.AST) =>
+    AsJson.isGuarded(node) || SchemaParts.namesOf(node).some((name) => typeof name === "symbol")
+  try {
+    if (!doubts.has(ast)) doubts.set(ast, SchemaMessages.nodesOf(ast, AsJson.encodedParts).some(mayRefuse))
+    return doubts.get(ast) === true
+  } catch {
+    // A suspended schema is not declared yet, and the value at hand may not need it.
+    return true
+  }
+}
+
 /** The parsers are made at their first use, since a suspended schema may not be declared yet when a store is made. */
 export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> => {
-  let encode: ReturnType<typeof encoder<A, I, R>> | undefined
-  let decode: ((json: unknown, extra: undefined) => Effect.Effect<A, ParseResult.ParseError, R>) | undefined
+  type Encode = ReturnType<typeof encoder<A, I, R>>
+  let encode: Encode | undefined
+  let parse: ((json: unknown, extra: undefined) => Effect.Effect<A, ParseResult.ParseError, R>) | undefined
+  const decode: ValueCodec<A, R>["decode"] = (json) => {
+    try {
+      parse ??= FastPath.make(schema, "read", SafeDecode.decoder)
+      return parse(json, undefined)
+    } catch (defect) {
+      return Effect.die(Withheld.thrownBySchema(defect))
+    }
+  }
+  const readBack = (key: string, json: Json) => {
+    const refuse = (why: string) => Fibers.fail(notStorable(schema.ast, key, json, `its JSON is not read back: ${why}`))
+    return decode(JSON.parse(JSON.stringify(json))).pipe(
+      Effect.catchAll((error) => refuse(error.message)),
+      Effect.catchAllDefect(() => refuse("a function of the schema throws")),
+      Effect.as(json)
+    )
+  }
+  const makeEncoder = (): Encode => {
+    const toJson = FastPath.make(schema, "write", encoder)
+    return isDoubtful(schema.ast)
+      ? (value, key) => Effect.flatMap(toJson(value, key), (json) => readBack(key, json))
+      : toJson
+  }
   return {
     encode: (key, value) => {
       try {
-        encode ??= FastPath.make(schema, "write", encoder)
+        encode ??= makeEncoder()
         return encode(value, key)
       } catch (defect) {
         throw Withheld.thrownBySchema(defect)
       }
     },
-    decode: (json) => {
-      try {
-        decode ??= FastPath.make(schema, "read", SafeDecode.decoder)
-        return decode(json, undefined)
-      } catch (defect) {
-        return Effect.die(Withheld.thrownBySchema(defect))
-      }
-    }
+    decode
   }
 }

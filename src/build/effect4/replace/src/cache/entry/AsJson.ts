@@ -8,6 +8,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
+import * as SchemaParts from "../../telemetry/SchemaParts.js"
 
 /** The encoded types that a store accepts. A type does not show whether its schema has a JSON form, so these are all. */
 export type Accepted<I> = I
@@ -29,6 +30,15 @@ const mapped = <List extends ReadonlyArray<unknown>>(
 }
 
 const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema.make<Schema.Top>(ast)).ast
+
+const hasCodec = ({ annotations }: SchemaAST.AST): boolean =>
+  (annotations?.toCodecJson ?? annotations?.toCodec) !== undefined
+
+const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
+
+/** JSON leaves out a member that is undefined, and then a schema that requires the member cannot read the value. */
+const present = (ast: SchemaAST.AST): SchemaAST.AST =>
+  ast._tag === "Unknown" || ast._tag === "Any" ? Schema.make<Schema.Top>(ast).check(isDefined).ast : ast
 
 /** `keepsUndefined`: whether `undefined` needs no encoding anywhere, and not only as an optional member. */
 const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
@@ -53,9 +63,12 @@ const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.
     switch (ast._tag) {
       case "Objects":
         return changed(ast, {
-          propertySignatures: mapped(ast.propertySignatures, (member) =>
-            changed(member, { type: convert(member.type, SchemaAST.isOptional(SchemaAST.toEncoded(member.type))) })
-          ),
+          propertySignatures: mapped(ast.propertySignatures, (member) => {
+            const mayBeAbsent = SchemaAST.isOptional(SchemaAST.toEncoded(member.type))
+            const type = convert(member.type, mayBeAbsent)
+            const mayBeUndefined = keepsUndefined || mayBeAbsent || type.encoding !== undefined
+            return changed(member, { type: mayBeUndefined ? type : present(type) })
+          }),
           indexSignatures: mapped(ast.indexSignatures, (members) => changed(members, { type: convert(members.type) }))
         })
       case "Arrays":
@@ -69,7 +82,7 @@ const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.
         return changed(ast, { thunk: () => convert(ast.thunk(), isOptional) })
       case "Declaration":
         // A declared type without a JSON form may be JSON itself. If it is not, the check of each value refuses it.
-        return (ast.annotations?.toCodecJson ?? ast.annotations?.toCodec) === undefined ? ast : derived(ast)
+        return hasCodec(ast) ? derived(ast) : ast
       case "Undefined":
       case "Void":
         return keepsUndefined || isOptional ? ast : derived(ast)
@@ -101,3 +114,14 @@ export const ofValue = /* @__PURE__ */ by(/* @__PURE__ */ converter(false))
 
 /** The schema by which keys become text. A key's text tells `undefined` from `null`. */
 export const ofKey = /* @__PURE__ */ by(/* @__PURE__ */ converter(true))
+
+/** The nodes that describe the encoded form of a node. */
+export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
+  ast.encoding === undefined ? SchemaParts.childrenOf(ast) : ast.encoding.slice(-1).map(({ to }) => to)
+
+/**
+ * Whether a node is a declared type whose values are stored as they are, although its guard may refuse their JSON. Inside
+ * a type that JSON lacks, `Schema.toCodecJson` has linked such a node to the declaration of JSON.
+ */
+export const isGuarded = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "Declaration" && !hasCodec(ast) && (ast.encoding?.at(-1)?.to ?? ast)._tag === "Declaration"
