@@ -37,7 +37,8 @@ export interface KeyValueStoreOptions {
  * - `modify` is a `get` and a `set`, and not atomic.
  * - An outage is a `SystemError`. If the client fails open, it counts as a miss, and a `set` is dropped.
  * - An invalid key, or a string that is not well-formed Unicode, is a `BadArgument`. If the cluster does not store a
- *   value because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`.
+ *   value because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`. A `set` that
+ *   fails for its value in either way removes the old one.
  *
  * A value is stored as `{ "generation", "value", "expiresAt" }`, its `value` a string, or `{ "base64": <string> }` for
  * bytes, under keys that no other store has. The generation is the store's current id, which `clear` changes. So every
@@ -98,20 +99,15 @@ export const make = ({
       set: (key, value) =>
         Effect.suspend(() => namespace.set(key, toStored(value), lifetime)).pipe(
           Effect.mapError(toPlatformError("set", key)),
-          // A string with a lone surrogate, which would not be returned as it was set.
+          // Untyped code has passed neither a string nor bytes.
           Effect.catchSomeDefect((defect) =>
             Cause.isIllegalArgumentException(defect) ? Option.some(badArgument("set", defect)) : Option.none()
           ),
-          Effect.flatMap((result) =>
-            result !== "NOT_STORED"
-              ? Effect.void
-              : systemError(
-                  "WriteZero",
-                  "set",
-                  key,
-                  "the cluster did not store the value, which may be larger than maxRequestBytes"
-                )
-          )
+          Effect.flatMap((unstored): Effect.Effect<void, PlatformError.PlatformError> => {
+            if (unstored === undefined) return Effect.void
+            const { error, isJson } = unstored
+            return isJson ? systemError("WriteZero", "set", key, error.message) : badArgument("set", error)
+          })
         ),
       remove: (key) => Effect.mapError(namespace.remove(key), toPlatformError("remove", key)),
       clear: Effect.mapError(namespace.clear, toPlatformError("clear", prefix)),

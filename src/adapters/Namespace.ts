@@ -9,6 +9,7 @@
  * overwritten, expire, or are evicted. Every command also reads the version from its node.
  */
 
+import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -28,14 +29,16 @@ import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import { fromEither } from "../model/fromEither.js"
 import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { GhostDBService, StoreResult } from "../model/GhostDBService.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import { notJson } from "../model/JsonCodec.js"
+import * as JsonValue from "../model/JsonValue.js"
 import * as Losses from "../model/Losses.js"
-import { illegal, shown } from "../model/shown.js"
+import { illegal } from "../model/shown.js"
 import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Generation from "./Generation.js"
-import { Refills } from "./Refills.js"
+import { loadTimeout, Refills } from "./Refills.js"
 
 /**
  * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client
@@ -46,21 +49,32 @@ export interface Namespace {
   readonly getMany: (
     keys: ReadonlyArray<string>
   ) => Effect.Effect<Array<Option.Option<unknown>>, NoMoreServers | KeyError>
-  /**
-   * `NOT_STORED` if it is too large, and the old value is then removed. A value that JSON cannot represent exactly is a
-   * defect that names the path.
-   */
+  /** Says why a value was not stored. The old value is then removed. */
   readonly set: (
     key: string,
     value: unknown,
     ttl: number
-  ) => Effect.Effect<StoreResult | "OUTAGE", NoMoreServers | KeyError>
-  /** `NOT_STORED` when any of them is not. */
-  readonly setMany: (
-    entries: Iterable<readonly [key: string, value: unknown, ttl: number]>
-  ) => Effect.Effect<StoreResult | "OUTAGE", NoMoreServers | KeyError>
+  ) => Effect.Effect<Unstored | undefined, NoMoreServers | KeyError>
+  /** A value that cannot be stored removes the old one, and the log says why. The last entry for a key counts. */
+  readonly setMany: (entries: ReadonlyArray<Given>) => Effect.Effect<void, NoMoreServers | KeyError>
   readonly remove: (key: string) => Effect.Effect<void, NoMoreServers | KeyError>
   readonly clear: Effect.Effect<void, NoMoreServers | KeyError>
+}
+
+type Given = readonly [key: string, value: unknown, ttl: number]
+
+/** A value that JSON cannot represent exactly, or that the server has not taken. */
+export interface Unstored {
+  readonly key: string
+  readonly isJson: boolean
+  readonly error: Cause.IllegalArgumentException
+}
+
+/** A value to write, under the key that the server sees. */
+interface Write {
+  readonly key: string
+  readonly value: unknown
+  readonly ttl: number
 }
 
 const decode = SafeDecode.decoderOption(
@@ -79,17 +93,23 @@ const valueOf = (json: Json, generation: string, now: number): Option.Option<unk
     own === generation && (expiresAt === null || expiresAt > now) ? Option.some(value) : Option.none()
   )
 
-/** Throws on a value that JSON cannot represent exactly (a defect inside an Effect). */
-const storable = (key: string, value: unknown): Json => {
-  const wrong = Losses.unstorable(value)
-  // It has just been checked.
-  if (wrong === undefined) return value as Json
-  throw illegal(`the value for the key ${shown(key)} is not JSON: ${wrong.found} at ${Losses.showPath(wrong.path)}`)
-}
+const entryOf = ({ key, ttl, value }: Write, generation: string, now: number): Entry => ({
+  key,
+  value: { generation, value, expiresAt: Number.isFinite(ttl) ? now + ttl : null },
+  ttl: ttlForServer(ttl)
+})
+
+const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map(({ key }) => key)
+
+/** No version has this id, so an entry with it is a miss for all readers. */
+const refusedMark = "refused"
+
+const notTaken = "the cluster did not store the value, which may be larger than maxRequestBytes"
 
 /**
  * A namespace of the client, in its own part of the key space. With `isRefilled`, a value that a fiber sets after it found
- * none counts as loaded, and does not replace what another process has written since.
+ * none may be a loaded one or a new one. So it neither replaces what another process has written since, nor lets that
+ * stay: if the two differ, the key is left without a value.
  */
 export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled = false } = {}): Namespace => {
   const { context, failsOpen } = Service.backendOf(db)
@@ -158,36 +178,88 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     return orElse(nothing, Effect.zipRight(Generation.catchUp(backend, space.generation), Fibers.withCaller(get)))
   }
 
-  const setMany: Namespace["setMany"] = (entries) => {
+  /** The server's entries that have the same values as these writes, by key. One that cannot be read is left out. */
+  const sameEntries = Effect.fnUntraced(function* (writes: ReadonlyArray<Write>) {
+    const [version, ...reads] = yield* backend.getMany([space.generation, ...keysOf(writes)], {
+      fresh: true
+    })
+    const generation = version !== undefined && Either.isRight(version) ? Generation.of(version.right) : undefined
+    const now = yield* Clock.currentTimeMillis
+    return [...Batch.zip(writes, reads)].flatMap(([write, read]) => {
+      const found = Either.isRight(read) && read.right._tag === "Hit" ? decode(read.right.value) : Option.none()
+      if (Option.isNone(found) || !JsonValue.isSame(found.value.value, write.value)) return []
+      const left = (found.value.expiresAt ?? Infinity) - now
+      const isValid = found.value.generation === generation && left > 0
+      return { write, generation: found.value.generation, isValid, outlives: isValid && left > write.ttl }
+    })
+  })
+
+  /**
+   * Ends the entries that differ from the refused values, and the loads in flight, which may have read what these values
+   * replace. Those loads are then refused in turn. If each removed the key, loads that overlap would never store again.
+   * So the refused value is left as a mark, and a load with the same value finds nothing left to do.
+   */
+  const afterRefusal = Effect.fnUntraced(function* (refused: ReadonlyArray<Write>, now: number) {
+    const same = yield* sameEntries(refused)
+    const settled = new Set(same.flatMap((one) => (one.isValid || one.generation === refusedMark ? one.write : [])))
+    const marks = refused
+      .filter((write) => !settled.has(write))
+      .map(({ key, value }) => ({
+        key,
+        value: { generation: refusedMark, value, expiresAt: 0 },
+        ttl: ttlForServer(loadTimeout)
+      }))
+    const marked = Batch.zip(keysOf(marks), yield* backend.put(marks))
+    // The same value gets the shorter TTL. If that is refused too, a later write has replaced it.
+    const longer = same.flatMap(({ outlives, write }) => (outlives ? write : []))
+    if (longer.length === 0) return marked
+    const shortened = yield* Fill.run(backend, longer, { kind: "replace", isExact: true }, (fill) =>
+      Effect.flatMap(sameEntries(longer), (still) =>
+        fill.store(still.flatMap((one) => (one.outlives ? entryOf(one.write, one.generation, now) : [])))
+      )
+    )
+    return new Map([...marked, ...shortened])
+  })
+
+  /** Each key is dealt with before the first error is reported, since the others' servers may be up. */
+  const write = (entries: ReadonlyArray<Given>) => {
     const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       yield* Generation.catchUp(backend, space.generation)
       const now = yield* Clock.currentTimeMillis
       const setAt = Fibers.now(Fibers.clockOf(fiber))
-      const checked = Array.from(entries, ([key, value, ttl]) => {
-        const json = storable(key, value)
-        return { key: space.entry(key), value: json, ttl, refill: refills?.end(fiber, space.entry(key), setAt) }
+      const all = Array.from(new Map(entries.map((entry) => [entry[0], entry])).values(), ([name, value, ttl]) => {
+        const key = space.entry(name)
+        return { name, key, value, ttl, flaw: Losses.unstorable(value), refill: refills?.end(fiber, key, setAt) }
       })
-      const entryOf = ({ key, ttl, value }: (typeof checked)[number], generation: string): Entry => ({
-        key,
-        value: { generation, value, expiresAt: Number.isFinite(ttl) ? now + ttl : null },
-        ttl: ttlForServer(ttl)
-      })
-      const given = checked.filter(({ refill }) => refill === undefined)
+      const writes = all.filter(({ flaw }) => flaw === undefined)
+      const given = writes.filter(({ refill }) => refill === undefined)
       const generation = given.length === 0 ? "" : yield* Generation.readOrMake(backend, space.generation)
-      const loaded = checked.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation)))
-      const targets = checked.flatMap(({ refill }) => refill ?? [])
-      const filled = yield* Fill.resume(backend, targets, "load", (fill) => fill.store(loaded))
-      const written = yield* backend.put(given.map((one) => entryOf(one, generation)))
-      const answers = yield* fromEither(Either.all([...filled.values(), ...written]))
-      // A refused value counts as stored, as if it had come just before the write that replaced it.
-      const keys = [...filled.keys(), ...given.map(({ key }) => key)]
-      const unstored = keys.filter((_, at) => answers[at] !== "STORED" && answers[at] !== "REFUSED")
-      if (unstored.length === 0) return "STORED"
-      yield* fromEither(Either.all(yield* backend.delete(unstored)))
-      return "NOT_STORED"
+      const loaded = writes.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation, now)))
+      const targets = writes.flatMap(({ refill }) => refill ?? [])
+      const answers = new Map([
+        ...(yield* Fill.resume(backend, targets, "replace", (fill) => fill.store(loaded))),
+        ...Batch.zip(keysOf(given), yield* backend.put(given.map((one) => entryOf(one, generation, now))))
+      ])
+      const answerOf = ({ key }: Write) =>
+        Either.getOrUndefined(answers.get(key) ?? Either.right("NOT_STORED" as const))
+      const refused = writes.filter((one) => answerOf(one) === "REFUSED")
+      if (refused.length > 0) for (const [key, answer] of yield* afterRefusal(refused, now)) answers.set(key, answer)
+      const unstored = all.filter((one) => answerOf(one) === "NOT_STORED" || answerOf(one) === "TOO_LARGE")
+      const removed = unstored.length === 0 ? [] : yield* backend.delete(keysOf(unstored))
+      yield* fromEither(Either.all<ReadonlyArray<KeyResult<unknown>>>([...answers.values(), ...removed]))
+      return unstored.map(
+        ({ flaw, name }): Unstored => ({
+          key: name,
+          isJson: flaw === undefined,
+          error:
+            flaw === undefined ? illegal(notTaken) : notJson(name, `${flaw.found} at ${Losses.showPath(flaw.path)}`)
+        })
+      )
     })
-    return orElse("OUTAGE" as const, Fibers.withCaller(set))
+    return orElse<ReadonlyArray<Unstored>, ReadonlyArray<Unstored>, KeyError>([], Fibers.withCaller(set))
   }
+
+  const log = ({ error, key }: Unstored) => Outage.recordNotStored(context, key, Cause.fail(error))
 
   /** Runs a write of a fiber that ends what it has found. */
   const ending = <A, E>(
@@ -204,8 +276,9 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
   return {
     get: (key) => Effect.map(getMany([key]), ([value]) => value ?? Option.none()),
     getMany,
-    set: (key, value, ttl) => setMany([[key, value, ttl]]),
-    setMany,
+    set: (key, value, ttl) => Effect.map(write([[key, value, ttl]]), ([unstored]) => unstored),
+    setMany: (entries) =>
+      Effect.flatMap(write(entries), (unstored) => Effect.forEach(unstored, log, { discard: true })),
     remove: (key) =>
       ending(
         (refills, fiber) => refills.end(fiber, space.entry(key), 0),

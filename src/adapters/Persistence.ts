@@ -1,16 +1,12 @@
 /** The `Persistence` of `@effect/experimental` on a GhostDB cluster, for `PersistedCache` and persisted resolvers. */
 
 import * as Persistence from "@effect/experimental/Persistence"
-import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
-import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { StoreResult } from "../model/GhostDBService.js"
-import { illegal } from "../model/shown.js"
 import * as Namespace from "./Namespace.js"
 
 /**
@@ -30,16 +26,17 @@ export interface PersistenceOptions {
  *
  * - TTLs are exact, by the `Clock`.
  * - `clear` removes all values of one store, for all processes, and nothing else.
- * - A value that the cluster does not store, and an outage, is a `PersistenceBackingError`. If the client fails open,
- *   an outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a
- *   failed `setMany` has already stored remain.
+ * - A value that is too large, or that JSON cannot hold, is not stored: `set` removes the old value, logs why, and
+ *   succeeds, so that a loaded value reaches its caller.
+ * - An outage is a `PersistenceBackingError`. If the client fails open, it counts as a miss instead, and a `set` is
+ *   dropped. `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
  *
  * A value is stored as `{ "generation", "value", "expiresAt" }`, under keys that no other store has. The generation is
  * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during
  * a `clear` is lost with the other values.
  *
- * What a fiber sets within a minute after it found no value counts as loaded, as `PersistedCache` does: it does not
- * replace what another process has written since.
+ * What a fiber sets within a minute after it found no value may have been loaded, as by `PersistedCache`, or be new. If
+ * another process has written something else since, either may be the older one, and the key is left without a value.
  *
  * @category constructors
  * @since 0.1.0
@@ -56,9 +53,13 @@ export const make = ({
           return {
             get: (key) => Effect.mapError(namespace.get(key), backingError("get")),
             getMany: (keys) => Effect.mapError(namespace.getMany(keys), backingError("getMany")),
-            set: (key, value, ttl) => stored("set", namespace.set(key, value, millis(ttl))),
+            set: (key, value, ttl) =>
+              Effect.mapError(namespace.setMany([[key, value, millis(ttl)]]), backingError("set")),
             setMany: (entries) =>
-              stored("setMany", namespace.setMany(entries.map(([key, value, ttl]) => [key, value, millis(ttl)]))),
+              Effect.mapError(
+                namespace.setMany(entries.map(([key, value, ttl]) => [key, value, millis(ttl)])),
+                backingError("setMany")
+              ),
             remove: (key) => Effect.mapError(namespace.remove(key), backingError("remove")),
             clear: Effect.mapError(namespace.clear, backingError("clear"))
           }
@@ -97,17 +98,3 @@ export const layerResult = (options?: PersistenceOptions): Layer.Layer<Persisten
 const millis = Option.match({ onNone: () => Infinity, onSome: Duration.toMillis })
 
 const backingError = (method: string) => (cause: unknown) => Persistence.PersistenceBackingError.make(method, cause)
-
-const stored = (method: string, result: Effect.Effect<StoreResult | "OUTAGE", NoMoreServers | KeyError>) =>
-  result.pipe(
-    // A value that is not JSON is an error here, not a defect, because the type does not exclude it.
-    Effect.catchSomeDefect((defect) =>
-      Cause.isIllegalArgumentException(defect) ? Option.some(Effect.fail(defect)) : Option.none()
-    ),
-    Effect.filterOrFail(
-      (result) => result !== "NOT_STORED",
-      () => illegal("the cluster did not store the value, which may be larger than maxRequestBytes")
-    ),
-    Effect.mapError(backingError(method)),
-    Effect.asVoid
-  )

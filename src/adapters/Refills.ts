@@ -14,7 +14,7 @@ export interface Refill extends Target {
 }
 
 /** A load may take this many milliseconds. After that, a value counts as an ordinary write of the program's. */
-const loadTimeout = 60_000
+export const loadTimeout = 60_000
 
 type Owner = Fiber.RuntimeFiber<unknown, unknown>
 

@@ -120,19 +120,12 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("a value that cannot be stored is a PersistenceBackingError", () =>
+      it.scoped("an invalid key is a PersistenceBackingError", () =>
         Effect.gen(function* () {
           const store = yield* open("refused")
-          const cycle: { self?: unknown } = {}
-          cycle.self = cycle
-          for (const value of [cycle, 1n, "x".repeat(5 * 1024 * 1024)]) {
-            for (const set of [store.set("a", value, forever), store.setMany([["a", value, forever]])]) {
-              expect(yield* Effect.flip(set)).toMatchObject({ _tag: "PersistenceError", reason: "BackingError" })
-            }
-          }
+          expect(yield* Effect.flip(store.set("\ud800", 1, forever))).toMatchObject({ method: "set" })
           expect(yield* Effect.flip(store.get("\ud800"))).toMatchObject({ reason: "BackingError", method: "get" })
           expect(yield* Effect.flip(store.getMany(["a", "\ud800"]))).toMatchObject({ method: "getMany" })
-          expect(yield* store.get("a")).toEqual(Option.none())
         })
       )
     })
@@ -251,6 +244,20 @@ for (const [name, layer, isSkipped] of [
 }
 
 describe("Persistence", () => {
+  it.scoped("PersistedCache answers with a value that cannot be stored", () =>
+    Effect.gen(function* () {
+      for (const name of ["cut 🎉".slice(0, 5), "x".repeat(5 * 1024 * 1024)]) {
+        const found = new User({ ...user(1), name })
+        const cache = yield* PersistedCache.make({
+          storeId: "users",
+          lookup: (_: GetUser) => Effect.succeed(found),
+          timeToLive
+        })
+        expect(yield* cache.get(new GetUser({ id: 1 }))).toBe(found)
+      }
+    }).pipe(Effect.provide(Layer.provide(GhostDBPersistence.layerResult(), inMemory())))
+  )
+
   withLayer(Layer.provideMerge(GhostDBPersistence.layer(), inMemory()))((it) => {
     it.scoped("an outage is a PersistenceBackingError with the nodes' failures", () =>
       Effect.gen(function* () {

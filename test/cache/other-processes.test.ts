@@ -111,7 +111,8 @@ for (const [client, serviceOf] of Object.entries(clients)) {
           yield* gate.open
           expect(yield* Fiber.join(before)).toBe(1)
           expect(yield* Fiber.join(after)).toBe(2)
-          expect(yield* other(read(Effect.succeed(3)))).toBe(2)
+          // Persistence cannot tell a slow load from a write, so two values that differ leave none.
+          expect(yield* other(read(Effect.succeed(3)))).toBe(read === persisted ? 3 : 2)
           expect(source.loads).toBe(written === undefined ? 2 : 1)
         }).pipe(Effect.provide(TestCluster.layer({ nodes: 3 })))
       )

@@ -61,7 +61,8 @@ describe("values that JSON would change", () => {
         expect(yield* Effect.flip(store.set("a", "\ud800"))).toMatchObject({ method: "set" })
         const backing = yield* persisted("values")
         for (const value of [[Number.NaN], { a: ["\ud800"] }, [undefined]]) {
-          expect(yield* Effect.flip(backing.set("a", value))).toMatchObject({ _tag: "PersistenceError" })
+          yield* backing.set("a", value)
+          expect(yield* backing.get("a")).toBe(undefined)
         }
       }).pipe(Effect.scoped)
     )
@@ -243,7 +244,7 @@ describe("failing open", () => {
     yield* store.remove("c")
     expect(yield* store.has("a")).toBe(false)
     yield* backing.set("b", [2])
-    yield* backing.setMany("b", [2])
+    yield* backing.setMany(["b", [2]])
     expect([yield* backing.get("a"), yield* backing.get("b")]).toEqual([undefined, undefined])
     // A clear that reached no node still holds in this process.
     yield* store.clear
@@ -253,10 +254,10 @@ describe("failing open", () => {
     expect(yield* backing.get("a")).toEqual([1])
     const large = "x".repeat(5 * 1024 * 1024)
     expect((yield* Effect.flip(store.set("large", large))).message).toContain("maxRequestBytes")
-    expect(yield* Effect.flip(backing.set("large", [large]))).toMatchObject({ _tag: "PersistenceError" })
   })
 
-  it.effect("an outage is a miss in KeyValueStore and Persistence, and an oversized value is an error", () =>
-    GhostDB.failOpen(Effect.provide(outage, layers)).pipe(Effect.scoped, Effect.provide(inMemory()))
+  it.effect(
+    "an outage is a miss in KeyValueStore and Persistence, and an oversized value is an error in KeyValueStore",
+    () => GhostDB.failOpen(Effect.provide(outage, layers)).pipe(Effect.scoped, Effect.provide(inMemory()))
   )
 })

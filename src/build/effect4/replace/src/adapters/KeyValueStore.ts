@@ -31,6 +31,7 @@ export interface KeyValueStoreOptions {
  * - `clear` removes all values of this prefix, for all processes.
  * - `size`, `isEmpty`, `keys`, and `clearPrefix` with a prefix that is not empty, fail: GhostDB cannot list keys.
  * - `modify` is a `get` and a `set`, and not atomic.
+ * - A `set` of a value that is too large, or of a string that is not well-formed Unicode, removes the old value and fails.
  * - Failures are a `KeyValueStoreError` with its `method`, `key` and `cause`: a `NoMoreServers`, a `KeyError`, or none
  *   if the cluster does not store a value because it is over `maxRequestBytes`. If the client fails open, an outage
  *   counts as a miss, and a `set` is dropped.
@@ -65,13 +66,15 @@ export const make = ({
       set: (key, value) =>
         Effect.suspend(() => namespace.set(key, toStored(value), lifetime)).pipe(
           Effect.mapError(failedWith("set", key)),
-          // A string with a lone surrogate, which would not be returned as it was set.
+          // Untyped code has passed neither a string nor bytes.
           Effect.catchDefect((defect) =>
             Cause.isIllegalArgumentError(defect) ? Effect.fail(failedWith("set", key)(defect)) : Effect.die(defect)
           ),
-          Effect.flatMap((result) =>
-            result !== "NOT_STORED" ? Effect.void : Effect.fail(failure("set", notStored, key))
-          )
+          Effect.flatMap((unstored) => {
+            if (unstored === undefined) return Effect.void
+            const { error, isJson } = unstored
+            return Effect.fail(failure("set", error.message, key, isJson ? undefined : error))
+          })
         ),
       remove: (key) => Effect.mapError(namespace.remove(key), failedWith("remove", key)),
       clear,
@@ -96,7 +99,6 @@ const toStored = (value: string | Uint8Array): typeof Stored.Type => {
 const Stored = Schema.Union([Schema.String, Schema.Struct({ base64: Schema.String })])
 const decode = Schema.decodeUnknownOption(Stored)
 const encoder = new TextEncoder()
-const notStored = "the cluster did not store the value, which may be larger than maxRequestBytes"
 
 const failure = (method: string, message: string, key?: string, cause?: Error) => {
   const where = key === undefined ? {} : { key }

@@ -3,7 +3,6 @@
  * Replaced because that of Effect 4 stores only objects, and returns undefined instead of None.
  */
 import * as Arr from "effect/Array"
-import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -11,8 +10,6 @@ import * as Option from "effect/Option"
 import * as Persistence from "effect/persistence/Persistence"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
-import type { KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { StoreResult } from "../model/GhostDBService.js"
 import * as Namespace from "./Namespace.js"
 
 /** The options of a `Persistence` on GhostDB. */
@@ -25,9 +22,12 @@ export interface PersistenceOptions {
  * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format
  * as in the edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all
  * processes.
- * - A value that the cluster does not store, and an outage, is a `PersistenceError`. If the client fails open, an
- *   outage counts as a miss instead, and a `set` is dropped. `getMany` and `setMany` fail as a whole; values that a
- *   failed `setMany` has already stored remain.
+ * - A value that is too large, or that JSON cannot hold, is not stored: `set` removes the old value, logs why, and
+ *   succeeds, so that a loaded value reaches its caller.
+ * - An outage is a `PersistenceError`. If the client fails open, it counts as a miss instead, and a `set` is dropped.
+ *   `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
+ * - What a fiber sets within a minute after it found no value may have been loaded, or be new. If another process has
+ *   written something else since, either may be the older one, and the key is left without a value.
  */
 export const make = ({
   prefix = ""
@@ -45,11 +45,11 @@ export const make = ({
                 // The result has one item per key.
                 onSuccess: (found) => found.map(objectOf) as Arr.NonEmptyArray<object | undefined>
               }),
-            set: (key, value, ttl) => stored("set", namespace.set(key, value, millis(ttl))),
+            set: (key, value, ttl) => Effect.mapError(namespace.setMany([[key, value, millis(ttl)]]), failed("set")),
             setMany: (entries) =>
-              stored(
-                "setMany",
-                namespace.setMany(Arr.map(entries, ([key, value, ttl]) => [key, value, millis(ttl)] as const))
+              Effect.mapError(
+                namespace.setMany(Arr.map(entries, ([key, value, ttl]) => [key, value, millis(ttl)] as const)),
+                failed("setMany")
               ),
             remove: (key) => Effect.mapError(namespace.remove(key), failed("remove")),
             clear: Effect.mapError(namespace.clear, failed("clear"))
@@ -82,16 +82,3 @@ const objectOf = (found: Option.Option<unknown>): object | undefined =>
 
 const failed = (method: string) => (cause: unknown) =>
   new Persistence.PersistenceError({ message: `GhostDB: ${method} failed`, cause })
-
-const stored = (method: string, result: Effect.Effect<StoreResult | "OUTAGE", NoMoreServers | KeyError>) =>
-  result.pipe(
-    // A value that is not JSON is an error here, not a defect, because the type does not exclude it.
-    Effect.catchDefect((defect) => (Cause.isIllegalArgumentError(defect) ? Effect.fail(defect) : Effect.die(defect))),
-    Effect.filterOrFail(
-      (result) => result !== "NOT_STORED",
-      () =>
-        new Cause.IllegalArgumentError("the cluster did not store the value, which may be larger than maxRequestBytes")
-    ),
-    Effect.mapError(failed(method)),
-    Effect.asVoid
-  )

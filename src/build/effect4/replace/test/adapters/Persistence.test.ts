@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Layer, Schema } from "effect"
-import { Persistable, Persistence } from "effect/persistence"
+import { Persistable, PersistedCache, Persistence } from "effect/persistence"
 import { TestClock } from "effect/testing"
 import { GhostDBTest, TestCluster } from "effect-ghostdb"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
@@ -59,6 +59,17 @@ describe("Persistence", () => {
       yield* TestClock.adjust("1 millis")
       expect(yield* store.get(one)).toBe(undefined)
     }).pipe(Effect.provide(persistence))
+  )
+
+  it.effect("PersistedCache answers with a value that cannot be stored", () =>
+    Effect.gen(function* () {
+      for (const name of ["cut 🎉".slice(0, 5), "x".repeat(5 * 1024 * 1024)]) {
+        const found = new User({ id: 1, name })
+        const lookup = (_: GetUser) => Effect.succeed(found)
+        const cache = yield* PersistedCache.make(lookup, { storeId: "users", timeToLive: () => "1 hour" })
+        expect(yield* cache.get(new GetUser({ id: 1 }))).toBe(found)
+      }
+    }).pipe(Effect.scoped, Effect.provide(persistence))
   )
 
   it.effect("an outage is a PersistenceError with its cause", () =>

@@ -140,6 +140,8 @@ for (const [name, client] of Object.entries<Layer.Layer<GhostDB>>(clients)) {
         expect(yield* cache.get(one)).toEqual(ada(1))
         expect(lookups).toBe(2)
         const results = [Exit.fail("nobody"), Exit.succeed(ada(2))] as const
+        // This fiber has missed the key, so without the remove its value would count as a rival of the loaded one.
+        yield* store.remove(one)
         yield* store.setMany([
           [one, results[0]],
           [two, results[1]]
