@@ -13,7 +13,7 @@ import * as HttpError from "../model/HttpError.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { type Directory, directoriesOf } from "./directories.js"
-import type { Files, Paths } from "./Files.js"
+import type { Changes, Files, Paths } from "./Files.js"
 import type { Parsed } from "./Parse.js"
 import { nodesFileError } from "./Parse.js"
 import { mistaken, redact } from "./Source.js"
@@ -121,15 +121,15 @@ const defaultTimeout = "10 seconds"
 /** How long after its failure a watch is set up again. */
 const rewatch = Schedule.spaced("1 second")
 
-/** Emits at each event in the directory, and each time the watch begins. */
+/** Emits at each event in the directory that can change the file, and each time the watch begins. */
 const eventsIn = (
-  fs: Files,
-  directory: string,
+  changes: Changes,
+  { matters, path }: Directory,
   warn: (cause: Cause.Cause<unknown>) => Effect.Effect<void>
 ): Stream.Stream<void> =>
   Stream.concat(
     Stream.void,
-    Stream.map(fs.watch(directory), () => undefined)
+    Stream.map(changes(path, matters), () => undefined)
   ).pipe(
     // fs.watch throws if the system has no watches left: a defect in the stream
     Stream.catchAllCause((cause) => Stream.execute(warn(cause))),
@@ -139,6 +139,7 @@ const eventsIn = (
 /** See {@link NodesFile.watchFile}. */
 export const watch = Effect.fnUntraced(function* (
   fs: Files,
+  changes: Changes,
   path: Paths,
   file: string,
   options?: WatchFileOptions
@@ -164,7 +165,7 @@ export const watch = Effect.fnUntraced(function* (
       Effect.tap((all) => Ref.set(watched, all)),
       Effect.map((all) =>
         Stream.mergeAll(
-          all.map((directory) => eventsIn(fs, directory.path, warn)),
+          all.map((directory) => eventsIn(changes, directory, warn)),
           { concurrency: "unbounded" }
         )
       ),

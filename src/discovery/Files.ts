@@ -15,13 +15,14 @@ export interface Files {
     Error
   >
   readonly open: (file: string, options: { readonly flag: "r+" }) => Effect.Effect<unknown, Error, Scope.Scope>
-  /** Emits after changes in a directory. */
-  readonly watch: (directory: string) => Stream.Stream<unknown, Error>
 }
+
+/** Emits after the changes in a directory whose path `matters`. That path is absolute, or relative to the directory. */
+export type Changes = (directory: string, matters: (changed: string) => boolean) => Stream.Stream<unknown, Error>
 
 export interface Paths {
   readonly sep: string
   readonly join: (...parts: Array<string>) => string
   readonly resolve: (...parts: Array<string>) => string
-  readonly parse: (path: string) => { readonly root: string }
+  readonly parse: (path: string) => { readonly root: string; readonly base: string }
 }

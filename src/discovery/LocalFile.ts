@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
-import type { Files } from "./Files.js"
+import type { Changes, Files } from "./Files.js"
 import * as FileWatch from "./FileWatch.js"
 import type { Watched } from "./Watched.js"
 
@@ -19,13 +19,13 @@ const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : 
 const attempt = <A>(call: (signal: AbortSignal) => Promise<A>): Effect.Effect<A, Error> =>
   Effect.tryPromise({ try: call, catch: asError })
 
-const changesIn = Effect.fnUntraced(function* (directory: string) {
+const changesIn = Effect.fnUntraced(function* (directory: string, matters: (changed: string) => boolean) {
   // One waiting event stands for all, since each causes the same reading.
   const events = yield* Queue.sliding<Effect.Effect<void, Error>>(1)
   const start = () =>
-    watch(directory, () => Queue.unsafeOffer(events, Effect.void)).on("error", (error) =>
-      Queue.unsafeOffer(events, Effect.fail(error))
-    )
+    watch(directory, (_, name) => {
+      if (matters(name ?? "")) Queue.unsafeOffer(events, Effect.void)
+    }).on("error", (error) => Queue.unsafeOffer(events, Effect.fail(error)))
   yield* Effect.acquireRelease(Effect.try({ try: start, catch: asError }), (watcher) =>
     Effect.sync(() => watcher.close())
   )
@@ -45,11 +45,13 @@ const files: Files = {
     Effect.acquireRelease(
       attempt(() => fs.open(file, flag)),
       (handle) => Effect.ignore(attempt(() => handle.close()))
-    ),
-  watch: (directory) => Stream.unwrapScoped(changesIn(directory))
+    )
 }
+
+/** The events of other files end in the callback, so they cost no step of a stream. */
+export const changes: Changes = (directory, matters) => Stream.unwrapScoped(changesIn(directory, matters))
 
 export const watchLocal = (
   file: string,
   options?: FileWatch.WatchFileOptions
-): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, path, file, options)
+): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, changes, path, file, options)

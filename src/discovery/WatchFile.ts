@@ -2,7 +2,9 @@
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Path from "@effect/platform/Path"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import type { Changes } from "./Files.js"
 import * as FileWatch from "./FileWatch.js"
 import type { Parsed } from "./Parse.js"
 import type { Watched } from "./Watched.js"
@@ -16,5 +18,7 @@ export const watchFile = Effect.fnUntraced(function* (
   file: string,
   options?: FileWatch.WatchFileOptions
 ): Effect.fn.Return<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> {
-  return yield* FileWatch.watch(yield* FileSystem.FileSystem, yield* Path.Path, file, options)
+  const fs = yield* FileSystem.FileSystem
+  const changes: Changes = (directory, matters) => Stream.filter(fs.watch(directory), ({ path }) => matters(path))
+  return yield* FileWatch.watch(fs, changes, yield* Path.Path, file, options)
 })

@@ -9,7 +9,12 @@ const mostLinks = 40
 export interface Directory {
   readonly path: string
   readonly id: string
+  /** Whether a change of this path can change the file. That of a log or a database beside it cannot. */
+  readonly matters: (changed: string) => boolean
 }
+
+/** Some file systems report a name in another case or normal form than the one that opens the file. */
+const folded = (name: string): string => name.normalize().toLowerCase()
 
 /**
  * The directories in which something can replace the file at a path: the one that holds it, and that of each symbolic
@@ -21,6 +26,7 @@ export const directoriesOf = Effect.fnUntraced(function* (
   file: string
 ): Effect.fn.Return<ReadonlyArray<Directory>> {
   const found = new Set<string>()
+  const steps: Array<readonly [directory: string, name: string]> = []
   const partsOf = (place: string) => place.slice(path.parse(place).root.length).split(path.sep)
   const start = path.resolve(file)
   let at = path.parse(start).root
@@ -28,6 +34,7 @@ export const directoriesOf = Effect.fnUntraced(function* (
   for (let links = 0; rest.length > 0; ) {
     const [part = "", ...others] = rest
     const next = path.join(at, part)
+    steps.push([at, part])
     const target = links < mostLinks ? yield* Effect.option(fs.readLink(next)) : Option.none()
     if (Option.isSome(target)) {
       links++
@@ -41,10 +48,15 @@ export const directoriesOf = Effect.fnUntraced(function* (
       rest = others
     }
   }
-  return yield* Effect.forEach(found, (directory) =>
-    Effect.map(Effect.option(fs.stat(directory)), (info) => ({
+  const nameOf = (place: string) => folded(path.parse(place).base)
+  return yield* Effect.forEach(found, (directory) => {
+    const onTheWay = steps.flatMap(([at, name]) => (at === directory ? [folded(name)] : []))
+    // The event of a directory that is moved or removed has its own name, or none.
+    const names = new Set([...onTheWay, nameOf(directory), "", "."])
+    return Effect.map(Effect.option(fs.stat(directory)), (info) => ({
       path: directory,
-      id: `${directory} ${Option.match(info, { onNone: () => "", onSome: ({ dev, ino }) => `${dev} ${Option.getOrElse(ino, () => 0)}` })}`
+      matters: (changed: string) => names.has(nameOf(changed)),
+      id: `${directory} ${onTheWay.join("/")} ${Option.match(info, { onNone: () => "", onSome: ({ dev, ino }) => `${dev} ${Option.getOrElse(ino, () => 0)}` })}`
     }))
-  )
+  })
 })

@@ -5,6 +5,7 @@ import * as Path from "@effect/platform/Path"
 import * as NodeContext from "@effect/platform-node/NodeContext"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Cause, Deferred, Effect, Fiber, Option, Queue, Schedule, Stream, TestClock } from "effect"
+import * as LocalFile from "../../src/discovery/LocalFile.js"
 import * as WatchFile from "../../src/discovery/WatchFile.js"
 import { hasMkfifo } from "../support/tools.js"
 import { logged, makeLogs, never, observe, unconfirmed } from "./observe.js"
@@ -335,6 +336,72 @@ describe.concurrent("watchFile", () => {
       yield* Deferred.succeed(yield* Queue.take(reads), "new")
       const { seen } = yield* Fiber.join(observing)
       assert.deepStrictEqual(yield* Queue.take(seen), ["new"])
+    }).pipe(Effect.provide(NodeContext.layer))
+  )
+
+  it.scoped("reads for events on the way to the file, and not for those of other files", () =>
+    Effect.gen(function* () {
+      const real = yield* FileSystem.FileSystem
+      const missing = new PlatformError.SystemError({ reason: "NotFound", module: "FileSystem", method: "readLink" })
+      const links = new Map([
+        ["/app/gdb.conf", "/mount/..data/nodes"],
+        ["/mount/..data", "..1"]
+      ])
+      const watches = new Map<string, Queue.Queue<FileSystem.WatchEvent>>()
+      let reads = 0
+      const fs: FileSystem.FileSystem = {
+        ...real,
+        stat: () => Effect.fail(missing),
+        readLink: (path) => (links.has(path) ? Effect.succeed(links.get(path)!) : Effect.fail(missing)),
+        readFileString: () => Effect.sync(() => `a # ${++reads}`),
+        watch: (directory) =>
+          Queue.unbounded<FileSystem.WatchEvent>().pipe(
+            Effect.map((events) => {
+              watches.set(directory, events)
+              return Stream.fromQueue(events)
+            }),
+            Stream.unwrap
+          )
+      }
+      yield* Effect.provideService(byEvents("/app/gdb.conf"), FileSystem.FileSystem, fs)
+      const settle = Effect.replicateEffect(TestClock.adjust("1 second"), 5)
+      const readsFor = Effect.fnUntraced(function* (directory: string, paths: ReadonlyArray<string>) {
+        yield* settle
+        const before = reads
+        for (const path of paths) {
+          for (const _tag of ["Create", "Update", "Remove"] as const) {
+            yield* Queue.offer(watches.get(directory)!, { _tag, path })
+          }
+        }
+        yield* settle
+        return reads - before
+      })
+      yield* settle
+      for (const [directory, names] of [
+        ["/app", ["gdb.conf", "GDB.conf", "/app/gdb.conf", "app", ""]],
+        ["/mount", ["..data", "..1"]],
+        ["/mount/..1", ["nodes"]]
+      ] as const) {
+        assert.strictEqual(yield* readsFor(directory, ["app.log", "app.log.1", "db-journal", "gdb.conf.log"]), 0)
+        for (const name of names) assert.isAbove(yield* readsFor(directory, [name]), 0, name)
+      }
+      links.set("/mount/..1/nodes", "other")
+      yield* readsFor("/mount/..1", ["nodes"])
+      assert.isAbove(yield* readsFor("/mount/..1", ["other"]), 0)
+    }).pipe(Effect.provide(NodeContext.layer))
+  )
+
+  it.scopedLive("drops the events of other files without a FileSystem too", () =>
+    Effect.gen(function* () {
+      const { directory, fs, path } = yield* files
+      const names = new Set<string>()
+      let events = 0
+      const changes = LocalFile.changes(directory, (name) => names.add(name) && name === "gdb.conf")
+      yield* Effect.forkScoped(Stream.runForEach(changes, () => Effect.sync(() => events++)))
+      const write = (name: string) => Effect.delay(fs.writeFileString(path.join(directory, name), "a"), "2 millis")
+      for (const log of ["a.log", "b.log", "c.log"]) yield* Effect.repeat(write(log), { until: () => names.has(log) })
+      assert.strictEqual(events, 0)
+      yield* Effect.repeat(write("gdb.conf"), { until: () => events > 0 })
     }).pipe(Effect.provide(NodeContext.layer))
   )
 
