@@ -11,6 +11,7 @@ import type { Watched } from "./discovery/Watched.js"
 import type { GhostDB } from "./GhostDB.js"
 import * as GhostDBConfig from "./model/GhostDBConfig.js"
 import type { NodesFileError } from "./model/GhostDBError.js"
+import { logWarnings } from "./model/misuse.js"
 import { illegal } from "./model/shown.js"
 import * as SocketTransport from "./transport/SocketTransport.js"
 
@@ -86,6 +87,10 @@ export const GhostDBLive = (
   options?: GhostDBConfig.GhostDBOptions
 ): Layer.Layer<GhostDB, NodesFileError> =>
   GhostDBConfig.resolveOrDie(options ?? {}).pipe(
+    // The client knows these two, but here the file takes their place.
+    Effect.tap(() =>
+      logWarnings(GhostDBConfig.unknownOptions(options ?? {}, (name) => !/^(nodes|changes)$/.test(name)))
+    ),
     Effect.flatMap((settings) => watch(nodesFile, settings)),
     Effect.map((watched) => Client.layer({ ...options, ...watched })),
     Layer.unwrapEffect,

@@ -363,6 +363,26 @@ export const unknownOptions = (
     : [`GhostDB ignores unknown options: ${unknown.map(escaped).join(", ")}; a known one is, for instance, ${example}`]
 }
 
+const tlsNames: { readonly [Name in keyof TlsOptions]-?: true } = {
+  ca: true,
+  cert: true,
+  key: true,
+  servername: true,
+  rejectUnauthorized: true
+}
+
+/**
+ * A warning that names the members of `tls` that are not handed to Node.js, such as `minVersion`.
+ *
+ * @internal
+ */
+export const unknownTlsOptions = (tls: TlsOptions = {}): ReadonlyArray<string> =>
+  unknownOptions(
+    Object.fromEntries(Object.entries(tls).map(([name, value]) => [`tls.${name}`, value])),
+    (name) => Object.hasOwn(tlsNames, name.slice("tls.".length)),
+    "tls.servername"
+  )
+
 /**
  * The options that have no effect: `tls` without `protocol: "https"`, and names that no option has, in untyped code.
  *
@@ -374,6 +394,6 @@ export const warnings = (options: GhostDBOptions): ReadonlyArray<string> => {
     ...unknownOptions(options, isKnown),
     ...(options.tls !== undefined && isTlsSet(options.tls) && options.protocol !== "https"
       ? ['GhostDB ignores the option tls, and sends without encryption: set protocol: "https" to encrypt']
-      : [])
+      : unknownTlsOptions(options.tls))
   ]
 }

@@ -3,7 +3,15 @@ import * as Arr from "effect/Array"
 import type * as Effect from "effect/Effect"
 import type * as Redacted from "effect/Redacted"
 import type { Cluster, Redis } from "ioredis"
-import { type GhostDBOptions, isTlsSet, unknownOptions } from "../model/GhostDBConfig.js"
+import {
+  type GhostDBOptions,
+  isTlsSet,
+  type TlsOptions,
+  unknownOptions,
+  unknownTlsOptions
+} from "../model/GhostDBConfig.js"
+import { shown } from "../model/shown.js"
+import { isCluster } from "./connection/Sender.js"
 import * as ServerUrl from "./ServerUrl.js"
 
 /** A text that may be a secret. */
@@ -53,8 +61,9 @@ export interface RedisOptions
   /** The password, if it is not in the URL, or what gives it before each connection. */
   readonly password?: Redacted.Redacted<string> | Renewed | undefined
   /**
-   * A client of `ioredis` that the program already has, in place of a URL. The layer copies its settings, except for
-   * timeouts and retries, and makes its own connections: a shared client would send commands after their deadline.
+   * A client of `ioredis` that the program already has, in place of a URL. The layer makes its own connections, since
+   * a shared client would send commands after their deadline. It copies the client's settings, except for timeouts,
+   * retries, reads from replicas and `keyPrefix`: begin `prefix` with that, or the log warns.
    */
   readonly client?: Redis | Cluster | undefined
   /**
@@ -89,20 +98,84 @@ export const defaultPrefix = "ghostdb:"
 
 export const urlsOf = ({ url }: RedisOptions) => [url ?? []].flat().map(ServerUrl.parse)
 
-/**
- * What has no effect: `tls` for a URL without it, parameters of a URL, and names that no option has, in untyped code.
- */
-export const warnings = (options: RedisOptions): ReadonlyArray<string> => {
-  const { sentinelTls, tls } = options
-  const urls = Arr.getRights(urlsOf(options))
-  const isPlain = sentinelTls !== true && urls.some(({ isEncrypted }) => !isEncrypted)
+const ignored = (names: ReadonlyArray<string>, reason: string): ReadonlyArray<string> =>
+  names.length === 0 ? [] : [`GhostDB ignores ${names.join(", ")}${reason}`]
+
+const ofSentinels = ["sentinelUsername", "sentinelPassword", "sentinelTls"] as const
+
+/** A program's client has its own address, encryption and login. */
+const besideClient = (client: Redis | Cluster, options: RedisOptions): ReadonlyArray<string> => {
+  const { cluster, sentinel, tls } = options
+  const server = isCluster(client) ? undefined : client
+  const names = [
+    ...(cluster === true && server !== undefined ? ["cluster"] : []),
+    ...(sentinel !== undefined && sentinel !== server?.options.name ? ["sentinel"] : []),
+    ...(tls !== undefined && asksForTls(tls) ? ["tls"] : []),
+    ...(["username", "password", ...ofSentinels] as const).filter((name) => options[name] !== undefined)
+  ]
+  const db = Number(server?.options.db ?? 0)
+  const selected = Number(server?.condition?.select ?? db)
   return [
-    ...unknownOptions(options, (name) => Object.hasOwn(known, name)),
-    ...(isPlain && tls !== undefined && isTlsSet(tls)
-      ? ["GhostDB ignores the option tls, and sends without encryption: begin the URL with rediss:// to encrypt"]
-      : []),
-    ...(urls.some(({ hasOthers }) => hasOthers)
-      ? ["GhostDB ignores the parameters of the URL, except for db: there are options in their place"]
-      : [])
+    ...ignored(names, " beside the option client, whose own settings count: set that on the client"),
+    ...ignored(
+      selected === db ? [] : [`the client's select(${selected})`],
+      `, and uses the database ${db}: make the client with db: ${selected}`
+    )
   ]
 }
+
+/** To `ioredis`, even an empty `tls` means encryption. Members that are merely undefined come from a configuration. */
+const asksForTls = (tls: TlsOptions): boolean => isTlsSet(tls) || Object.keys(tls).length === 0
+
+/** The first URL says how all servers are spoken to. */
+const besideUrls = (options: RedisOptions): ReadonlyArray<string> => {
+  const { sentinel, sentinelTls, tls } = options
+  const urls = Arr.getRights(urlsOf(options))
+  const [first] = urls
+  if (first === undefined) return []
+  const isPlain = !first.isEncrypted && !(sentinel !== undefined && sentinelTls === true)
+  const differing = [
+    ...(urls.some(({ isEncrypted }) => isEncrypted !== first.isEncrypted) ? ["the scheme"] : []),
+    ...(urls.some(({ db }) => db !== 0 && db !== first.db) ? ["the database"] : []),
+    ...(urls.some(({ username = first.username }) => username !== first.username) ? ["the user"] : []),
+    ...(urls.some(({ password = first.password }) => password !== first.password) ? ["the password"] : [])
+  ]
+  return [
+    ...(isPlain && tls !== undefined && asksForTls(tls)
+      ? ["GhostDB ignores the option tls, and sends without encryption: begin the URL with rediss:// to encrypt"]
+      : unknownTlsOptions(tls)),
+    ...(urls.some(({ hasOthers }) => hasOthers)
+      ? [
+          "GhostDB ignores the parameters of the URL, except for db if its path has none: there are options in their place"
+        ]
+      : []),
+    ...ignored(differing, " in all URLs but the first, which counts for all: make them alike"),
+    ...ignored(
+      ofSentinels.filter((name) => sentinel === undefined && options[name] !== undefined),
+      " without the option sentinel"
+    )
+  ]
+}
+
+/** Using a `keyPrefix` would move the keys of programs that have run without it. */
+const keyPrefixes = (options: RedisOptions, prefix: string): ReadonlyArray<string> => {
+  const { client } = options
+  const given = [
+    client?.options.keyPrefix,
+    client !== undefined && isCluster(client) ? client.options.redisOptions?.keyPrefix : undefined,
+    ...Arr.getRights(urlsOf(options)).map(({ keyPrefix }) => keyPrefix)
+  ]
+  // `ioredis` takes a `Buffer` too.
+  const keyPrefix = String(given.find(Boolean) ?? "")
+  return ignored(
+    prefix.startsWith(keyPrefix) ? [] : [`the keyPrefix ${shown(keyPrefix)}`],
+    `, and shares its entries with all who have the prefix ${shown(prefix)}: give the layer prefix: ${shown(keyPrefix + prefix)}`
+  )
+}
+
+/** What has no effect, if keys begin with `prefix`. No warning shows a secret. */
+export const warnings = (options: RedisOptions, prefix = options.prefix ?? defaultPrefix): ReadonlyArray<string> => [
+  ...unknownOptions(options, (name) => Object.hasOwn(known, name), 'prefix: "shop:"'),
+  ...keyPrefixes(options, prefix),
+  ...(options.client === undefined ? besideUrls(options) : besideClient(options.client, options))
+]

@@ -9,7 +9,9 @@ export interface ServerUrl {
   readonly isEncrypted: boolean
   readonly username: string | undefined
   readonly password: string | undefined
-  /** Whether it has parameters that mean nothing here. */
+  /** The parameter that `ioredis` would put before each key. */
+  readonly keyPrefix: string | undefined
+  /** Whether it has other parameters that mean nothing here. */
   readonly hasOthers: boolean
 }
 
@@ -47,6 +49,7 @@ export const parse = (url: unknown): Either.Either<ServerUrl, string> => {
     isEncrypted: protocol === "rediss:",
     username: user === "" ? undefined : user,
     password: secret === "" ? undefined : secret,
-    hasOthers: [...searchParams.keys()].some((name) => name !== "db")
+    keyPrefix: searchParams.get("keyPrefix") ?? undefined,
+    hasOthers: [...searchParams].some(([name, value]) => (name === "db" ? value !== db : name !== "keyPrefix"))
   })
 }

@@ -317,6 +317,22 @@ describe("misuse", () => {
     })
   )
 
+  it.effect("a member of tls that is not handed on causes a warning", () =>
+    Effect.gen(function* () {
+      const tls = { ca: "PEM", minVersion: "TLSv1.3" }
+      assert.match((yield* loggedWith({ tls, protocol: "https" })).join(), /unknown options: tls\.minVersion;/)
+    })
+  )
+
+  it.scopedLive("nodes beside a nodes file cause a warning", () => {
+    const { layer, lines } = recorder()
+    const options = { nodes: ["127.0.0.1:1"], nodesTimeout: "0 seconds" } as const
+    return Effect.gen(function* () {
+      yield* Effect.flip(Layer.build(GhostDBLive("/no/such/gdb.conf", options)))
+      assert.match(JSON.stringify(lines), /ignores unknown options: nodes;/)
+    }).pipe(Effect.provide(layer))
+  })
+
   it.effect("tls without protocol https causes a warning: requests are not encrypted", () =>
     Effect.gen(function* () {
       const lines = yield* loggedWith({ tls: { ca: "PEM" } })

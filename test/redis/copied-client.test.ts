@@ -23,6 +23,17 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     })
   )
 
+  it.scopedLive("stays in the database of that one's options after a select, and says so", () => {
+    const { layer, lines } = recorder()
+    return Effect.gen(function* () {
+      const { client } = yield* start(yield* freePort)
+      yield* Effect.promise(() => client.select(3))
+      yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)
+      expect(yield* Effect.promise(() => client.dbsize())).toBe(0)
+      expect(lines.map(({ text }) => text).join()).toMatch(/ignores the client's select\(3\), and uses the database 0/)
+    }).pipe(Effect.provide(layer))
+  })
+
   it.scopedLive("uses the master, though that one reads from replicas", () =>
     Effect.gen(function* () {
       const { options } = yield* sentinel

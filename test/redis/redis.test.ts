@@ -19,7 +19,7 @@ import {
 } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { Redis as Client } from "ioredis"
+import { Redis as Client, Cluster } from "ioredis"
 import { recorder } from "../support/recorder.js"
 import * as Tracers from "../support/Tracers.js"
 import { pem } from "../support/tls.js"
@@ -64,6 +64,10 @@ it("refuses empty and cut-off certificates, with which other authorities would b
 describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }
+  const at = { host: "127.0.0.1", port: 1 }
+  const server = (options: { keyPrefix?: string; sentinels?: Array<typeof at>; name?: string }) =>
+    new Client({ ...at, ...options, lazyConnect: true })
+  const keyPrefix = /ignores the keyPrefix .*a:.*give the layer prefix: .*a:ghostdb:/
   for (const [name, options, expected] of [
     ["a misspelt one", { url, perfix: "shop:" }, /GhostDB ignores unknown options: perfix;/],
     [
@@ -72,19 +76,56 @@ describe("options without effect", () => {
       /GhostDB ignores the option tls, and sends without encryption: .*rediss:/
     ],
     ["a parameter of the URL", { url: `${url}?family=6` }, /ignores the parameters of the URL, except for db/],
+    ["a database in the path and as a parameter", { url: `${url}/1?db=2` }, /ignores the parameters of the URL/],
+    ["an empty tls, with which ioredis would encrypt", { url, tls: {} }, /sends without encryption/],
+    ["a member of tls", { url: "rediss://127.0.0.1:1", tls: { minVersion: "TLSv1.3" } }, /options: tls\.minVersion;/],
+    ["the keyPrefix of a client", { client: server({ keyPrefix: "a:" }) }, keyPrefix],
+    ["the keyPrefix of a URL", { url: `${url}?keyPrefix=a:` }, keyPrefix],
+    ["that of a client's URL", { client: new Client(`${url}?keyPrefix=a:`, { lazyConnect: true }) }, keyPrefix],
+    [
+      "that of a client of Sentinels",
+      { client: server({ keyPrefix: "a:", sentinels: [at], name: "main" }) },
+      keyPrefix
+    ],
+    ["that of a Cluster", { client: new Cluster([at], { lazyConnect: true, keyPrefix: "a:" }) }, keyPrefix],
+    [
+      "that of a Cluster's nodes",
+      { client: new Cluster([at], { lazyConnect: true, redisOptions: { keyPrefix: "a:" } }) },
+      keyPrefix
+    ],
+    ["none for a keyPrefix that begins the prefix", { client: server({ keyPrefix: "a:" }), prefix: "a:b:" }, undefined],
+    [
+      "what a client has of its own",
+      { client: server({}), cluster: true, tls, password: Redacted.make("s3cret") },
+      /ignores cluster, tls, password beside the option client/
+    ],
+    [
+      "what only a later URL says",
+      { url: [url, "rediss://app:s3cret@127.0.0.1:1/2"], sentinel: "main" },
+      /ignores the scheme, the database, the user, the password in all URLs but the first/
+    ],
+    ["none for a login in the first URL", { url: ["redis://app:s3cret@127.0.0.1:1", url], cluster: true }, undefined],
+    ["an option for Sentinels without them", { url, sentinelTls: true }, /ignores sentinelTls without the option/],
     [
       "none",
       { url: "rediss://127.0.0.1:1?db=3", tls, prefix: "shop:", deadline: "2 seconds", cluster: undefined },
       undefined
     ]
   ] as const) {
-    it.scoped(`cause a warning: ${name}`, () => {
+    it.scoped(`cause one warning, of the layer or else of its invalidations: ${name}`, () => {
       const { layer, lines } = recorder()
       return Effect.gen(function* () {
         const make: ReturnType<typeof Redis.make> = Reflect.apply(Redis.make, undefined, [options])
-        yield* make
-        const warnings = lines.map(({ text }) => text).filter((text) => text.includes("ignores"))
-        expect(warnings).toEqual(expected === undefined ? [] : [expect.stringMatching(expected)])
+        const listen: ReturnType<typeof Redis.invalidations> = Reflect.apply(Redis.invalidations, undefined, [options])
+        for (const start of [
+          Effect.asVoid(Effect.provideServiceEffect(listen, GhostDB, make)),
+          Effect.asVoid(listen)
+        ]) {
+          yield* start
+          const warnings = lines.splice(0).flatMap(({ text }) => (text.includes("ignores") ? [text] : []))
+          expect(warnings).toEqual(expected === undefined ? [] : [expect.stringMatching(expected)])
+          expect(warnings.join()).not.toContain("s3cret")
+        }
       }).pipe(Effect.provide(layer))
     })
   }

@@ -14,7 +14,7 @@ import { logWarnings } from "../../model/misuse.js"
 import { shown } from "../../model/shown.js"
 import type { Invalidations } from "../../near/Invalidations.js"
 import type { Connect } from "../connection/Connection.js"
-import { defaultPrefix, type RedisOptions, urlsOf } from "../RedisOptions.js"
+import { defaultPrefix, type RedisOptions, urlsOf, warnings } from "../RedisOptions.js"
 import * as Tracking from "./Tracking.js"
 
 /** A client keeps its entries under this prefix, on these servers. */
@@ -22,6 +22,8 @@ interface Place {
   readonly prefix: string
   /** This is empty if the options name no URL. */
   readonly addresses: ReadonlyArray<string>
+  /** The client has logged these about its options, so a channel with the same options need not. */
+  readonly warned: ReadonlyArray<string>
 }
 
 const addressesOf = (options: RedisOptions) => Arr.getRights(urlsOf(options)).map(({ host, port }) => `${host}:${port}`)
@@ -30,7 +32,11 @@ const places = new WeakMap<ClientContext, Place>()
 
 /** Notes the options of a new client, for the channels of its near caches. */
 export const register = (client: ClientContext, options: RedisOptions): void => {
-  places.set(client, { prefix: options.prefix ?? defaultPrefix, addresses: addressesOf(options) })
+  places.set(client, {
+    prefix: options.prefix ?? defaultPrefix,
+    addresses: addressesOf(options),
+    warned: warnings(options)
+  })
 }
 
 /** The place of the `GhostDB` that the fiber has, if that is a client of Redis. */
@@ -45,22 +51,22 @@ const prefixFor = ({ prefix }: RedisOptions, place: Place | undefined): string =
 }
 
 const mismatches = (options: RedisOptions, place: Place): ReadonlyArray<string> => {
-  const warnings: Array<string> = []
+  const found: Array<string> = []
   const { prefix = place.prefix } = options
   if (prefix !== place.prefix) {
     const outcome =
       prefix === prefixFor(options, place) ? "near caches may miss writes" : "it listens under the layer's"
-    warnings.push(
+    found.push(
       `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} and the layer ${shown(place.prefix)}, so ${outcome}: leave its prefix out`
     )
   }
   const addresses = addressesOf(options)
   if (addresses.length > 0 && place.addresses.length > 0 && !addresses.some((one) => place.addresses.includes(one))) {
-    warnings.push(
+    found.push(
       `GhostDB: Redis.invalidations listens to ${addresses.join(", ")} and the layer uses ${place.addresses.join(", ")}: unless these have the same entries, near caches hear of no write`
     )
   }
-  return warnings
+  return found
 }
 
 /** A channel that follows the prefix of each near cache's client. Near caches with one prefix share their connections. */
@@ -77,7 +83,9 @@ export const make = Effect.fnUntraced(function* (
     return stream
   })
   // The client is known for sure only when a near cache subscribes, but this guess lets the connections begin now.
-  yield* Effect.asVoid(Effect.flatMap(providedPlace, streamFor))
+  const guess = yield* providedPlace
+  yield* logWarnings(Arr.difference(warnings(options, prefixFor(options, guess)), guess?.warned ?? []))
+  yield* Effect.asVoid(streamFor(guess))
   const subscribed = providedPlace.pipe(
     Effect.tap((place) => logWarnings(place === undefined ? [] : mismatches(options, place))),
     Effect.flatMap(streamFor)
