@@ -14,6 +14,8 @@ export interface Installation {
   readonly broken: ReadonlyArray<string>
   /** The names of the rules that have triggers of 0.2.0. */
   readonly outdated: ReadonlyArray<string>
+  /** The names of the rules whose triggers send no `NOTIFY`. */
+  readonly silent: ReadonlyArray<string>
   /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
   readonly lastLoss: { readonly at: number; readonly age: number } | undefined
 }
@@ -49,7 +51,10 @@ const inspect = (schema: string, rule: Rule) => {
     )::text as works, exists (
       select from pg_trigger join pg_proc on pg_proc.oid = tgfoid
       where tgrelid = root and proname = ${literal(Names.functions(rule.name)[1])}
-    )::text as outdated
+    )::text as outdated, exists (
+      select from pg_trigger join pg_proc on pg_proc.oid = tgfoid
+      where tgrelid = root and tgfoid in (noter, former) and strpos(prosrc, 'pg_notify(') > 0
+    )::text as notifies
     from to_regclass(${literal(Names.table(rule))}) as root,
       to_regprocedure(${literal(Names.noter(schema, rule.name))}) as noter,
       to_regprocedure(${literal(Names.formerNoter(schema, rule.name))}) as former`
@@ -66,7 +71,9 @@ export const read = <E>(
   Effect.gen(function* () {
     const names = rules.map(({ name }) => name)
     const schema = option ?? (yield* query<Row<"nspname">>(Names.findSchema(names)))[0]?.nspname ?? Names.ownSchema
-    const states = yield* query<Row<"name" | "works" | "outdated" | "has_table" | "is_upgraded" | "lost" | "now">>(
+    const states = yield* query<
+      Row<"name" | "works" | "outdated" | "notifies" | "has_table" | "is_upgraded" | "lost" | "now">
+    >(
       `select rules.*, (to_regclass(${literal(Names.notes(schema))}) is not null)::text as has_table,
          (to_regclass(${literal(Names.newNotes(schema))}) is not null)::text as is_upgraded,
          pg_sequence_last_value(to_regclass(${literal(Names.lastLoss(schema))}))::text as lost,
@@ -74,14 +81,16 @@ export const read = <E>(
        from (${rules.map((rule) => inspect(schema, rule)).join(" union all ")}) as rules`
     )
     const [all] = states
-    const having = (column: "works" | "outdated") =>
+    const having = (column: "works" | "outdated" | "notifies") =>
       names.filter((name) => states.some((state) => state.name === name && state[column] === "true"))
     const working = all?.has_table === "true" ? having("works") : []
+    const notifying = having("notifies")
     return {
       schema,
       isUpgraded: all?.is_upgraded === "true",
       broken: names.filter((name) => !working.includes(name)),
       outdated: having("outdated"),
+      silent: working.filter((name) => !notifying.includes(name)),
       lastLoss: all?.lost ? { at: Number(all.lost), age: Number(all.now) - Number(all.lost) } : undefined
     }
   })

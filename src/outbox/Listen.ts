@@ -7,7 +7,10 @@ interface Listening {
   readonly listen: (channel: string) => Stream.Stream<unknown, unknown>
 }
 
-const canListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening => "listen" in sql
+const hasListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening => "listen" in sql
+
+/** Whether the client can listen. */
+export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> => Effect.succeed(hasListen(sql))
 
 /**
  * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: the driver does not
@@ -19,4 +22,4 @@ export const untilSilent = (
   silence: number,
   wake: Effect.Effect<unknown>
 ): Effect.Effect<void, unknown> =>
-  canListen(sql) ? Stream.runForEach(Stream.timeout(sql.listen(channel), silence), () => wake) : Effect.never
+  hasListen(sql) ? Stream.runForEach(Stream.timeout(sql.listen(channel), silence), () => wake) : Effect.never

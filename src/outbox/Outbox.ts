@@ -12,6 +12,7 @@ import * as Schema from "effect/Schema"
 import * as FailOpen from "../backend/FailOpen.js"
 import * as Service from "../backend/Service.js"
 import { type GhostDB, tag } from "../GhostDB.js"
+import { unknownOptions } from "../model/GhostDBConfig.js"
 import * as misuse from "../model/misuse.js"
 import { illegal, quoted, shown } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
@@ -19,15 +20,14 @@ import * as Fibers from "../runtime/Fibers.js"
 import * as Drain from "./Drain.js"
 import * as Health from "./Health.js"
 import * as Installation from "./Installation.js"
-import * as Listen from "./Listen.js"
 import * as Migration from "./Migration.js"
-import * as Names from "./Names.js"
 import * as Notes from "./Notes.js"
 import * as OwnNotes from "./OwnNotes.js"
 import * as Replicas from "./Replicas.js"
 import type { Columns, Rule, RuleOptions } from "./Rule.js"
 import * as Rules from "./Rule.js"
 import * as Session from "./Session.js"
+import * as Waking from "./Waking.js"
 
 export type { Columns, Entries, Key, Row, Rule, RuleOptions, Target } from "./Rule.js"
 
@@ -45,7 +45,8 @@ export interface OutboxOptions {
   readonly schema?: string | undefined
   /**
    * Whether commits wake the layer, by `NOTIFY` and `LISTEN`. PostgreSQL then commits the writes of all tables with a
-   * rule one at a time, and refuses to prepare their transactions. Default false: the layer polls.
+   * rule one at a time, and refuses to prepare their transactions. By default the migration adds no `NOTIFY`, and the
+   * layer only polls. One with a longer `pollInterval` than the default listens if the triggers notify, and warns if not.
    */
   readonly listen?: boolean | undefined
 }
@@ -144,14 +145,19 @@ export const removal = (name: string, options: OutboxOptions = {}): string =>
     return Migration.down(schemaOf(options), name)
   })
 
-const pollIntervalOf = ({ pollInterval = "200 millis" }: LayerOptions): number => {
+const pollIntervalOf = ({ pollInterval }: LayerOptions): number => {
+  if (pollInterval === undefined) return Waking.usualInterval
   const millis = durationMillis("pollInterval", pollInterval)
   if (millis >= 1 && millis <= 3_600_000) return millis
   throw illegal(`pollInterval is between a millisecond and an hour, not ${shown(pollInterval)}`)
 }
 
-/** After this many polls without a notification, the layer listens on a new connection. */
-const silentPolls = 100
+const known: { readonly [Name in keyof LayerOptions]-?: true } = {
+  schema: true,
+  listen: true,
+  pollInterval: true,
+  replicas: true
+}
 
 /**
  * Applies the notes of these rules for as long as the layer lives, and leaves the notes of other rules alone. Any number
@@ -171,6 +177,8 @@ export const layer = (
   })
   return Layer.scopedDiscard(
     Effect.gen(function* () {
+      yield* misuse.logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), 'pollInterval: "1s"'))
+      yield* misuse.logWarnings(rules.flatMap(({ warnings = [] }) => warnings))
       if (rules.length === 0) return
       const [sql, client] = [yield* SqlClient.SqlClient, yield* tag]
       const names = rules.map(({ name }) => name)
@@ -202,14 +210,8 @@ export const layer = (
         yield* Fibers.forkScoped(Effect.withTracerEnabled(loop, false))
       }
       yield* OwnNotes.start({ ...shared, sql, schema: () => installation.schema, hasReplicas: replicas.length > 0 })
-      if (options.listen !== true) return
-      // A notification only saves time: the next poll finds what a lost one would have announced.
-      yield* Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, wake.open).pipe(
-        Effect.catchAllCause((cause) => Effect.logDebug("GhostDB outbox: LISTEN has failed", cause)),
-        Effect.zipRight(Effect.sleep("1 second")),
-        Effect.forever,
-        Fibers.forkScoped
-      )
+      const silent = () => installation.silent
+      yield* Waking.start({ sql, listen: options.listen, pollInterval, rules: names, silent, wake: wake.open })
     })
   )
 }

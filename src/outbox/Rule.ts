@@ -5,6 +5,7 @@ import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Internals from "../cache/store/Internals.js"
+import { unknownOptions } from "../model/GhostDBConfig.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { illegal, shown } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
@@ -98,6 +99,18 @@ export interface Rule {
   readonly client: GhostDBService | undefined
   /** The entries for the JSON text of a note, or the reason why it has none. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
+  /** What the layer logs about the rule's options. */
+  readonly warnings?: ReadonlyArray<string>
+}
+
+const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } = {
+  name: true,
+  table: true,
+  schema: true,
+  columns: true,
+  store: true,
+  keys: true,
+  tags: true
 }
 
 /** Throws unless PostgreSQL takes the name as it is: it would cut a longer one short, and two names could become one. */
@@ -156,6 +169,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     schema,
     columns: Object.keys(columns),
     client: internals?.client,
-    entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String })
+    entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String }),
+    warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }
 }

@@ -1,10 +1,11 @@
 /** The outbox under trouble: it loses no note, and no note holds up the others. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
+import { recorder } from "../support/recorder.js"
 import * as SilentProxy from "./SilentProxy.js"
 import {
   becomesHealthy,
@@ -36,6 +37,29 @@ import {
 const listener = "datname = current_database() and query ilike 'listen%' and state = 'idle'"
 
 const isListening = until(Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1))
+
+const slow = { pollInterval: "1 hour" } as const
+const misspelt = { listen: false, pollIntervall: "1s" }
+
+/** Starts the layer without a migration, and tells its warnings and how often it has begun to listen. */
+const observed = (options: Outbox.LayerOptions, canListen = true) =>
+  Effect.gen(function* () {
+    const { layer, lines } = recorder()
+    let listens = 0
+    const sql = new Proxy(yield* SqlClient.SqlClient, {
+      has: (sql, name) => name in sql && (canListen || name !== "listen"),
+      get: (sql, name) => {
+        if (name === "listen") listens++
+        return Reflect.get(sql, name)
+      }
+    })
+    yield* Layer.build(Outbox.layer([ofUsers()], options)).pipe(
+      Effect.provideService(SqlClient.SqlClient, sql),
+      Effect.provide(layer)
+    )
+    const warnings = () => lines.flatMap(({ level, text }) => (level === "WARN" ? [text.replaceAll("\\", "")] : []))
+    return { listens: () => listens, warnings }
+  })
 
 /** Starts an outbox whose removals wait for ever, and waits until it has taken notes. */
 const hangOn = (statement: string) =>
@@ -172,6 +196,54 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* drained
           assert.isEmpty(yield* cached(users, [id]))
         }
+      }).pipe(isolated())
+    )
+
+    for (const [name, migration, options, isListener, warning] of [
+      ["a long pollInterval, with triggers that notify", { listen: true }, slow, true, undefined],
+      ["a long pollInterval, with silent triggers", {}, slow, false, /"users" send no NOTIFY.*listen: true/],
+      ["listen: true, with silent triggers", {}, { listen: true }, true, /"users" send no NOTIFY/],
+      ["a long pollInterval and listen: false", { listen: true }, { ...slow, listen: false }, false, undefined],
+      ["the same with silent triggers", {}, { ...slow, listen: false }, false, undefined],
+      ["the default pollInterval", { listen: true }, {}, false, undefined],
+      ["a misspelt option", {}, misspelt, false, /unknown options: pollIntervall;/]
+    ] as const) {
+      it.effect(
+        `${isListener ? "listens" : "polls"}, ${warning ? "and warns once" : "without a warning"}: ${name}`,
+        () =>
+          Effect.gen(function* () {
+            yield* run(Outbox.migration([ofUsers()], migration))
+            const { listens, warnings } = yield* observed(options)
+            assert.lengthOf(warnings(), warning === undefined ? 0 : 1)
+            if (warning !== undefined) assert.match(warnings().join(), warning)
+            // The query gives a layer that would listen its turn.
+            yield* isListener ? Effect.all([isListening, invalidatedBy("insert into users values (1)")]) : run("select")
+            assert.strictEqual(listens(), isListener ? 1 : 0)
+          }).pipe(isolated())
+      )
+    }
+
+    it.effect("warns of a misspelt option of a rule", () =>
+      Effect.gen(function* () {
+        const options = { name: "users", table: "users", tags: () => ["a"], shema: "other" }
+        yield* (yield* startLogged([Outbox.rule(options)]))(/unknown options: shema;.*"users"/)
+      }).pipe(isolated())
+    )
+
+    it.effect("with a long pollInterval warns if its client cannot listen", () =>
+      Effect.gen(function* () {
+        yield* run(Outbox.migration([ofUsers()], { listen: true }))
+        assert.match((yield* observed(slow, false)).warnings().join(), /cannot LISTEN.*pollInterval of 1h/)
+      }).pipe(isolated())
+    )
+
+    it.effect("with a long pollInterval warns when a migration takes NOTIFY away", () =>
+      Effect.gen(function* () {
+        yield* run(Outbox.migration([ofUsers()], { listen: true }))
+        const { warnings } = yield* observed(slow)
+        yield* run(Outbox.migration([ofUsers()]))
+        yield* until(Effect.sync(() => warnings().length > 0))
+        assert.match(warnings().join(), /send no NOTIFY/)
       }).pipe(isolated())
     )
 

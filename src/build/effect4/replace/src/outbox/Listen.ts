@@ -15,12 +15,19 @@ interface Listening {
   readonly poolStats?: Effect.Effect<{ readonly max: number }>
 }
 
-const canListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening =>
+const hasListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening =>
   "listen" in sql && "config" in sql
+
+/** Whether the client can listen, and keeps a connection for its queries then. */
+export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> =>
+  Effect.gen(function* () {
+    if (!hasListen(sql)) return false
+    return (sql.poolStats === undefined ? sql.config.maxConnections : (yield* sql.poolStats).max) !== 1
+  })
 
 /**
  * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: a connection can be
- * lost without an error. Never ends if the client cannot listen, or if that would take its only connection.
+ * lost without an error. Never ends if the client cannot listen.
  */
 export const untilSilent = (
   sql: SqlClient.SqlClient,
@@ -29,9 +36,7 @@ export const untilSilent = (
   wake: Effect.Effect<unknown>
 ): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {
-    if (!canListen(sql)) return yield* Effect.never
-    const connections = sql.poolStats === undefined ? sql.config.maxConnections : (yield* sql.poolStats).max
-    if (connections === 1) return yield* Effect.never
+    if (!hasListen(sql)) return yield* Effect.never
     const notifications = yield* sql.listen(channel)
     while (Option.isSome(yield* Effect.timeoutOption(Queue.takeAll(notifications), silence))) yield* wake
   }).pipe(Effect.scoped)

@@ -1,0 +1,70 @@
+/**
+ * Lets commits wake the layer, and says so where they cannot. A program of 0.2.0 was woken without asking, and may have
+ * a long `pollInterval` for that reason. So such a layer listens if its triggers notify, which costs the writers nothing
+ * more. The migration adds `NOTIFY` only when asked to, since that makes commits wait for each other.
+ */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { quoted } from "../model/shown.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as Listen from "./Listen.js"
+import * as Names from "./Names.js"
+
+/** The default of `pollInterval`, in milliseconds. */
+export const usualInterval = 200
+
+/** After this many polls without a notification, the layer listens on a new connection. */
+const silentPolls = 100
+
+export interface Settings {
+  readonly sql: SqlClient.SqlClient
+  readonly listen: boolean | undefined
+  readonly pollInterval: number
+  readonly rules: ReadonlyArray<string>
+  /** The rules whose triggers send no `NOTIFY` now. A migration may change them while the layer runs. */
+  readonly silent: () => ReadonlyArray<string>
+  readonly wake: Effect.Effect<unknown>
+}
+
+/** Listens in the background until the scope closes. */
+export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { listen, pollInterval, rules, silent, sql, wake } = settings
+    const isSlow = pollInterval > usualInterval
+    if (listen === false || (listen !== true && !isSlow)) return
+    const warn = (reason: string, remedy: string) =>
+      Effect.logWarning(
+        `GhostDB outbox: ${reason}, so a change may wait for the pollInterval of ${Duration.format(Duration.millis(pollInterval))}: ${remedy}, shorten pollInterval, or accept that with listen: false`
+      )
+    if (!(yield* Listen.isPossible(sql))) {
+      return yield* warn("the SQL client cannot LISTEN", "use @effect/sql-pg with more than one connection")
+    }
+
+    const isAnySilent = () => silent().length > 0
+    const warnOfSilence = Effect.suspend(() =>
+      warn(
+        `the triggers of ${silent().map(quoted).join(", ")} send no NOTIFY`,
+        "give listen: true to Outbox.migration and Outbox.layer and run the migration again"
+      )
+    )
+    yield* isAnySilent() ? warnOfSilence : Fibers.forkScoped(Effect.zipRight(until(isAnySilent), warnOfSilence))
+
+    const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
+    // A notification only saves time: the next poll finds what a lost one would have announced.
+    yield* until(() => listen === true || silent().length < rules.length).pipe(
+      Effect.flatMap(() => Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, wake)),
+      Effect.catchAllCause((cause) =>
+        Effect.zipRight(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
+      ),
+      Effect.zipRight(Effect.sleep("1 second")),
+      Effect.forever,
+      Fibers.forkScoped
+    )
+  })
+
+const until = (holds: () => boolean): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    while (!holds()) yield* Effect.sleep("1 second")
+  })
