@@ -129,7 +129,8 @@ class Walk {
       else if (part instanceof Date && Number.isNaN(part.getTime())) this.#add("an invalid Date")
       return false
     }
-    if (Object.getPrototypeOf(part) === Object.prototype) return true
+    // This runs for each object that is stored, and reading a member costs less than asking for the prototype.
+    if (part.constructor === Object) return true
     const kind = hidingKind(part, this.isStrict)
     if (kind !== undefined) this.#add(`a value of type ${kind}`, "is stored without its content")
     return kind === undefined
