@@ -264,7 +264,7 @@ describe("a job with tags", () => {
           const loads = keys("slow", 20)
           const finish = yield* Effect.makeLatch(false)
           const began = yield* Queue.unbounded<void>()
-          const slow = (key: string) => Effect.as(Effect.zipRight(began.offer(undefined), finish.await), key)
+          const slow = (key: string) => Effect.as(Effect.zipRight(Queue.offer(began, undefined), finish.await), key)
           const fiber = yield* Effect.fork(
             Effect.forEach(loads, (key) => tagged.getOrElse(key, slow(key)), { concurrency: "unbounded" })
           )
