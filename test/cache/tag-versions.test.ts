@@ -176,3 +176,15 @@ it.effect("one tenant's invalidations leave another's entries and loads alone", 
     expect(state.runs).toBe(1)
   }).pipe(Effect.provide(TestCluster.layer()))
 )
+
+it.effect("a version outlives the longest of many entries that are loaded while it is renewed", () =>
+  Effect.gen(function* () {
+    const days = [1, 4, 13, 40, 121, 364, 1093]
+    const load = (ttl: number) => storeOf(ttl * 86_400).getOrElse(`${ttl}`, Effect.succeed(ttl))
+    yield* pages.put("first", 0)
+    yield* Effect.forEach(days, load, all)
+    yield* GhostDB.awaitIdle
+    yield* TestClock.adjust("1092 days")
+    expect(yield* pages.get("1093")).toEqual(Option.some(1093))
+  }).pipe(Effect.provide(TestCluster.layer()))
+)

@@ -24,20 +24,30 @@ export interface Need {
   readonly until: number
 }
 
+/** A renewal under way. Later needs of its version raise `until`, since a second renewal would break its fence. */
+interface Renewal extends Omit<Need, "until"> {
+  until: number
+  /** Nothing more is to be done for needs up to this time. */
+  settledUntil: number
+  refusals: number
+}
+
 /** The renewals under way, by the names of their versions, so that a burst of misses starts one. */
-const underWay = /* @__PURE__ */ ClientContext.slot(() => new Map<string, Need>())
+const underWay = /* @__PURE__ */ ClientContext.slot(() => new Map<string, Renewal>())
 
 /** Starts to renew versions that would end before their entries. The needs have distinct keys. */
 export const start = (backend: Backend, needs: Iterable<Need>): Effect.Effect<void> =>
   Effect.suspend(() => {
     const running = underWay(backend.context)
-    const own = [...needs].filter(({ until, version }) => (running.get(TagState.nameOf(version))?.until ?? 0) < until)
-    if (own.length === 0) return Effect.void
-    for (const need of own) {
-      // A server keeps a version a minute beyond its end, which covers the entries that follow meanwhile.
-      running.set(TagState.nameOf(need.version), { ...need, until: need.until + 10_000 })
+    const own: Array<Renewal> = []
+    for (const need of needs) {
+      const renewal = running.get(TagState.nameOf(need.version))
+      if (renewal === undefined) own.push({ ...need, settledUntil: 0, refusals: 0 })
+      else renewal.until = Math.max(renewal.until, need.until)
     }
-    const end = Effect.sync(() => own.forEach(({ version }) => running.delete(TagState.nameOf(version))))
+    if (own.length === 0) return Effect.void
+    for (const renewal of own) running.set(TagState.nameOf(renewal.version), renewal)
+    const end = Effect.sync(() => own.forEach((renewal) => finish(backend, renewal)))
     // A fill of the kind "replace" breaks the fence of another renewal, which could otherwise write an earlier end. But a
     // fallback node would report it to the owner as a write, and so end the owner's version. There the kind is "load".
     const onFallback = own.filter(({ version }) => TagState.isOnFallback(version))
@@ -46,27 +56,40 @@ export const start = (backend: Backend, needs: Iterable<Need>): Effect.Effect<vo
     return backend.context.forkWrite(Effect.ensuring(both, end))
   }).pipe(Effect.uninterruptible)
 
-const renew = Effect.fnUntraced(function* (backend: Backend, needs: ReadonlyArray<Need>, kind: FillKind) {
-  let open = needs
-  for (let attempt = 0; attempt < TagVersions.attempts && open.length > 0; attempt++) {
-    open = yield* Fill.run(backend, open, { kind, isExact: false }, (fill) => write(backend, open, fill))
+const finish = ({ context }: Backend, renewal: Renewal): void => {
+  const name = TagState.nameOf(renewal.version)
+  if (underWay(context).get(name) === renewal) underWay(context).delete(name)
+}
+
+const renew = Effect.fnUntraced(function* (backend: Backend, renewals: ReadonlyArray<Renewal>, kind: FillKind) {
+  const isOpen = ({ refusals, settledUntil, until }: Renewal) => settledUntil < until && refusals < TagVersions.attempts
+  for (let open = renewals; open.length > 0; ) {
+    const due = open
+    yield* Fill.run(backend, due, { kind, isExact: false }, (fill) => write(backend, due, fill))
+    open = due.filter(isOpen)
+    for (const renewal of due) if (!isOpen(renewal)) finish(backend, renewal)
   }
 })
 
-/** Returns the needs whose write was refused. A server without fences gets none. */
-const write = Effect.fnUntraced(function* (backend: Backend, needs: ReadonlyArray<Need>, fill: Fill.Fill) {
-  const fenced = needs.filter(({ key }) => fill.isFenced(key))
-  const keys = fenced.map(({ key }) => key)
+/** Writes the versions, and notes in each renewal what has come of it. A server without fences gets none. */
+const write = Effect.fnUntraced(function* (backend: Backend, renewals: ReadonlyArray<Renewal>, fill: Fill.Fill) {
+  const keys = renewals.map(({ key }) => key).filter((key) => fill.isFenced(key))
   const states = yield* TagVersions.read(backend, keys, true)
   const now = yield* Clock.currentTimeMillis
-  const entries = fenced.flatMap(({ key, until, version }) => {
+  const entries = renewals.flatMap((renewal) => {
+    const { key, until, version } = renewal
     const state = states.get(key)
-    if (state?._tag !== "Version" || !TagState.isSameBase(state, version) || state.until >= until) return []
-    return TagVersions.entryOf(key, { ...state, until: now + lifetimeFor(Math.max(until - now, 0)) }, now)
+    const isThere = state?._tag === "Version" && TagState.isSameBase(state, version)
+    renewal.settledUntil = isThere ? state.until : Infinity
+    if (!isThere || state.until >= until) return []
+    renewal.settledUntil = now + lifetimeFor(Math.max(until - now, 0))
+    return TagVersions.entryOf(key, { ...state, until: renewal.settledUntil }, now)
   })
   const answers = yield* fill.store(entries, { strict: true })
-  return fenced.filter(({ key }) => {
-    const answer = answers.get(key)
-    return answer !== undefined && Either.isRight(answer) && answer.right === "REFUSED"
-  })
+  for (const renewal of renewals) {
+    const answer = answers.get(renewal.key)
+    if (answer === undefined || Either.isLeft(answer) || answer.right !== "REFUSED") continue
+    renewal.settledUntil = 0
+    renewal.refusals++
+  }
 })
