@@ -187,14 +187,14 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       if (read.isOutage === true) return
       // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
-      else entries.hold(key, Object.assign(new Miss(), { origin: read.origin }), settings.absenceLifetime)
+      else entries.hold(key, new Miss(), settings.absenceLifetime)
       return
     }
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
     const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
-    const held = Object.assign(new Hit(read.value), { decoded, origin: read.origin })
+    const held = Object.assign(new Hit(read.value), { decoded })
     entries.hold(key, held, Math.min(settings.lifetime, holdFor, onServer, byItself))
   }
   const drop = (key: string) => {
@@ -232,14 +232,13 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       }
       if (!withTimeLeft || found?._tag !== "Hit") return found
       // A near cache above this one would otherwise hold the entry beyond its end.
-      return Object.assign(new Hit(found.value, entries.timeLeft(key)), { origin: found.origin })
+      return new Hit(found.value, entries.timeLeft(key))
     },
     missed: (count: number) => {
       // The reply to an earlier request may be from before a write.
       if (!isNotified) requests.writeAll()
       misses += count
       ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
-      return misses
     },
     /** A write has ended. Without a result, a node may still carry it out. */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {

@@ -2,9 +2,10 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
-import type { Backend, EveryCommand, Options, Read, ReadOptions } from "../backend/Backend.js"
-import { aroundWrites, withMiddleware } from "../backend/Middleware.js"
+import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../backend/Backend.js"
+import { type AroundWrite, aroundWrites, withMiddleware } from "../backend/Middleware.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
+import { logWarnings } from "../model/misuse.js"
 import type { Ttl } from "../model/Ttl.js"
 import * as NearReads from "./NearReads.js"
 
@@ -13,93 +14,111 @@ export interface Tier extends NearReads.Tier {
   readonly written: (key: string, result: string | undefined, ttl: Ttl | undefined) => void
   /** Tells other processes of written keys. */
   readonly publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
-  readonly dropAll: () => void
 }
 
 type Commands = EveryCommand & NearReads.Reads
 
 export const make = (backend: Backend, tier: Tier): Commands =>
-  backend.wrapper === undefined ? onClient(backend, tier) : onWrapper(backend, tier)
+  backend.wrapper === undefined
+    ? commands(backend, NearReads.make(backend, tier), dropping(tier))
+    : onWrapper(backend, tier)
 
-const onClient = (backend: Backend, tier: Tier): Commands => ({
-  ...NearReads.make(backend, tier),
-  // The keys are dropped after the write, because a read in flight may have been answered before it.
-  ...aroundWrites(backend, (targets, options, write) =>
-    Effect.onExit(write(options), (exit) => {
-      const keys: Array<string> = []
-      for (const [at, { key, ttl }] of targets.entries()) {
-        // The client refuses invalid keys of untyped code.
-        if (typeof key !== "string") continue
-        const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
-        tier.written(key, result && Either.getOrUndefined(result), ttl)
-        // A version that a load has made invalidates nothing.
-        if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
-      }
-      return tier.publish(keys)
-    })
-  ),
+const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, around: AroundWrite): Commands => ({
+  get,
+  getMany,
+  peek,
+  ...aroundWrites(backend, around),
   fences: backend.fences,
   holds: backend.holds,
   release: backend.release,
   count: backend.count
 })
 
-/**
- * Channels name the keys that servers see, and a wrapper may rename a key differently for each caller. So once the
- * wrapper is seen to rename one, the near cache changes places with it, for good:
- *
- *     at first:     store -> near cache -> wrapper -> client
- *     afterwards:   store -> wrapper -> near cache -> client
- *
- * The wrapper still calls the client that it was made with. Each command carries the option `beneathWrapper`, by which
- * that client lets the near cache answer in its place.
- */
-const onWrapper = (backend: Backend, tier: Tier): Commands => {
-  let isBeneath = false
-  const moveBeneath = () => {
-    if (!isBeneath) tier.dropAll()
-    isBeneath = true
+/** The keys are dropped after the write, because a read in flight may have been answered before it. */
+const dropping =
+  (tier: Tier): AroundWrite =>
+  (targets, options, write) =>
+    Effect.onExit(write(options), (exit) => drop(tier, targets, options, exit))
+
+const drop = (
+  tier: Tier,
+  targets: Parameters<AroundWrite>[0],
+  options: WriteOptions | undefined,
+  exit: Exit.Exit<ReadonlyArray<KeyResult<string>>>
+): Effect.Effect<void> => {
+  const keys: Array<string> = []
+  for (const [at, { key, ttl }] of targets.entries()) {
+    // The client refuses invalid keys of untyped code.
+    if (typeof key !== "string") continue
+    const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
+    tier.written(key, result && Either.getOrUndefined(result), ttl)
+    // A version that a load has made invalidates nothing.
+    if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
   }
-  /** Entries are held by key alone. So if the wrapper calls several clients, only the first one gets the near cache. */
-  let first: { readonly client: Backend; readonly near: Backend } | undefined
-  const beneathWrapper: Options["beneathWrapper"] = (client, isRenamed) => {
-    if (isRenamed) moveBeneath()
-    if (!isBeneath) return client
-    first ??= { client, near: withMiddleware(client, make(client, tier)) }
-    return first.client === client ? first.near : client
-  }
-  const withOption = <O extends ReadOptions>(options: O | undefined) => ({ ...options, beneathWrapper })
-  const wrapper = withMiddleware(backend, {
-    get: (key, options) => backend.get(key, withOption(options)),
-    getMany: (keys, options) => backend.getMany(keys, withOption(options)),
-    ...aroundWrites(backend, (_, options, write) => write({ ...options, beneathWrapper })),
-    fences: backend.fences,
-    holds: backend.holds,
-    release: backend.release,
-    count: backend.count
-  })
-  const above = onClient(wrapper, {
-    ...tier,
-    hold: (key, read, options, sentAt) => {
-      if (isRenamed(key, read)) moveBeneath()
-      if (!isBeneath) tier.hold(key, read, options, sentAt)
-    },
-    written: (key, result, ttl) => (isBeneath ? undefined : tier.written(key, result, ttl)),
-    publish: (keys) => (isBeneath ? Effect.void : tier.publish(keys))
-  })
-  /** A read during the move may have shared the request of a caller whose keys get other names, so it is repeated. */
-  const read = <A, E>(command: (via: NearReads.Reads) => Effect.Effect<A, E>): Effect.Effect<A, E> =>
-    Effect.suspend(() =>
-      isBeneath
-        ? command(wrapper)
-        : Effect.flatMap(command(above), (answer) => (isBeneath ? command(wrapper) : Effect.succeed(answer)))
-    )
-  return {
-    ...above,
-    peek: (key, caller) => (isBeneath ? undefined : above.peek?.(key, caller)),
-    get: (key, options) => read((via) => via.get(key, options)),
-    getMany: (keys, options) => read((via) => via.getMany(keys, options))
-  }
+  return tier.publish(keys)
 }
 
-const isRenamed = (key: string, { origin }: Read): boolean => origin?.places.some((place) => place.key !== key) === true
+/**
+ * Only a wrapper knows which entry a key stands for, and it may decide that for each caller. So a near cache above one
+ * calls it for every read, and answers in the place of its client, under the keys that the servers see:
+ *
+ *     as the layers are built:   store -> near cache -> wrapper -> client
+ *     as a command runs:         store -> wrapper -> near cache -> client
+ *
+ * Each command carries the option `beneathWrapper`, by which the client that the wrapper calls lets the near cache in.
+ */
+const onWrapper = (backend: Backend, tier: Tier): Commands => {
+  /** Entries are held by key alone, so they are those of one client: the one that is spread, or else the first. */
+  let home = backend.wrapper?.spreads?.context
+  const nears = new WeakMap<Backend, Backend>()
+  const nearOf = (client: Backend): Backend => {
+    // A further wrapper passes the option on to its own client.
+    if (client.wrapper !== undefined) return client
+    home ??= client.context
+    const reads = () => (client.context === home ? NearReads.make(client, tier) : client)
+    const near = nears.get(client) ?? withMiddleware(client, commands(client, reads(), dropping(tier)))
+    nears.set(client, near)
+    return near
+  }
+  /** Another near cache above this one may have set the option already. `onReach` runs when a client is reached. */
+  const beneath = <O extends WriteOptions>(options: O | undefined, onReach: () => void) => ({
+    ...options,
+    beneathWrapper: (client: Backend, isRenamed: boolean) => {
+      if (client.wrapper === undefined) onReach()
+      return options?.beneathWrapper?.(nearOf(client), isRenamed) ?? nearOf(client)
+    }
+  })
+
+  let needsWarning = true
+  const hasRead = () => {
+    needsWarning = false
+  }
+  const warnOf = (read: Read | undefined) => {
+    if (!needsWarning || read?._tag !== "Hit") return Effect.void
+    needsWarning = false
+    return logWarnings([holdsNothing])
+  }
+  const reads: NearReads.Reads = {
+    get: (key, options) => Effect.tap(backend.get(key, beneath(options, hasRead)), warnOf),
+    getMany: (keys, options) =>
+      Effect.tap(backend.getMany(keys, beneath(options, hasRead)), ([first]) =>
+        warnOf(first && Either.getOrUndefined(first))
+      )
+  }
+  return commands(backend, reads, (targets, options, write) =>
+    Effect.suspend(() => {
+      let isDropped = false
+      const sent = write(
+        beneath(options, () => {
+          isDropped = true
+        })
+      )
+      // A wrapper may write outside the caller's fiber, where the option does not reach.
+      return Effect.onExit(sent, (exit) => (isDropped ? Effect.void : drop(tier, targets, options, exit)))
+    })
+  )
+}
+
+const holdsNothing =
+  "GhostDB: a near cache holds nothing, because the service of your own beneath it reads without reaching a client " +
+  "of this package in the same fiber, and may answer each caller differently. Put that service above the near cache."

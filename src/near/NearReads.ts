@@ -27,8 +27,8 @@ export interface Tier {
   /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
   readonly now: () => number
-  /** Counts keys that must be read from nodes. Returns the total so far. */
-  readonly missed: (count: number) => number
+  /** Counts keys that must be read from nodes. */
+  readonly missed: (count: number) => void
 }
 
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
@@ -47,11 +47,10 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   const fetch = (keys: ReadonlyArray<string>, options: ReadOptions = {}): Results<Read> => {
     const { fresh, strict } = options
     const sentAt = tier.now()
-    const misses = tier.missed(keys.length)
+    tier.missed(keys.length)
     const results = tier.requests.get(keys, {
       // A fresh read must not share an older request, and a strict one must not share one that fails open.
-      // Nor must a read beneath a wrapper wait for the read of that wrapper.
-      variant: fresh === true ? `fresh ${misses}` : `${strict === true} ${backend.wrapper === undefined}`,
+      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))

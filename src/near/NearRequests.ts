@@ -25,8 +25,8 @@ interface RequestBatch {
 /** A request for one key. */
 interface NearRequest {
   readonly key: string
-  /** Distinguishes requests for a key that must not be shared. */
-  readonly variant: string
+  /** Distinguishes requests for a key that must not be shared. One without a variant is shared with none. */
+  readonly variant: string | undefined
   readonly batch: RequestBatch
   /** Called with the request when it has its result. */
   readonly listeners: Set<(request: NearRequest) => void>
@@ -37,7 +37,7 @@ interface NearRequest {
 
 /** How to read keys from nodes. */
 export interface NearQuery {
-  readonly variant: string
+  readonly variant: string | undefined
   /** Holds what a request has found, unless its key was written meanwhile. */
   readonly hold: (key: string, read: Read) => void
   /** Reads keys from nodes and reports each result, possibly more than once. */
@@ -55,12 +55,12 @@ export class NearRequests {
   /** The results for the keys, in their order. Joins requests in flight; all other keys are read together. */
   get(keys: ReadonlyArray<string>, { ask, hold, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
     const { context } = this
-    // Where work can vanish with the request that started it, nothing is shared.
-    const { isolatesCallers } = context
+    // Where work can vanish with the request that started it, nothing is shared. Such a read needs no fiber of its own.
+    const isAlone = context.isolatesCallers || variant === undefined
     return Effect.uninterruptibleMask((restore) => {
       const batch: RequestBatch = { requests: [], callers: 0, fiber: undefined }
       const requests = keys.map((key) => {
-        const current = isolatesCallers ? undefined : this.#requests.get(key)?.find((one) => one.variant === variant)
+        const current = isAlone ? undefined : this.#requests.get(key)?.find((one) => one.variant === variant)
         return current ?? this.#add(key, variant, batch)
       })
       const own = batch.requests
@@ -82,7 +82,7 @@ export class NearRequests {
         const rest = Exit.isFailure(exit) && !Exit.isInterrupted(exit) ? Exit.failCause(exit.cause) : closed
         for (const request of own) settle(request, rest)
       }
-      if (isolatesCallers) {
+      if (isAlone) {
         const ended = Effect.onExit(restore(run), (exit) => Effect.sync(() => end(exit)))
         return Effect.zipRight(ended, settled(requests))
       }
@@ -108,7 +108,7 @@ export class NearRequests {
     for (const key of this.#requests.keys()) this.write(key)
   }
 
-  #add(key: string, variant: string, batch: RequestBatch): NearRequest {
+  #add(key: string, variant: string | undefined, batch: RequestBatch): NearRequest {
     const request: NearRequest = { key, variant, batch, listeners: new Set(), detached: false, found: undefined }
     this.#requests.set(key, [...(this.#requests.get(key) ?? []), request])
     batch.requests.push(request)

@@ -1,6 +1,14 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
 import { Deferred, Duration, Effect, Fiber, Layer, Metric, Option, Schema, TestClock } from "effect"
-import { ClientMetrics, GhostDB, type Json, KeyError, NearCache, type NearCacheOptions } from "effect-ghostdb"
+import {
+  ClientMetrics,
+  GhostDB,
+  type Json,
+  KeyError,
+  NearCache,
+  type NearCacheOptions,
+  TestCluster
+} from "effect-ghostdb"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
 import { settle } from "../support/cache.js"
@@ -94,47 +102,47 @@ describe("NearCache: races", () => {
     }).pipe(Effect.provide(inMemory()))
   )
 
+  /** A near cache on a client whose node answers after 100 ms while `slowly` runs. */
+  const withLatency = Effect.gen(function* () {
+    const cluster = yield* TestCluster
+    const context = yield* Layer.build(NearCache.layer({ capacity: 10, ttl: 60 }))
+    const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
+    const slowly = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+      cluster
+        .inject(cluster.nodes[0]!, { latency: "100 millis" })
+        .pipe(Effect.zipRight(effect), Effect.zipLeft(cluster.heal()), Effect.zipLeft(TestClock.adjust("100 millis")))
+    return { db: yield* GhostDB, through, slowly, read: through(GhostDB.get("race")) }
+  })
+
   it.scoped("the results of concurrent gets are held, even if one of them is interrupted", () =>
     Effect.gen(function* () {
-      const { db, get, openAll, through } = yield* slow
+      const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
-      const fibers = yield* Effect.all([get, get, get])
-      yield* Fiber.interrupt(fibers[0])
-      yield* openAll
+      const get = Effect.tap(Effect.fork(read), () => settle)
+      const fibers = yield* slowly(Effect.tap(Effect.all([get, get, get]), ([first]) => Fiber.interrupt(first)))
       expect(yield* Fiber.join(fibers[1])).toEqual(Option.some(1))
       yield* db.put("race", 2)
-      expect(yield* through(GhostDB.get("race"))).toEqual(Option.some(1))
+      expect(yield* read).toEqual(Option.some(1))
       yield* through(GhostDB.put("race", 3))
-      const fiber = yield* get
-      yield* openAll
-      expect(yield* Fiber.join(fiber)).toEqual(Option.some(3))
-    }).pipe(Effect.provide(inMemory()))
+      expect(yield* read).toEqual(Option.some(3))
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
   )
 
   it.scoped("an interrupted write drops the value, and the key is held again after twice the deadline", () =>
     Effect.gen(function* () {
-      const db = yield* GhostDB
-      const stuck = anotherProcess(db, (command, _, effect) =>
-        command === "put" ? Effect.zipRight(effect, Effect.never) : effect
-      )
-      const context = yield* Effect.provideService(
-        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-        GhostDB,
-        stuck
-      )
+      const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
-      yield* Effect.provide(GhostDB.get("race"), context)
-      const write = yield* Effect.fork(Effect.provide(GhostDB.put("race", 2), context))
-      yield* settle
-      yield* Fiber.interrupt(write)
-      const read = Effect.provide(GhostDB.get("race"), context)
+      yield* read
+      const write = Effect.tap(Effect.fork(through(GhostDB.put("race", 2))), () => settle)
+      yield* slowly(Effect.flatMap(write, (fiber) => Fiber.interrupt(fiber)))
+      yield* db.put("race", 2)
       expect(yield* read).toEqual(Option.some(2))
       yield* TestClock.adjust("10 seconds")
       yield* db.put("race", 3)
       expect(yield* read).toEqual(Option.some(3))
       yield* db.put("race", 4)
       expect(yield* read).toEqual(Option.some(3))
-    }).pipe(Effect.provide(inMemory()))
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
   )
 })
 

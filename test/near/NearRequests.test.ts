@@ -1,9 +1,9 @@
 /** Concurrent gets through a near cache. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Option, Schema, Scope, TestClock } from "effect"
-import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
+import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
+import * as Service from "../../src/backend/Service.js"
 import { settle } from "../support/cache.js"
-import { anotherProcess } from "../support/clusters.js"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
 const putAll = (value: string) => GhostDB.putMany(keys.map((key) => [key, value] as const))
@@ -12,6 +12,12 @@ const behind = Layer.provideMerge(
   NearCache.layer({ capacity: 100, ttl: "100 millis" }),
   TestCluster.layer({ client: { replicas: 10, attemptTimeout: "1 second", deadline: "1 second" } })
 )
+
+/** The client with middleware around a near cache's requests. A wrapper would be called for each of its callers. */
+const aroundReads = (db: GhostDBService, around: <A>(request: Effect.Effect<A>) => Effect.Effect<A>) => {
+  const backend = Service.backendOf(db)
+  return Service.make({ ...backend, getMany: (keys, options) => around(backend.getMany(keys, options)) })
+}
 
 /** A key for each node. */
 const keyOfEach = Effect.gen(function* () {
@@ -90,7 +96,7 @@ describe("concurrent gets through a near cache", () => {
       let asked = 0
       let ended = 0
       const gate = yield* Effect.makeLatch(false)
-      const observed = anotherProcess(db, (_, __, effect) =>
+      const observed = aroundReads(db, (effect) =>
         Effect.suspend(() => {
           asked++
           return Effect.onInterrupt(gate.whenOpen(effect), () => Effect.sync(() => ended++))
@@ -124,9 +130,8 @@ describe("concurrent gets through a near cache", () => {
     Effect.gen(function* () {
       let asked = 0
       const gate = yield* Effect.makeLatch(false)
-      const slow = anotherProcess(yield* GhostDB, (command, _, effect) =>
+      const slow = aroundReads(yield* GhostDB, (effect) =>
         Effect.suspend(() => {
-          if (command !== "get") return effect
           asked++
           return gate.whenOpen(effect)
         })
