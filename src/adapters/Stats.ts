@@ -5,6 +5,8 @@ import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import * as Reports from "../cache/stats/Reports.js"
 import { type GhostDB, tag } from "../GhostDB.js"
+import { unknownOptions } from "../model/GhostDBConfig.js"
+import { logWarnings } from "../model/misuse.js"
 import { illegal, shown } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -22,7 +24,9 @@ export interface StatsOptions {
 
 const [minute, day] = [60_000, 86_400_000]
 
-const start = Effect.fnUntraced(function* ({ interval = "10 seconds" }: StatsOptions) {
+const start = Effect.fnUntraced(function* (options: StatsOptions) {
+  const { interval = "10 seconds" } = options
+  yield* logWarnings(unknownOptions(options, (name) => name === "interval", 'interval: "10s"'))
   const millis = durationMillis("interval", interval)
   if (!(millis > 0 && millis <= day)) {
     const problem = `interval must be longer than 0, and a day at most, not ${shown(interval)}`

@@ -2,6 +2,7 @@
  * Makes `Redis.invalidations` fit the client that a near cache lies on. A channel that listens under another prefix, or
  * to another server, hears nothing, and the near cache would serve old values without a word.
  */
+
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -11,6 +12,7 @@ import type { ClientContext } from "../../backend/ClientContext.js"
 import * as Service from "../../backend/Service.js"
 import { tag } from "../../GhostDB.js"
 import { logWarnings } from "../../model/misuse.js"
+import { perProcess } from "../../model/perProcess.js"
 import { shown } from "../../model/shown.js"
 import type { Invalidations } from "../../near/Invalidations.js"
 import type { Connect } from "../connection/Connection.js"
@@ -28,7 +30,8 @@ interface Place {
 
 const addressesOf = (options: RedisOptions) => Arr.getRights(urlsOf(options)).map(({ host, port }) => `${host}:${port}`)
 
-const places = new WeakMap<ClientContext, Place>()
+/** A client and the channel of its near cache may come from different copies of the package. */
+const places = /* @__PURE__ */ perProcess("Redis/places", () => new WeakMap<ClientContext, Place>())
 
 /** Notes the options of a new client, for the channels of its near caches. */
 export const register = (client: ClientContext, options: RedisOptions): void => {
