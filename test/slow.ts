@@ -23,6 +23,7 @@ export const slow: ReadonlyArray<string> = [
   // These wait for real sockets and files, or put them under load.
   "test/pressure/",
   "test/growth.",
+  "test/cache/growth.",
   "test/cache/stampede.",
   "test/cache/uninterruptible.",
   "test/client/blocked.",

@@ -15,8 +15,9 @@ import * as Internals from "../cache/store/Internals.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as Callers from "../runtime/Callers.js"
+import * as Fibers from "../runtime/Fibers.js"
 import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as ResolverBatch from "./ResolverBatch.js"
 
@@ -85,41 +86,36 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const usual = new WeakMap<object, JoinRequests<Req, GhostDB | R, K>>()
-    const ofLoads = new WeakMap<object, JoinRequests<Req, GhostDB | R, K>>()
-    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
-    const groupOf = (context: Context.Context<GhostDB>) =>
-      ResolverBatch.groupOf(Context.get(context, GhostDB), context, options.store)
-
-    /** The requests of a transaction share no batch with others, and those of loads only with each other. */
-    const batchIn = (context: Context.Context<GhostDB>, isInLoad: boolean) => {
-      const batches = isInLoad ? ofLoads : usual
-      const db = Context.get(context, GhostDB)
-      if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
-      const group = groupOf(context)
-      const join = batches.get(group) ?? batched(db, self, options, isInLoad)
-      batches.set(group, join)
-      return join
-    }
+    const { store } = options
+    const [usual, ofLoads] = [batched(self, options, false), batched(self, options, true)]
+    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, store)?.id
 
     const resolver = RequestResolver.makeBatched((requests: Arr.NonEmptyArray<Req>) =>
-      Effect.flatMap(Effect.zip(Effect.context<GhostDB>(), Enclosing.current), ([context, loads]) => {
-        const join = batchIn(context, loads.length > 0)
-        return join((ask) =>
-          complete(requests, (request) =>
-            ResolverBatch.received(ask(options.key(request), request), Enclosing.ofRequest(request, loads))
-          )
+      Fibers.withService(GhostDB, (db, fiber) => {
+        const loads = Enclosing.of(fiber)
+        const isInLoad = loads.length > 0
+        // The requests of a transaction share no batch with others, and those of loads only with each other.
+        const isInTransaction = transactionOf(Fibers.contextOf(fiber)) !== undefined
+        const join = isInTransaction ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
+        return join(
+          (ask) =>
+            complete(requests, (request) => {
+              const key = options.key(request)
+              return ResolverBatch.received(db, store, key, ask(key, request), Enclosing.ofRequest(request, loads))
+            }),
+          ResolverBatch.groupOf(db, store, () => Callers.ofFiber(fiber))
         )
       })
     )
-    return Effect.contextWith((context: Context.Context<GhostDB | R>) =>
-      // A resolver that was made earlier must still run in the transaction of its caller.
-      RequestResolver.mapInputContext(resolver, (caller: Context.Context<never>) =>
-        transactionOf(caller) === undefined ? context : Context.merge(caller, context)
+    return Effect.contextWith((context: Context.Context<GhostDB | R>) => {
+      const group = ResolverBatch.groupOf(Context.get(context, GhostDB), store, () => Callers.ofContext(context))
+      // A resolver that was made earlier must still run in the transaction of its caller, and for that one's tenant.
+      return (
+        RequestResolver.mapInputContext(resolver, (caller: Context.Context<never>) => Context.merge(caller, context))
+          // Equal for all requests of one traversal, so that they form a batch.
+          .identified("effect-ghostdb/cached", resolver, group, transactionOf(context))
       )
-        // Equal for all requests of one traversal, so that they form a batch.
-        .identified("effect-ghostdb/cached", resolver, groupOf(context), transactionOf(context))
-    )
+    })
   }
 )
 
@@ -157,7 +153,6 @@ const complete = <Req extends Request.Request<unknown, unknown>>(
 
 /** Answers the requests of one moment together, from the store or the resolver behind it. */
 const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G, K>(
-  db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
   { store, ttl }: CachedOptions<Req, E, R, X, G, K>,
   isInLoad: boolean
@@ -165,7 +160,6 @@ const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseE
   SharedBatch.make<Req, Resolved<Req>, never, GhostDB | R, K>(
     (requests, answer) =>
       ResolverBatch.resolve<Request.Request.Success<Req>, Request.Request.Error<Req>, E, R, X, G, K>({
-        db,
         store,
         ttl: Ttl.known(ttl),
         keys: [...requests.keys()],

@@ -9,6 +9,7 @@ import type { ParseError } from "effect/ParseResult"
 import type { Backend } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as Outage from "../backend/Outage.js"
+import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import * as Entries from "../cache/entry/Entries.js"
 import * as Prepare from "../cache/entry/Prepare.js"
@@ -21,16 +22,16 @@ import * as Internals from "../cache/store/Internals.js"
 import * as Reads from "../cache/store/Reads.js"
 import { Dependencies, type Ingredient } from "../cache/tags/Dependencies.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
+import * as PendingRead from "../cache/tags/PendingRead.js"
 import * as Transaction from "../cache/transactions/Transaction.js"
 import * as Warnings from "../cache/transactions/Warnings.js"
-import type { GhostDB, Store } from "../GhostDB.js"
+import { GhostDB, type Store } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 /** A batch whose requests succeed with `A` and fail with `F`. */
 export interface ResolverBatch<A, F, E extends ParseError, R, X extends Expiry, G, K> {
-  readonly db: GhostDBService
   readonly store: Store<A, E, R, X, G, Written, K>
   /** With 0, successes are not stored. Undefined stands for the store's TTL. */
   readonly ttl: Ttl | undefined
@@ -52,12 +53,37 @@ export interface Resolved<A, F> {
   readonly ingredient: Ingredient | undefined
 }
 
-/** Gives a requester its result, and tells the loads that it is part of. */
-export const received = <A, F>(result: Effect.Effect<Resolved<A, F>>, loads: Enclosing.Loads): Effect.Effect<A, F> =>
-  Effect.flatMap(result, ({ exit, ingredient }) => {
-    Enclosing.use(loads, ingredient)
-    return exit
+/** Gives a requester the result for its key, and tells the loads that it is part of. */
+export const received = <A, F>(
+  db: GhostDBService,
+  store: Parameters<typeof Internals.of>[0],
+  request: unknown,
+  result: Effect.Effect<Resolved<A, F>>,
+  loads: Enclosing.Loads
+): Effect.Effect<A, F> => {
+  const internals = loads.length === 0 ? undefined : Internals.of<A, unknown, unknown>(store)
+  if (internals === undefined) return Effect.flatMap(result, ({ exit, ingredient }) => used(loads, ingredient, exit))
+  const { client = db, entries, fix } = internals
+  const [backend, asked] = [Service.backendOf(client), fix(request)]
+  const pending = PendingRead.of(loads, backend, entries, entries.settings)
+  const value = Effect.flatMap(result, ({ exit, ingredient }) => {
+    if (ingredient !== undefined) pending?.meets(asked.key, ingredient)
+    // `dependsOn` has named a row for the load, and expiring that tag would not end the entry that the load is made of.
+    const isUnguarded =
+      Exit.isSuccess(exit) &&
+      !internals.isChanged &&
+      loads.some(({ hasDeclared }) => hasDeclared) &&
+      ingredient?.tagKeys().every((key) => ReservedKeys.tagOf(key) === undefined) === true
+    const warning = isUnguarded ? Outage.recordUntaggedResolver(backend.context, entries.name.text) : Effect.void
+    return Effect.zipRight(warning, used(loads, ingredient, exit))
   })
+  return pending?.run([asked], value, () => true) ?? value
+}
+
+const used = <A, F>(loads: Enclosing.Loads, ingredient: Ingredient | undefined, exit: Exit.Exit<A, F>) => {
+  Enclosing.use(loads, ingredient)
+  return exit
+}
 
 /** What a lookup has found for a request. */
 interface Looked<A> extends Omit<Fill.Target, "key"> {
@@ -70,8 +96,10 @@ interface Access<A, R, K> {
   readonly keyOf: (request: K) => string
   readonly holder: Dependencies["holder"]
   readonly lookUp: (requests: ReadonlyArray<K>) => Effect.Effect<ReadonlyArray<Looked<A> | undefined>, never, R>
-  /** Gives the keys of the tags that the store's options give a request's value, or else of its fixed tags. */
-  readonly tagKeysOf: (request: K | undefined, values: ReadonlyArray<A>) => ReadonlyArray<string>
+  /** These are the keys of the tags that the store lists. */
+  readonly fixedTagKeys: ReadonlyArray<string>
+  /** Gives the keys of the tags that the store's options give a request, with its value if it has one. */
+  readonly tagKeysOf: (request: K, values: ReadonlyArray<A>) => ReadonlyArray<string>
   readonly store: (
     fill: Fill.Fill,
     values: ReadonlyArray<readonly [K, A]>,
@@ -83,9 +111,9 @@ interface Access<A, R, K> {
 export const transactionOf = (context: Context.Context<never>, store: Parameters<typeof Internals.of>[0]) =>
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)
 
-/** What the callers of one batch have in common, if this is their client and these are their services. */
-export const groupOf = (db: GhostDBService, services: object, store: Parameters<typeof Internals.of>[0]): object =>
-  Service.groupOf(Internals.of(store)?.client ?? db, services)
+/** What the callers of one batch have in common, if this is their client. `caller` names one of them. */
+export const groupOf = (db: GhostDBService, store: Parameters<typeof Internals.of>[0], caller: () => string): string =>
+  Service.groupOf(Internals.of(store)?.client ?? db, caller)
 
 /**
  * Looks the batch up, resolves the requests that are missing or could not be read, and stores the successes. In a
@@ -99,7 +127,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const transaction = transactionOf(yield* Effect.context<never>(), store)
     const ttl = transaction === undefined ? batch.ttl : 0
     const internals = Internals.of<A, R, K>(store)
-    const backend = Service.backendOf(internals?.client ?? batch.db)
+    const backend = Service.backendOf(internals?.client ?? (yield* GhostDB))
     const access: Access<A, GhostDB | R, K> =
       internals === undefined || internals.isChanged
         ? byMethods(batch, backend, internals)
@@ -135,7 +163,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       )
     )
     const load = Effect.fnUntraced(function* (fill: Fill.Fill) {
-      yield* dependencies.begin(access.tagKeysOf(undefined, []))
+      yield* dependencies.begin(access.fixedTagKeys)
       const results = yield* asked
       const values = results.flatMap(([request, result]) =>
         targets.has(request) && Exit.isSuccess(result) ? [[request, result.value] as const] : []
@@ -184,16 +212,12 @@ const direct = <A, R, K>(
         return { value, origin: read.origin, ingredient: Serve.ingredientOf(backend, read, Infinity) }
       })
     }),
-    tagKeysOf: (request, values) =>
-      Entries.tagKeysOf(entries, settings, values, request === undefined ? undefined : fix(request).id),
+    fixedTagKeys: entries.tagKeys(settings.fixedTags),
+    tagKeysOf: (request, values) => Entries.tagKeysOf(entries, settings, values, fix(request).id),
     store: Effect.fnUntraced(function* (fill, values, dependencies) {
       const keyed = values.map(([request, value]) => ({ ...fix(request), value }))
-      const writes: Array<Prepare.Prepared & { readonly key: string }> = []
-      for (const exit of yield* Prepare.values(entries, keyed, settings, { dependencies, took: 0 })) {
-        // A value that cannot be encoded is left out, while a defect of the store's options is reported.
-        const write = yield* Effect.orElseSucceed(exit, () => undefined)
-        if (write !== undefined) writes.push({ ...write, key: write.entry.key })
-      }
+      const prepared = yield* Prepare.loaded(entries, keyed, settings, { dependencies, took: 0 })
+      const writes = prepared.flatMap((write) => (write === undefined ? [] : { ...write, key: write.entry.key }))
       yield* Versions.store(backend, fill, entries.format, writes, { staleFor: settings.staleFor, hasLooked: false })
     })
   }
@@ -216,6 +240,7 @@ const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
           return value && { value }
         })
       ),
+    fixedTagKeys: [],
     tagKeysOf: () => [],
     store: (fill, values, { staleSince }) => {
       const wanted = values.filter(([request]) => fill.isWanted(keyOf(request)) && !Number.isFinite(staleSince))

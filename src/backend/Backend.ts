@@ -91,7 +91,7 @@ export interface Options {
   readonly strict?: boolean | undefined
   /**
    * If a user's wrapper passes the command on to a client, it goes to the back end that this gives for the client's. A
-   * near cache above the wrapper learns in this way which keys the servers see.
+   * near cache above the wrapper answers in this way in the client's place. That of release 0.3.0 needs `isRenamed`.
    */
   readonly beneathWrapper?: ((client: Backend, isRenamed: boolean) => Backend) | undefined
 }
@@ -139,7 +139,15 @@ export interface Origin {
   /** Two reads of one key are about the same entry if their names are equal. A direct read has the empty name. */
   readonly name: string
   readonly places: ReadonlyArray<{ readonly backend: Backend; readonly key: string }>
+  /** This is set if the read does not show which entry its key stands for. Equal names then prove nothing. */
+  readonly doubt?: Doubt | undefined
 }
+
+/**
+ * An `"unknown"` entry is kept where this package cannot see it, so only another read can tell whether somebody's load
+ * has filled it. A `"bypassed"` one is that of a wrapper which has not asked its client, and which no load will fill.
+ */
+export type Doubt = "unknown" | "bypassed"
 
 /** A key, with the origin of its last read if that went through a wrapper. */
 export interface Located {

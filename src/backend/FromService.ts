@@ -4,7 +4,7 @@
  *
  * To keep the guarantee, it notes which clients and keys each read reaches, takes fences there, and adds them to the
  * puts that arrive at the same places. So a wrapper may rename keys, or forward to any client. If a loaded value is
- * stored in any other way, the adapter warns once.
+ * stored in any other way, the adapter warns once. If a read shows no such place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -15,9 +15,11 @@ import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json, Storable } from "../model/Json.js"
 import { logWarnings } from "../model/misuse.js"
+import { perOwner } from "../model/perProcess.js"
 import type {
   Backend,
   CommandError,
+  Doubt,
   Entry,
   EveryCommand,
   Options,
@@ -41,6 +43,15 @@ interface Fences extends Fence.Fence {
   readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
 }
 
+/** A service, with what its reads have shown of it. */
+interface Adapted {
+  readonly service: GhostDBService
+  readonly context: ClientContext.ClientContext
+  readonly spreads: Backend | undefined
+  /** True if the service keeps its values in a client of this package, and false if it keeps them by itself. */
+  hasClient: boolean
+}
+
 const concurrency = 128
 
 const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect<A, CommandError>): Results<A> =>
@@ -49,7 +60,8 @@ const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect
 /** `spreads` is the back end of the client that the service has spread, as in `{ ...db, get }`. */
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
-  const get = (key: string, options?: ReadOptions) => read(service, context, spreads, key, options)
+  const adapted: Adapted = { service, context, spreads, hasClient: spreads !== undefined }
+  const get = (key: string, options?: ReadOptions) => read(adapted, key, options)
   const backend: Backend & EveryCommand = {
     context,
     admin: adminOf(service),
@@ -178,50 +190,75 @@ const call = <A, E>(
     return Effect.ensuring(Interception.within(interceptor, command()), end)
   })
 
-const read = Effect.fnUntraced(function* (
-  service: GhostDBService,
-  context: ClientContext.ClientContext,
-  spreads: Backend | undefined,
-  key: string,
-  options: ReadOptions | undefined
-) {
-  const places: Array<Place> = []
+const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options: ReadOptions | undefined) {
+  const { context, service } = adapted
+  const steps: Array<Step> = []
   let answer: Read | undefined
-  // A place may have another wrapper beneath it, as `failOpen` may, and that one may choose a tenant.
-  let further = ""
   const get: Interception.Interceptor["get"] = (backend, to) => {
-    places.push({ backend, key: to })
+    const step: Step = { backend, key: to }
+    steps.push(step)
     return Effect.mapBoth(beneath(options, backend, to !== key).get(to, options), {
       onFailure: (error) => {
-        if (isOutage(error)) further += originOf(error)?.name ?? ""
+        if (isOutage(error)) step.further = originOf(error)
         return error
       },
       onSuccess: (read) => {
-        further += read.origin?.name ?? ""
+        step.further = read.origin
         answer = read
         return read
       }
     })
   }
   const result = yield* Effect.either(call(context, { get }, () => service.get(key)))
-  // A wrapper that reads elsewhere may still write to the client that it has spread.
-  if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
-    places.push({ backend: spreads, key })
-  }
-  const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
-  const origin = { name: isDirect && further === "" ? "" : JSON.stringify(places.map(nameOf)) + further, places }
+  if (steps.length > 0) adapted.hasClient = true
+  else if (Either.isRight(result) && Option.isSome(result.right)) adapted.hasClient = false
+  const origin = originFrom(adapted, key, steps)
   if (Either.isLeft(result)) {
     return yield* Effect.fail(isOutage(result.left) ? withOrigin(result.left, origin) : result.left)
   }
   const found = result.right
-  if (Option.isSome(found))
-    return Object.assign(new Hit(found.value, answer?._tag === "Hit" ? answer.timeLeft : undefined), { origin })
+  if (Option.isSome(found)) {
+    const hit = answer?._tag === "Hit" ? answer : undefined
+    const decoded = hit?.value === found.value ? hit.decoded : undefined
+    return Object.assign(new Hit(found.value, hit?.timeLeft), { origin, decoded })
+  }
+  const { places } = origin
   const miss = answer?._tag === "Miss" ? answer : undefined
   const fence = places.length === 1 ? miss?.fence : undefined
   return Object.assign(new Miss(fence && combine(places, [fence])), { origin, isOutage: miss?.isOutage })
 })
 
-const clientId = /* @__PURE__ */ ClientContext.slot(() => crypto.randomUUID())
+/** A place that a read has asked. It may have another wrapper beneath it, as `failOpen` may, which tells the rest. */
+interface Step extends Place {
+  further?: Origin | undefined
+}
+
+const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: ReadonlyArray<Step>): Origin => {
+  const places: Array<Place> = steps.map(({ backend, key }) => ({ backend, key }))
+  // A wrapper that reads elsewhere may still write to the client that it has spread.
+  if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
+    places.push({ backend: spreads, key })
+  }
+  const further = steps.map(({ further }) => further?.name ?? "").join("")
+  const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
+  const name = isDirect && further === "" ? "" : JSON.stringify(places.map(nameOf)) + further
+  return { name, places, doubt: steps.length === 0 && hasClient ? "bypassed" : doubtOf(key, steps) }
+}
+
+/**
+ * A read shows its entry only if it has asked for a name with its key in it. Any other may be that of a switch, which
+ * all tenants read alike. A wrapper beneath it must have shown its own part, which one that was interrupted has not.
+ */
+const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => {
+  for (const { backend, further } of steps) {
+    if (further?.doubt !== undefined) return further.doubt
+    if (further === undefined && backend.wrapper !== undefined) return "unknown"
+  }
+  return steps.some((step) => String(step.key).includes(key)) ? undefined : "unknown"
+}
+
+/** All copies of the package name a client alike, since one's write is announced to another's flights. */
+const clientId = /* @__PURE__ */ perOwner("Backend/1/clientId", () => crypto.randomUUID())
 
 const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
 

@@ -104,17 +104,55 @@ export const recordUnmatchedRow = (
     `it was asked for ${shown(asked)}, and returned ${typeof returned === "string" ? shown(returned) : `an id of type ${typeof returned}`}`
   )
 
-/** A load has called `dependsOn` in a store whose entries have no place for tags. This is logged once for each store. */
-export const recordUnheldTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> => {
-  const warned = storesWithoutTags(context)
-  if (warned.has(store)) return Effect.void
-  warned.add(store)
-  return Effect.logWarning(
-    `GhostDB dependsOn: the store ${shown(store)} cannot hold tags, so expireTags does not end its entries; give it expiry: "exact"`
-  )
+const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+
+/** Logs a warning about a store's options, once for a client. */
+const warnOnce = (context: ClientContext.ClientContext, message: string): Effect.Effect<void> => {
+  if (logged(context).has(message)) return Effect.void
+  logged(context).add(message)
+  return Effect.logWarning(message)
 }
 
-const storesWithoutTags = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+/** A load has called `dependsOn` in a store whose entries have no place for tags. */
+export const recordUnheldTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB dependsOn: the store ${shown(store)} cannot hold tags, so expireTags does not end its entries; give it expiry: "exact"`
+  )
+
+/** A load has called `dependsOn`, and then got a value without tags from a cached resolver. */
+export const recordUntaggedResolver = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB resolver: a load with dependsOn uses the store ${shown(store)}, whose entries have no tags, so after expireTags it is made of the old value again; give that store tags: (_, key) => [...]`
+  )
+
+/** A `ttl` function has given -1. That means forever, but it is also the time left a second after an end. */
+export const recordComputedForever = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB ttl: a function of the store ${shown(store)} gave -1, so the value never expires; return Duration.infinity if you mean that, and Math.max(seconds, 0) for the time left`
+  )
+
+/** A load inherits from a key without a value, whose tags only a value would tell. */
+export const recordUnknownTags = (
+  context: ClientContext.ClientContext,
+  key: string,
+  store: string
+): Effect.Effect<void> =>
+  warn(
+    context,
+    "GhostDB cache-aside: a result is not stored, because it depends on a key whose tags are unknown",
+    `the key ${shown(key)} got no value from the store ${shown(store)}, whose tags are made of values alone; make one of the key, as tags: (_, key) => [...]`
+  )
+
+/** The server does not take a loaded value. */
+export const recordTooLarge = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
+  warn(
+    context,
+    "GhostDB cache-aside: a result is not stored, because it is too large",
+    `the key ${shown(key)} needs more than maxRequestBytes, or than the server allows`
+  )
 
 /** A load has inherited or declared more tags than an entry may have. */
 export const recordTooManyTags = (

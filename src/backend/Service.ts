@@ -10,6 +10,7 @@ import { Losses } from "../model/Losses.js"
 import { checkTtl, logWarnings } from "../model/misuse.js"
 import { perProcess } from "../model/perProcess.js"
 import { Ttl } from "../model/Ttl.js"
+import * as Callers from "../runtime/Callers.js"
 import * as Fibers from "../runtime/Fibers.js"
 import {
   type Backend,
@@ -126,10 +127,10 @@ export const backendOf = (service: GhostDBService & Derived): Backend => {
 
 /**
  * The requests of one batch run with the services of the first. A wrapper may take a tenant's name from those, so behind
- * one, only callers with the same services form a batch. This gives what the callers of a batch have in common.
+ * one, only callers that are alike form a batch. This gives what they have in common, by the name of one of `Callers`.
  */
-export const groupOf = (service: GhostDBService, services: object): object =>
-  backendOf(service).wrapper === undefined ? service : services
+export const groupOf = (service: GhostDBService, caller: () => string): string =>
+  backendOf(service).wrapper === undefined ? Callers.nameOf(service) : `${Callers.nameOf(service)} ${caller()}`
 
 const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean =>
   service.get === members.get &&

@@ -11,11 +11,14 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
 import * as FiberRef from "effect/FiberRef"
+import * as FiberRefs from "effect/FiberRefs"
 import { globalValue } from "effect/GlobalValue"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as Request from "effect/Request"
 import * as RuntimeFlags from "effect/RuntimeFlags"
 import type * as Scheduler from "effect/Scheduler"
-import type * as Scope from "effect/Scope"
+import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Tracer from "effect/Tracer"
 import * as AsyncContext from "./AsyncContext.js"
@@ -37,6 +40,44 @@ export const optional = <Self, S>(context: Context.Context<never>, tag: Context.
 
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.unsafeMap.values()
+
+/** The services that may say who a caller is, by their keys. */
+export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> =>
+  [...context.unsafeMap].filter(([key]) => key !== Tracer.ParentSpan.key && key !== Scope.Scope.key)
+
+/** These references only describe a fiber's work, or belong to this package. */
+const incidental = /* @__PURE__ */ new Set<unknown>()
+
+/**
+ * Effect notes a batch's requests, and the fiber that owns its forks, in references that it does not export. If this
+ * misses one, callers only form smaller batches.
+ */
+const isOfBatch = (value: unknown): boolean =>
+  value instanceof Map
+    ? Request.isRequest(value.keys().next().value)
+    : Option.isOption(value) && Option.exists(value, (scope) => Predicate.hasProperty(scope, "fiberId"))
+
+/** The references that may say who a caller is, with their values. */
+export const callerReferences = (
+  fiber: Fiber.RuntimeFiber<unknown, unknown>
+): Iterable<readonly [unknown, unknown]> => {
+  const ofEffect: ReadonlyArray<unknown> = [
+    FiberRef.currentContext,
+    FiberRef.currentLogAnnotations,
+    FiberRef.currentLogSpan,
+    FiberRef.currentRuntimeFlags,
+    FiberRef.currentScheduler,
+    FiberRef.currentTracerSpanAnnotations,
+    FiberRef.currentTracerSpanLinks
+  ]
+  return Array.from(fiber.getFiberRefs().locals.keys(), (ref) => [ref, fiber.getFiberRef(ref)] as const).filter(
+    ([ref, value]) =>
+      value !== FiberRefs.getOrDefault(FiberRefs.empty(), ref) &&
+      !incidental.has(ref) &&
+      !ofEffect.includes(ref) &&
+      !isOfBatch(value)
+  )
+}
 
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Clock.Clock =>
@@ -96,8 +137,14 @@ export interface Local<A> {
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
-export const inherited = <A>(name: string, initial: A): Local<A> => {
+/** In Effect 4 a fiber can have several values at once, which `merge` makes one. Here it has only one. */
+export const inherited = <A>(
+  name: string,
+  initial: A,
+  _merge?: (values: ReadonlyArray<NonNullable<A>>) => A
+): Local<A> => {
   const ref = globalValue(name, () => FiberRef.unsafeMake(initial, { join: (own) => own }))
+  incidental.add(ref)
   return {
     get: FiberRef.get(ref),
     of: (fiber) => fiber.getFiberRef(ref),

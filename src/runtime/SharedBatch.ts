@@ -7,6 +7,7 @@ import * as FiberId from "effect/FiberId"
 import * as Fibers from "./Fibers.js"
 
 interface SharedBatch<I, A, E, K> {
+  readonly group: string
   readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
   /** The first key of each identity, which stands for the keys that are equal to it. */
   readonly firstKeys: Map<unknown, K>
@@ -17,15 +18,16 @@ interface SharedBatch<I, A, E, K> {
 
 /**
  * Lets a caller join the batch of this moment. `use` asks for items at once, each with its key, and waits for their
- * results in its effect. Of several items with one key, the first counts.
+ * results in its effect. Of several items with one key, the first counts. Only callers of one `group` share a batch.
  */
 export type Join<I, A, E, R, K> = <B, F>(
-  use: (ask: (key: K, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>
+  use: (ask: (key: K, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>,
+  group?: string
 ) => Effect.Effect<B, F, R>
 
 /**
  * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of
- * the run. `identityOf` gives the same value for keys that are equal.
+ * the run. `identityOf` gives the same value for keys that are equal. Callers join a batch until `gather` has ended.
  */
 export const make = <I, A, E, R, K = string>(
   run: (
@@ -33,12 +35,13 @@ export const make = <I, A, E, R, K = string>(
     answer: (key: K, result: Exit.Exit<A, E>) => void
   ) => Effect.Effect<void, E, R>,
   otherwise: Exit.Exit<A, E>,
-  identityOf: (key: K) => unknown = (key) => key
+  identityOf: (key: K) => unknown = (key) => key,
+  gather: Effect.Effect<void> = Effect.zipRight(Effect.yieldNow(), Effect.yieldNow())
 ): Join<I, A, E, R, K> => {
-  /** The batch that callers can still join. */
-  let open: SharedBatch<I, A, E, K> | undefined
+  /** The batches that callers can still join, by their groups. */
+  const open = new Map<string, SharedBatch<I, A, E, K>>()
   const close = (batch: SharedBatch<I, A, E, K>) => {
-    if (open === batch) open = undefined
+    if (open.get(batch.group) === batch) open.delete(batch.group)
   }
 
   const start = (batch: SharedBatch<I, A, E, K>) => {
@@ -54,15 +57,14 @@ export const make = <I, A, E, R, K = string>(
       for (const { result } of batch.entries.values()) Deferred.unsafeDone(result, rest)
       batch.fiber = undefined
     })
-    // Lets callers of the same moment join.
-    const soon = Effect.zipRight(Effect.yieldNow(), Effect.zipRight(Effect.yieldNow(), settled))
-    return Effect.forkDaemon(Effect.interruptible(Fibers.interruptible(soon)))
+    return Effect.forkDaemon(Effect.interruptible(Fibers.interruptible(Effect.zipRight(gather, settled))))
   }
 
-  return (use) =>
+  return (use, group = "") =>
     Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
-        const batch: SharedBatch<I, A, E, K> = open ?? {
+        const batch: SharedBatch<I, A, E, K> = open.get(group) ?? {
+          group,
           entries: new Map(),
           firstKeys: new Map(),
           callers: 0,
@@ -78,8 +80,8 @@ export const make = <I, A, E, R, K = string>(
         })
         if (batch.entries.size === 0) return yield* restore(used)
         batch.callers++
-        if (open === undefined) {
-          open = batch
+        if (!open.has(group)) {
+          open.set(group, batch)
           batch.fiber = yield* start(batch)
         }
         return yield* Effect.ensuring(

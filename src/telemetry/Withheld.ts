@@ -58,12 +58,20 @@ class Withheld extends Error {
   }
 }
 
-/** The text of a cause for a log: an error that holds a value is only named. */
+const reasons = /* @__PURE__ */ new WeakMap<object, string>()
+
+/** Gives an error that holds a value a reason without it, which a log may show. */
+export const withReason = <E extends object>(error: E, reason: string): E => {
+  reasons.set(error, reason)
+  return error
+}
+
+/** The text of a cause for a log: an error that holds a value is only named, unless it has a reason. */
 export const pretty = (cause: Cause.Cause<unknown>): string => {
   const error = Fibers.errorsOf(cause).find((error) => holdsValue(error))
-  return error === undefined
-    ? Cause.pretty(cause)
-    : `${nameOf(error)}: a value does not match its schema, and is not shown`
+  if (error === undefined) return Cause.pretty(cause)
+  // Only an object holds a value.
+  return `${nameOf(error)}: ${reasons.get(error as object) ?? "a value does not match its schema, and is not shown"}`
 }
 
 /**

@@ -7,6 +7,7 @@ import * as Sha256 from "../../src/cache/keys/Sha256.js"
 import * as StoreKeys from "../../src/cache/keys/StoreKeys.js"
 import * as Random from "../lab/simulation/Random.js"
 import { defectOf } from "../support/exits.js"
+import { recorder } from "../support/recorder.js"
 import {
   type AnySchema,
   hashMapOf,
@@ -187,10 +188,11 @@ describe("a secret", () => {
       const options = { args: Schema.Tuple(redacted(Schema.String)), schema: Schema.Number, prefix: "f:", ttl: 60 }
       const f = GhostDB.cachedFunction((token) => Effect.succeed(Number(Redacted.value(token))), options)
       expect(yield* f(Redacted.make("12"))).toBe(12)
-      // NaN cannot be stored, and the error names the key.
-      const defect = defectOf(yield* Effect.exit(f(Redacted.make("hunter2"))))
-      expect(defect).toContain("f:{sha256:")
-      expect(defect).not.toContain("hunter2")
+      // NaN cannot be stored, and the warning names the key.
+      const log = recorder()
+      yield* Effect.provide(f(Redacted.make("hunter2")), log.layer)
+      expect(JSON.stringify(log.lines)).toContain("f:{sha256:")
+      expect(JSON.stringify(log.lines)).not.toContain("hunter2")
     }).pipe(Effect.provide(GhostDBTest))
   )
 

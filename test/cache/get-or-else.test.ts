@@ -1,6 +1,5 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
 import {
-  Cause,
   Clock,
   Deferred,
   Duration,
@@ -162,11 +161,11 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.effect("a value that the schema cannot encode is a defect", () =>
+      it.effect("a value that the schema cannot encode is returned, and not stored", () =>
         Effect.gen(function* () {
           const positive = GhostDB.forSchema(Schema.Positive, { prefix: "positive:" })
-          const exit = yield* Effect.exit(positive.getOrElse("a", Effect.succeed(-1)))
-          expect(Exit.isFailure(exit) && String(Cause.squash(exit.cause))).toMatch(/positive|greater than 0/)
+          expect(yield* positive.getOrElse("a", Effect.succeed(-1))).toBe(-1)
+          expect(yield* GhostDB.get("positive:a")).toEqual(Option.none())
         })
       )
     })

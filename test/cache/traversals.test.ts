@@ -154,3 +154,18 @@ for (const concurrency of [undefined, 2, "unbounded"] as const) {
     )
   })
 }
+
+it.effect("the loads that a second visitor waits for go out together, even if their traversal is held up", () =>
+  Effect.gen(function* () {
+    const { batches, nameOf } = database()
+    const [ids, gate] = [["1", "2", "3", "4"], yield* Deferred.make<void>()]
+    const card = (id: string) => (id === "slow" ? Deferred.await(gate) : cards.getOrElse(id, nameOf(id)))
+    const first = yield* Effect.fork(
+      Effect.forEach([...ids, "slow"], (id) => Effect.asVoid(card(id)), { ...all, batching: true })
+    )
+    yield* settle
+    const second = yield* cards.getOrElseMany(ids, () => Effect.die("they are shared"))
+    expect([second.size, batches.length]).toEqual([4, 1])
+    yield* Effect.zipRight(Deferred.succeed(gate, undefined), Fiber.join(first))
+  }).pipe(Effect.provide(cluster))
+)

@@ -94,6 +94,18 @@ describe("is refused", () => {
     }).pipe(Effect.provide(GhostDBTest))
   )
 
+  it.effect("a cached failure, which still reaches its caller", () =>
+    Effect.gen(function* () {
+      const store = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
+      for (const [schema, error] of Object.values(refused)) {
+        expect(yield* Effect.flip(store.getOrElse("a", Effect.fail(error), { failure: { schema, ttl: 60 } }))).toBe(
+          error
+        )
+        expect(yield* GhostDB.get("a")).toEqual(Option.none())
+      }
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+
   it.effect("an instance in a key", () =>
     Effect.gen(function* () {
       const put = GhostDB.forSchema(Schema.Number, { key: Price }).put(money, 1)

@@ -7,7 +7,6 @@ import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import { counter, settle } from "../support/cache.js"
 import { inMemory, Nodes } from "../support/clusters.js"
-import { defectOf } from "../support/exits.js"
 import { persisted, textIn } from "../support/stored.js"
 
 const Price = Schema.Struct({
@@ -35,8 +34,7 @@ describe("values that JSON would change", () => {
           }
           const many = yield* prices.putMany([["a", value]])
           expect(many.get("a")).toMatchObject({ _tag: "Left", left: { _tag: "ParseError" } })
-          const exit = yield* Effect.exit(prices.getOrElse("a", Effect.succeed(value)))
-          expect(defectOf(exit)).toMatch(message)
+          expect(yield* prices.getOrElse("a", Effect.succeed(value))).toBe(value)
         }
         expect(yield* prices.get("a")).toEqual(Option.none())
         const names = GhostDB.forSchema(Schema.Record({ key: Schema.String, value: Schema.Number }))
@@ -79,7 +77,7 @@ describe("TTLs", () => {
         const throwing = (): number => {
           throw new Error("no TTL")
         }
-        const ttls = [0, "0 seconds", Duration.zero, () => 0, () => Number.NaN, () => -7, () => 1.5, throwing] as const
+        const ttls = [0, "0 seconds", Duration.zero, () => 0, () => Number.NaN, () => -7, () => -0.4, throwing] as const
         for (const ttl of ttls) {
           const { effect, state } = yield* counter
           expect(yield* numbers.getOrElse("zero", effect, { ttl })).toBe(1)

@@ -55,6 +55,17 @@ for (const [name, server, isSkipped] of [
   })
 
   describe.skipIf(isSkipped)(`tags beside 0.2.0 on ${name}`, () => {
+    it.scopedLive("after one entry of 0.2.0, an expiry outlasts others that live much longer", () =>
+      Effect.gen(function* () {
+        const [old, current] = yield* both
+        yield* old.load("short")
+        yield* current.valid("short")
+        yield* current.expire()
+        const version = Option.getOrThrow(yield* current.db.get(ReservedKeys.tag("a"))) as { at: number; until: number }
+        expect(version.until - version.at).toBeGreaterThan(29 * 86_400_000)
+      })
+    )
+
     for (const writer of [0, 1] as const) {
       const who = writer === 0 ? "0.2.0" : "this release"
       it.scopedLive(`entries of both are hits for both, until ${who} expires their tag`, () =>

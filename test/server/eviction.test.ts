@@ -277,6 +277,17 @@ describe("a job with tags", () => {
     )
   }
 
+  it.scoped("leaves what was put or refreshed and is still unread, with its versions", () =>
+    withNode(
+      Effect.gen(function* () {
+        yield* tagged.put("put", "value")
+        yield* tagged.refresh("refreshed", Effect.succeed("value"))
+        yield* each((key) => tagged.getOrElse(key, Effect.succeed(key)))
+        expect((yield* tagged.getSomes(["put", "refreshed"])).size).toBe(2)
+      })
+    )
+  )
+
   it.scoped("does not hide an expiry from a first load of that tag by evicting it", () =>
     withNode(
       Effect.gen(function* () {

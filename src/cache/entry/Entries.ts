@@ -11,6 +11,7 @@ import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
 import type { Name } from "../stats/StoreStats.js"
 import type { Holder } from "../tags/Dependencies.js"
+import * as KeyTags from "../tags/KeyTags.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
 import * as TagVersions from "../tags/TagVersions.js"
 import * as AsJson from "./AsJson.js"
@@ -66,15 +67,15 @@ export const holderOf = <A, R>(entries: Entries<A, R>, { isTtlByValue, longest, 
   lifetime: (isTtlByValue ? guessedLifetime : longest) + staleFor
 })
 
-/** The keys of the tags that the settings give a value. Without one, or if the user's function throws, the fixed ones. */
+/** The keys of the tags that the settings give a value. Without one, or if the user's function throws, those of its key. */
 export const tagKeysOf = <A, R>(
   entries: Entries<A, R>,
-  { fixedTags, tagsOf }: Settings<A>,
+  settings: Settings<A>,
   values: ReadonlyArray<A>,
   id: unknown
 ): ReadonlyArray<string> => {
-  const tags = Either.try(() => values.flatMap((value) => tagsOf(value, id)))
-  return entries.tagKeys([...fixedTags, ...Either.getOrElse(tags, () => [])])
+  const tags = Either.try(() => values.flatMap((value) => settings.tagsOf(value, id)))
+  return entries.tagKeys(values.length > 0 && Either.isRight(tags) ? tags.right : KeyTags.of(settings, id).tags)
 }
 
 /** A miss, with the states of the tags that were read beside it. */

@@ -9,6 +9,7 @@ import type { Entry } from "../../backend/Backend.js"
 import * as Outage from "../../backend/Outage.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import type { Json } from "../../model/Json.js"
+import { Ttl } from "../../model/Ttl.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Settings } from "../options/Settings.js"
@@ -31,6 +32,8 @@ export interface Content extends Pick<EntryFormat.StoredEntry, "_tag" | "tags" |
   readonly json: Json
   readonly lifetime: number
   readonly staleFor: number
+  /** True if a function has given -1 as the TTL, which it may have meant as a second ago. */
+  readonly isMinusOne?: boolean
 }
 
 /** An entry to write, with the JSON of its value. */
@@ -49,8 +52,8 @@ export interface LoadRecord {
 export const maxGainedTags = 5000
 
 /**
- * The entries of values, in their order. A value whose TTL is 0 has none. If a function among the settings throws, that
- * is a defect of its value alone.
+ * The entries of values, in their order. A value whose TTL is 0 has none. If a function among the settings or in the
+ * schema throws, that is a defect of its value alone.
  */
 export const values = <A, R>(
   entries: Entries<A, R>,
@@ -63,10 +66,29 @@ export const values = <A, R>(
     return Eager.flatMap(Eager.results(values.map((one) => contentOf(entries, one, settings, took))), (results) => {
       const exits = results.map((result) => (Either.isLeft(result) ? Exit.fail(result.left) : result.right))
       const contents = exits.flatMap((exit) => (Exit.isSuccess(exit) && exit.value) || [])
-      return Effect.map(wrap(entries, contents, load.dependencies), (prepared) =>
+      const wrapped = Effect.map(wrap(entries, contents, load.dependencies), (prepared) =>
         exits.map((exit) => Exit.map(exit, (content) => content && prepared.get(content)))
       )
+      const isDoubtful = contents.some(({ isMinusOne }) => isMinusOne)
+      const { context } = load.dependencies.backend
+      return isDoubtful ? Effect.zipRight(Outage.recordComputedForever(context, entries.name.text), wrapped) : wrapped
     })
+  })
+
+/** {@link values} for a load, whose values reach their callers in any case. The log says why one gets no entry. */
+export const loaded = <A, R>(
+  entries: Entries<A, R>,
+  keyed: ReadonlyArray<Keyed<A>>,
+  settings: Settings<A>,
+  load: LoadRecord
+): Effect.Effect<ReadonlyArray<Prepared | undefined>, never, R> =>
+  Effect.flatMap(values(entries, keyed, settings, load), (exits) => {
+    const prepared = exits.map((exit) => (Exit.isSuccess(exit) ? exit.value : undefined))
+    const { context } = load.dependencies.backend
+    const warnings = exits.flatMap((exit, at) =>
+      Exit.isSuccess(exit) ? [] : [Outage.recordNotStored(context, keyed[at]?.key ?? "", exit.cause)]
+    )
+    return warnings.length === 0 ? Fibers.succeed(prepared) : Effect.as(Effect.all(warnings), prepared)
   })
 
 /** The entries of contents, each with the record of its tags. It leaves out those that must not be stored. */
@@ -75,7 +97,10 @@ export const wrap = <A, R>(
   all: ReadonlyArray<Content>,
   dependencies: Dependencies
 ): Effect.Effect<ReadonlyMap<Content, Prepared>> => {
-  const { backend, gained, staleSince, states } = dependencies
+  const { backend, gained, lacking, staleSince, states } = dependencies
+  if (lacking !== undefined && all[0] !== undefined) {
+    return Effect.as(Outage.recordUnknownTags(backend.context, all[0].key, lacking), new Map())
+  }
   if (gained.size > maxGainedTags && all[0] !== undefined) {
     return Effect.as(Outage.recordTooManyTags(backend.context, all[0].key, gained.size, maxGainedTags), new Map())
   }
@@ -153,20 +178,20 @@ const contentOf = <A, R>(
   { jitter, lifetimeOf, staleFor, tagsOf }: Settings<A>,
   took: number
 ): Effect.Effect<Exit.Exit<Content | undefined, ParseError>, ParseError, R> => {
-  let lifetime: number
-  let tags: ReadonlyArray<string>
   try {
-    lifetime = lifetimeOf(value, id)
-    if (lifetime === 0) return Fibers.succeed(Exit.succeed(undefined))
-    tags = tagsOf(value, id)
+    const given = lifetimeOf(value, id)
+    if (given === 0) return Fibers.succeed(Exit.succeed(undefined))
+    const isMinusOne = given === Ttl.forever
+    const tags = tagsOf(value, id)
+    const content = Eager.flatMap(entries.encode(key, value), (json) =>
+      Eager.map(jittered(isMinusOne ? Infinity : given, jitter), (lifetime) =>
+        Exit.succeed({ _tag: "Value", key, json, lifetime, staleFor, tags, took, isMinusOne } as const)
+      )
+    )
+    return Fibers.resultOf(content) === undefined ? Effect.exit(Effect.flatten(content)) : content
   } catch (defect) {
     return Fibers.succeed(Exit.die(defect))
   }
-  return Eager.flatMap(entries.encode(key, value), (json) =>
-    Eager.map(jittered(lifetime, jitter), (lifetime) =>
-      Exit.succeed({ _tag: "Value", key, json, lifetime, staleFor, tags, took } as const)
-    )
-  )
 }
 
 /** Shortens a lifetime by a random share, so that entries that were stored together do not expire together. */

@@ -26,8 +26,11 @@ export interface ValueCodec<A, R> {
 
 /** The issues of Effect 4 do not name their schema, so that edition has no use for `_ast`. */
 const notStorable = (_ast: SchemaAST.AST, key: string, json: unknown, why: string): ParseResult.ParseError =>
-  ParseResult.parseError(
-    new ParseResult.Type(_ast, json, `the value for the key ${shown(key)} cannot be stored: ${why}`)
+  Withheld.withReason(
+    ParseResult.parseError(
+      new ParseResult.Type(_ast, json, `the value for the key ${shown(key)} cannot be stored: ${why}`)
+    ),
+    why
   )
 
 /** Encodes by Effect's parser, and then checks the result. */

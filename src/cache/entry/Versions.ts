@@ -8,10 +8,13 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { Backend, Entry } from "../../backend/Backend.js"
+import type { Backend, Entry, KeyResult } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
+import * as Outage from "../../backend/Outage.js"
+import type { Written } from "../../model/Answer.js"
 import type { Json } from "../../model/Json.js"
 import { ttlForServer } from "../../model/Ttl.js"
+import * as Fibers from "../../runtime/Fibers.js"
 import type { Fill } from "../flight/Fill.js"
 import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
@@ -96,14 +99,19 @@ export const store = (
   { hasLooked, staleFor }: { readonly staleFor: number; readonly hasLooked: boolean }
 ): ReturnType<Fill["store"]> => {
   const put = (writes: ReadonlyArray<Write>) => fill.store(writes.map(({ entry }) => entry))
-  if (version === undefined) return put(writes)
+  const reported = (answers: ReadonlyMap<string, KeyResult<Written>>) => {
+    const large = writes.find(({ key }) => isTooLarge(answers.get(key)))
+    return large === undefined
+      ? Fibers.succeed(answers)
+      : Effect.as(Outage.recordTooLarge(backend.context, large.key), answers)
+  }
+  if (version === undefined) return Effect.flatMap(put(writes), reported)
   return Effect.gen(function* () {
     const merged = yield* besideOthers(backend, version(), writes, staleFor, hasLooked)
     const answers = yield* put(merged)
-    const crowdedOut = writes.filter((write, at) => {
-      const answer = answers.get(write.key)
-      return merged[at] !== write && answer?._tag === "Right" && answer.right === "TOO_LARGE"
-    })
-    return crowdedOut.length === 0 ? answers : new Map([...answers, ...(yield* put(crowdedOut))])
+    const crowdedOut = writes.filter((write, at) => merged[at] !== write && isTooLarge(answers.get(write.key)))
+    return yield* reported(crowdedOut.length === 0 ? answers : new Map([...answers, ...(yield* put(crowdedOut))]))
   })
 }
+
+const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Right" && answer.right === "TOO_LARGE"

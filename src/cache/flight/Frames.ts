@@ -10,6 +10,8 @@ export interface Frame {
   /** `tags/Enclosing.ts` knows what these are. */
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
+  /** On Effect 4, a fiber that is given a context from another frame is in both. A frame without work joins them. */
+  readonly joins?: ReadonlyArray<Frame>
   /** Callers inside the frame wait for these flights, and so the frame does. */
   waiters: Set<ReadonlyArray<Framed>> | undefined
 }
@@ -21,7 +23,8 @@ export interface Framed {
 
 export const innermost = /* @__PURE__ */ Fibers.inherited<Frame | undefined>(
   `effect-ghostdb/${version}/frame`,
-  undefined
+  undefined,
+  (joins) => ({ loads: [...new Set(joins.flatMap(({ loads }) => loads))], outer: undefined, joins, waiters: undefined })
 )
 
 /** Runs an effect in a new frame, as the work of these flights. */
@@ -37,7 +40,10 @@ export const enter = <A, E, R>(
   })
 
 export function* outwards(first: Frame | undefined): Iterable<Frame> {
-  for (let frame = first; frame !== undefined; frame = frame.outer) yield frame
+  for (let frame = first; frame !== undefined; frame = frame.outer) {
+    yield frame
+    for (const joined of frame.joins ?? []) yield* outwards(joined)
+  }
 }
 
 /**

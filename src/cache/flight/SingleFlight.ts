@@ -11,7 +11,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
-import type { Backend, Located } from "../../backend/Backend.js"
+import type { Backend, Doubt, Located } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { TagState } from "../tags/TagState.js"
@@ -33,6 +33,10 @@ export interface Asker {
   readonly began: number
   /** A caller who is part of loads must not share the lookup of one who may be answered by a near cache. */
   readonly loads: ReadonlyArray<unknown>
+  /** A caller who does not know its entry waits only once, or else all tenants would load one after the other. */
+  readonly hasWaitedUnsure: boolean
+  /** The caller has stopped waiting for a load that may be waiting for it, and joins no other. */
+  readonly hasGivenUp: boolean
 }
 
 let moments = 0
@@ -62,6 +66,13 @@ export interface Flight extends Framed {
   readonly hasLateCallers: boolean
   /** True if a load of the key has stored its value during this lookup, which may have come too early to see it. */
   readonly isOvertaken: boolean
+  /** This is set when the effect of a load begins. */
+  readonly load: Load | undefined
+}
+
+/** A load says which tag versions its entries will record. `tags/Dependencies.ts` has the rest of it. */
+interface Load {
+  readonly states: Versions
 }
 
 /**
@@ -73,8 +84,9 @@ class OwnedFlight implements Flight {
   audience: Audience | undefined = undefined
   hasLateCallers = false
   isOvertaken = false
-  /** A load says which tag versions its entry will record. */
-  versions: Versions | undefined = undefined
+  load: Load | undefined = undefined
+  /** This is set if the leader's read has not shown which entry the key stands for. */
+  doubt: Doubt | undefined = undefined
   readonly frames: Array<Frame> = []
   /** The leader is told when a caller begins to wait. */
   onWait: (() => void) | undefined = undefined
@@ -143,14 +155,14 @@ export interface Joined {
   readonly flight: Flight
   /**
    * The caller has either started the flight in the background, or began `earlier` than the flight, or joined it
-   * `before`, `during` or `after` its work.
+   * `before`, `during` or `after` its work. If it is `unsure` whether the flight is about its own entry, it never gets
+   * the result, and reads again.
    */
-  readonly since: "start" | "earlier" | "before" | "during" | "after"
+  readonly since: "start" | "earlier" | "before" | "during" | "after" | "unsure"
 }
 
 /** A caller waits for this flight until a time of the monotonic clock. */
-interface Awaited {
-  readonly flight: Flight
+interface Awaited extends Joined {
   readonly until: number
 }
 
@@ -159,6 +171,8 @@ export interface Leading<A> {
   readonly led: ReadonlyArray<Led<A>>
   readonly joined: ReadonlyArray<Joined>
 }
+
+const largeMap = 256
 
 const nothing: Leading<never> = { led: [], joined: [] }
 
@@ -172,9 +186,10 @@ export const of: (context: ClientContext.ClientContext) => SingleFlight = /* @__
 
 /** The flights of one client. */
 export class SingleFlight implements ClientContext.WriteListener {
-  /** This holds the latest flight of each key. */
-  #flights = new Map<string, OwnedFlight>()
+  /** This holds the latest flight of each key. A large map keeps a key whose flights have ended until it is copied. */
+  #flights = new Map<string, OwnedFlight | undefined>()
   #count = 0
+  #open = 0
   /** The map was last copied at this count. */
   #copiedAt = 0
 
@@ -187,7 +202,7 @@ export class SingleFlight implements ClientContext.WriteListener {
 
   /** Whether no other caller looks for the key. */
   isFree(key: string): boolean {
-    return !this.#flights.has(key)
+    return this.#flights.get(key) === undefined
   }
 
   /** Whether a flight of the key runs in this fiber, or waits for it. A fiber may outlive the work that forked it. */
@@ -293,13 +308,19 @@ export class SingleFlight implements ClientContext.WriteListener {
 
   /**
    * Waits for flights, for each until a time of the monotonic clock. A flight that did not end by then, or that waits for
-   * this caller, is still in another state than `ended`.
+   * this caller, is still in another state than `ended`. The answer is false if the caller has given up, because it
+   * runs in a resolver that one of the loads may have asked. `isRecursive` says that it is part of a load of the same store.
    */
-  join(clock: Clock.Clock, joined: ReadonlyArray<Awaited>): Effect.Effect<void> {
-    if (joined.length === 0) return Effect.void
+  join(clock: Clock.Clock, joined: ReadonlyArray<Awaited>, isRecursive: boolean): Effect.Effect<boolean> {
     // A wait would take the load's requests out of their batch, which may be that of the caller's own traversal.
     const mayBeBatched = joined.some(({ flight }) => isOpen(flight) && owned(flight).onWait !== undefined)
-    return mayBeBatched ? Effect.zipRight(Traversals.awaitBatch, this.#join(clock, joined)) : this.#join(clock, joined)
+    const wait = mayBeBatched
+      ? Effect.zipRight(Traversals.awaitBatch, this.#join(clock, joined))
+      : this.#join(clock, joined)
+    const mayHaveAsked = joined.some(
+      ({ flight, since }) => flight.kind !== "lookup" && (since === "during" || since === "unsure")
+    )
+    return mayHaveAsked ? Traversals.waitUnlessAsked(wait, isRecursive) : Effect.as(wait, true)
   }
 
   #join(clock: Clock.Clock, joined: ReadonlyArray<Awaited>): Effect.Effect<void> {
@@ -318,9 +339,8 @@ export class SingleFlight implements ClientContext.WriteListener {
         }
         const wait = (from: number): Effect.Effect<void> => {
           // Flights that ended together are passed without a step of the fiber for each.
-          for (const [at, { flight, until }] of wanted.entries()) {
-            if (at < from || flight.state._tag === "ended") continue
-            return Effect.flatMap(this.#ended(clock, flight, until), () => wait(at + 1))
+          for (let at = from, one = wanted[at]; one !== undefined; one = wanted[++at]) {
+            if (isOpen(one.flight)) return Effect.flatMap(this.#ended(clock, one.flight, one.until), () => wait(at + 1))
           }
           return Effect.void
         }
@@ -345,10 +365,12 @@ export class SingleFlight implements ClientContext.WriteListener {
     }
     flight.state = FlightState.end(flight.state, result)
     flight.frames.length = 0
+    this.#open--
     if (flight.audience !== undefined) Deferred.unsafeDone(flight.audience.ended, Exit.void)
     let before = this.#flights.get(flight.key)
     if (before === flight) {
-      if (flight.next === undefined) this.#flights.delete(flight.key)
+      // V8 looks through all deleted entries of a key until it rebuilds the table, which for a large one is seldom.
+      if (flight.next === undefined && this.#flights.size < largeMap) this.#flights.delete(flight.key)
       else this.#flights.set(flight.key, flight.next)
     } else {
       while (before !== undefined && before.next !== flight) before = before.next
@@ -357,11 +379,11 @@ export class SingleFlight implements ClientContext.WriteListener {
     flight.next = undefined
   }
 
-  /** The effect that loads the values of these flights begins. Their entries will record these versions. */
-  begin(flights: ReadonlyArray<Flight>, versions: Versions): void {
+  /** The effect that loads the values of these flights begins. */
+  begin(flights: ReadonlyArray<Flight>, load: Load): void {
     for (const flight of flights) {
       owned(flight).state = FlightState.begin(flight.state)
-      owned(flight).versions = versions
+      owned(flight).load = load
     }
   }
 
@@ -377,7 +399,7 @@ export class SingleFlight implements ClientContext.WriteListener {
 
   /** A write detaches the flights of its keys. It waits for those that are storing, which could otherwise overtake it. */
   beforeWrite(keys: ReadonlyArray<string>, spares?: ClientContext.Spares): Effect.Effect<void> | undefined {
-    const storing = this.#flights.size === 0 ? [] : keys.flatMap((key) => this.#detach(key, spares))
+    const storing = this.#open === 0 ? [] : keys.flatMap((key) => this.#detach(key, spares))
     if (storing.length === 0) return undefined
     const stored = Effect.forEach(storing, (flight) =>
       isOpen(flight) ? this.#await(audienceOf(flight).ended) : Effect.void
@@ -410,7 +432,7 @@ export class SingleFlight implements ClientContext.WriteListener {
     const verdicts = new Map<Versions, boolean>()
     for (const first of this.#flights.values()) {
       for (let flight: OwnedFlight | undefined = first; flight !== undefined; flight = flight.next) {
-        const { versions } = flight
+        const versions = flight.load?.states
         if (versions === undefined || versions.size === 0) continue
         if (!verdicts.has(versions)) verdicts.set(versions, isExpired(versions))
         if (verdicts.get(versions) === true) flight.state = FlightState.retire(flight.state)
@@ -431,8 +453,11 @@ export class SingleFlight implements ClientContext.WriteListener {
   #joinable(asker: Asker, target: Located, kind: "lookup" | "load", own: Frame | undefined): Joined | undefined {
     const { backend, began, clock, shape } = asker
     const origin = originOf(asker, kind, target)
-    if (origin === undefined) return undefined
+    const doubt = target.origin?.doubt
+    if (origin === undefined || asker.hasGivenUp) return undefined
+    if (doubt === "bypassed" || (doubt === "unknown" && asker.hasWaitedUnsure)) return undefined
     const joining = (flight: OwnedFlight, since: Joined["since"]): Joined => {
+      if (doubt !== undefined) return { flight, since: "unsure" }
       if (flight.number > began) return { flight, since: "earlier" }
       flight.hasLateCallers ||= since === "during"
       return { flight, since }
@@ -440,7 +465,7 @@ export class SingleFlight implements ClientContext.WriteListener {
     let lookup: OwnedFlight | undefined
     for (let flight = this.#flights.get(target.key); flight !== undefined; flight = flight.next) {
       const { state } = flight
-      if (flight.asker?.shape !== shape || flight.origin !== origin) continue
+      if (flight.asker?.shape !== shape || flight.origin !== origin || flight.doubt !== doubt) continue
       if (!isSameBackend(flight.asker.backend, backend) || waitsFor(flight, own)) continue
       if (state._tag === "looking") {
         const mayBeLate = backend.isNear && asker.loads.length > 0 && flight.asker.loads.length === 0
@@ -496,15 +521,17 @@ export class SingleFlight implements ClientContext.WriteListener {
     const origin = originOf(asker, kind, target)
     const flight = new OwnedFlight(target.key, kind, asker, origin, FlightState.loading(joinableUntil))
     flight.onWait = onWait
+    flight.doubt = target.origin?.doubt
     return this.#add(flight)
   }
 
   #add(flight: OwnedFlight): OwnedFlight {
     flight.number = ++this.#count
+    this.#open++
     // A map whose keys come and go copies its table again and again, and an old table keeps all later ones from being
     // collected.
-    if (this.#count - this.#copiedAt > 1024 + 2 * this.#flights.size) {
-      this.#flights = new Map(this.#flights)
+    if (this.#count - this.#copiedAt > 1024 + 2 * this.#open) {
+      this.#flights = new Map([...this.#flights].filter(([, first]) => first !== undefined))
       this.#copiedAt = this.#count
     }
     flight.next = this.#flights.get(flight.key)

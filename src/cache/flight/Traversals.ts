@@ -4,14 +4,19 @@
  * the resolver knows nothing of the loads that asked it, and an element that waits for a parked load waits forever.
  */
 import * as Arr from "effect/Array"
+import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as FiberRef from "effect/FiberRef"
 import * as Request from "effect/Request"
 import * as RequestBlock from "effect/RequestBlock"
 import * as RequestResolver from "effect/RequestResolver"
+import { perProcess } from "../../model/perProcess.js"
+import * as Callers from "../../runtime/Callers.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as SharedBatch from "../../runtime/SharedBatch.js"
 import * as Frames from "./Frames.js"
 
 /** The loads that have made a request, and their flights. */
@@ -21,10 +26,10 @@ export interface Requester {
 }
 
 /** Effect gives each request that is made an object of its own, so equal requests have separate entries here. */
-const requesters = /* @__PURE__ */ new WeakMap<object, Requester>()
+const requesters = /* @__PURE__ */ perProcess("Traversals/requesters", () => new WeakMap<object, Requester>())
 
 /** These requests have been given to their resolvers. */
-const sent = /* @__PURE__ */ new WeakSet<Request.Entry<unknown>>()
+const sent = /* @__PURE__ */ perProcess("Traversals/sent", () => new WeakSet<Request.Entry<unknown>>())
 
 /** The loads that have made a request, if that was in a traversal. */
 export const loadsOf = (request: object): Requester["loads"] | undefined => requesters.get(request)?.loads
@@ -47,12 +52,16 @@ export const awaitBatch: Effect.Effect<void> = /* @__PURE__ */ Effect.withFiberR
   isInTraversal(fiber) ? Effect.withRequestCaching(Effect.request(nothing({}), ofNothing), false) : Effect.void
 )
 
+/** A resolver runs as part of all loads that have asked it, so their frames show every cycle, and no wait has to end. */
+export const waitUnlessAsked = (wait: Effect.Effect<void>, _isRecursive: boolean): Effect.Effect<boolean> =>
+  Effect.as(wait, true)
+
 const nothing = /* @__PURE__ */ Request.of<Request.Request<void>>()
 const ofNothing = /* @__PURE__ */ RequestResolver.fromFunction((_: Request.Request<void>) => undefined)
 
 /**
  * Runs work that others may wait for. In a traversal it gets a fiber of its own, which is never parked. Its requests go
- * out with those of the traversal, or by themselves once `hurry` has been called. A caller who waits for the work
+ * out with those of the traversal, or without it once `hurry` has been called. A caller who waits for the work
  * calls that, because the traversal sends nothing while one of its elements waits.
  */
 export const unparked = <A, E, R>(work: (hurry?: () => void) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
@@ -66,8 +75,7 @@ const forked = <A, E, R>(work: (hurry: () => void) => Effect.Effect<A, E, R>): E
     const requests = adopt(made, { loads: [], flights: [] })
     offered.push(requests)
     offeredOrEnded.unsafeOpen()
-    const alone = Effect.zipRight(Fibers.stay(hurried.await), Effect.blocked(requests, Effect.void))
-    return Effect.fork(Effect.interruptible(alone))
+    return Effect.fork(Effect.interruptible(Effect.zipRight(Fibers.stay(hurried.await), sendSoon(requests))))
   }
   const relay = (fiber: Fiber.RuntimeFiber<A, E>): Effect.Effect<A, E> =>
     Effect.suspend(() => {
@@ -92,6 +100,24 @@ const forked = <A, E, R>(work: (hurry: () => void) => Effect.Effect<A, E, R>): E
     })
   )
 }
+
+/** A traversal has this many milliseconds of real time to send hurried requests by itself. */
+const grace = 10
+
+/** Sends the requests of all hurried loads together, since a second visitor of a list hurries each of them. */
+const sendSoon = (requests: RequestBlock.RequestBlock): Effect.Effect<void> =>
+  Effect.withFiberRuntime((fiber) => hurriedBatch((ask) => ask(requests, requests), Callers.ofFiber(fiber)))
+
+const hurriedBatch = /* @__PURE__ */ SharedBatch.make<unknown, void, never, never, RequestBlock.RequestBlock>(
+  (asked) =>
+    Effect.blocked(
+      [...asked.keys()].reduce((all, one) => RequestBlock.parallel(all, one)),
+      Effect.void
+    ),
+  Exit.void,
+  undefined,
+  /* @__PURE__ */ Effect.suspend(() => Effect.withClock(Effect.sleep(grace), Clock.make()))
+)
 
 /** Effect runs each element of a traversal inside `Effect.step`, and only a private list of the fiber shows that. */
 const isInTraversal = (fiber: object): boolean =>

@@ -1,9 +1,11 @@
 /** The argument of `getOrElse` as a source: an effect, or a function that makes one from the previous value. */
 import * as Effect from "effect/Effect"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
 import * as misuse from "../../model/misuse.js"
-import type { Entries } from "../entry/Entries.js"
+import * as Entries from "../entry/Entries.js"
 import * as Serve from "../entry/Serve.js"
+import type { Settings } from "../options/Settings.js"
+import * as Enclosing from "../tags/Enclosing.js"
 import type { Missing, Source } from "./Lookup.js"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
@@ -13,7 +15,8 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   constructor(
     private readonly key: string,
     private readonly id: unknown,
-    private readonly entries: Entries<A, R>,
+    private readonly entries: Entries.Entries<A, R>,
+    private readonly settings: Settings<A>,
     private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
   ) {}
 
@@ -22,30 +25,62 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   }
 
   load([one]: ReadonlyArray<Missing>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
-    const { effect, entries, id, key } = this
-    const value = Effect.isEffect(effect)
-      ? effect
-      : Effect.flatMap(
-          one?.previous === undefined
-            ? Effect.succeedNone
-            : Effect.orDie(Serve.recover("miss", entries.decode(one.previous.json))),
-          (previous) => applied(effect, id, previous)
-        )
+    const { effect, key } = this
+    const value = Effect.isEffect(effect) ? effect : this.#fromPrevious(one)
     return Effect.map(value, (value) => new Map([[key, value]]))
   }
+
+  /** A value that is made of the previous one depends on all that that one did, so it keeps the old entry's tags. */
+  #fromPrevious(one: Missing | undefined): Effect.Effect<A, E, R> {
+    const { effect, entries, id } = this
+    if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))
+    return Effect.flatMap(Effect.orDie(Serve.recover("miss", entries.decode(one.previous.json))), (previous) => {
+      let isRead = false
+      const loaded = applied(effect, id, previous, () => {
+        isRead = true
+      })
+      return Effect.zipWith(loaded, Enclosing.current, (value, loads) => {
+        if (!isRead || Option.isNone(previous)) return value
+        const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
+        const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []
+        // A load that has gained tags of its own, and kept nothing of the previous value, has made a new one.
+        for (const { gained } of loads) {
+          if (gained.size === 0 || hasPartOf(previous.value, value)) for (const key of kept) gained.add(key)
+        }
+        return value
+      })
+    })
+  }
+}
+
+/** Whether a value is the previous one, has one of its members or items, or contains its text. */
+const hasPartOf = (previous: unknown, value: unknown): boolean => {
+  const partsOf = (whole: unknown): ReadonlyArray<unknown> => {
+    if (typeof whole !== "object" || whole === null) return [whole]
+    return [whole, ...(whole instanceof Map || whole instanceof Set ? whole.values() : Object.values(whole))]
+  }
+  const before = new Set(partsOf(previous))
+  const hasText = (part: unknown) => typeof part === "string" && typeof previous === "string" && part.includes(previous)
+  return partsOf(value).some((part) => before.has(part) || hasText(part))
 }
 
 /**
  * Calls the user's function with the previous value. People take that argument for the key, and the compiler lets
  * `${argument}` pass, which would give all keys the same value. So the `Option` converts to the key.
  */
-export const applied = <A, E, R>(
+const applied = <A, E, R>(
   effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>),
   id: unknown,
-  previous: Option.Option<A>
+  previous: Option.Option<A>,
+  onRead?: () => void
 ): Effect.Effect<A, E, R> => {
+  const read = (value: A) => () => {
+    onRead?.()
+    return value
+  }
   const argument: Option.Option<A> = Object.create(Object.getPrototypeOf(previous), {
     ...Object.getOwnPropertyDescriptors(previous),
+    ...(Option.isSome(previous) && { value: { enumerable: true, get: read(previous.value) } }),
     [Symbol.toPrimitive]: { value: () => (typeof id === "object" ? String(id) : id) }
   })
   return misuse.effect(

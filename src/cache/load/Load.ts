@@ -131,7 +131,7 @@ const fresh = <A, R>({ readOptions }: Entries.Entries<A, R>) => ({ ...readOption
 const inTurn = <A, E, R>(lookup: Lookup<A, E, R>, one: Loading): Effect.Effect<Outcome<A, E>, never, R> => {
   const { backend, entries, settings, source } = lookup
   const { lock, onOutage } = settings
-  if (lock === undefined || one.outage !== undefined) return runOne(lookup, one)
+  if (lock === undefined || one.outage !== undefined || lookup.hasGivenUp) return runOne(lookup, one)
   // The entry may have changed while this process waited, so the load goes on from the latest read.
   let latest = one
   const answered = Effect.flatMap(
@@ -206,10 +206,11 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
   if (holder.holdsTags) yield* dependencies.begin(entries.tagKeys(settings.fixedTags), lookups)
 
   const own = led.map(({ flight }) => flight)
+  for (const flight of own) lookup.pending?.meets(flight.key, flight)
   const isAlone = own[0]?.kind === "refresh" || settings.lock !== undefined || Number.isFinite(settings.hard)
   const alone = isAlone && led[0] ? { key: led[0].key, flight: led[0].flight, dependencies } : undefined
   const startedAt = Fibers.now(clock)
-  flights.begin(own, dependencies.states)
+  flights.begin(own, dependencies)
   const effect = Effect.suspend(() => source.load(led, alone))
   const exit = yield* Effect.exit(Enclosing.run(dependencies, effect, own))
   const took = Fibers.now(clock) - startedAt
@@ -243,8 +244,7 @@ const outcomeOf = <A, E, R>(
   stored: Stored | undefined
 ): Outcome<A, E> => {
   const write = stored?.writes.get(key)
-  // The map has the key, so its value has the type `A`.
-  const values = Exit.isSuccess(exit) && exit.value.has(key) ? [exit.value.get(key) as A] : []
+  const values = valuesOf(exit, key)
   // A value that has no entry still hands its tags to the loads that use it.
   const ingredient = dependencies.ingredient(
     () => write?.tagKeys ?? Entries.tagKeysOf(entries, settings, values, source.idOf(key))
@@ -254,16 +254,20 @@ const outcomeOf = <A, E, R>(
     return { _tag: "Failed", cause: exit.cause, of, ingredient }
   }
   if (values.length === 0) return { _tag: "Absent", ingredient }
-  const error = stored?.unencodable.get(key)
-  if (error !== undefined) return { _tag: "Failed", cause: Cause.die(error), of: "key" }
   const value = values[0] as A
   return { _tag: "Loaded", value, json: write?.json, outage: outage ?? outageOf(stored?.answers.get(key)), ingredient }
 }
 
+/** The value that a load has given for a key, if there is one. */
+const valuesOf = <A, E>(exit: Exit.Exit<ReadonlyMap<string, A>, E>, key: string): ReadonlyArray<A> =>
+  // The map has the key, so its value has the type `A`.
+  Exit.isSuccess(exit) && exit.value.has(key) ? [exit.value.get(key) as A] : []
+
 // Storing
 
 /** The entries of a load, with the server's answers by key. */
-interface Stored extends LoadedEntries.LoadedEntries {
+interface Stored {
+  readonly writes: LoadedEntries.Writes
   readonly answers: ReadonlyMap<string, KeyResult<Written>>
 }
 
@@ -274,7 +278,7 @@ const store = Effect.fnUntraced(function* <A, E, R>(
   load: LoadedEntries.Loaded<A, E>
 ) {
   const { backend, entries, settings } = lookup
-  const { unencodable, writes } = yield* LoadedEntries.prepare(lookup, load)
+  const writes = yield* LoadedEntries.prepare(lookup, load)
   const outdated = yield* outdatedKeys(lookup, load, writes)
   // An entry whose tags were expired is not stored, since it would take the place of a later load's. A partial one,
   // whose tags were not all known before the load, is stored anyway, because the next load learns the tags from it.
@@ -289,7 +293,7 @@ const store = Effect.fnUntraced(function* <A, E, R>(
   if (outages[0] !== undefined && settings.onOutage === "run") {
     yield* Outage.record(backend.context, outages[0], outages.length)
   }
-  const stored: Stored = { answers, unencodable, writes }
+  const stored: Stored = { answers, writes }
   const unreplaced = report(lookup, load, stored)
   // After a reload, an old value that nothing has replaced would go on being served.
   if (unreplaced.length > 0) yield* fill.remove(unreplaced)
@@ -300,7 +304,7 @@ const store = Effect.fnUntraced(function* <A, E, R>(
 const report = <A, E, R>(
   { clock, stats }: Lookup<A, E, R>,
   { exit, keys, took }: LoadedEntries.Loaded<A, E>,
-  { answers, unencodable, writes }: Stored
+  { answers, writes }: Stored
 ): ReadonlyArray<string> => {
   const unreplaced: Array<string> = []
   if (Exit.isFailure(exit)) return unreplaced
@@ -308,7 +312,7 @@ const report = <A, E, R>(
     const { key } = one
     const [write, answer] = [writes.get(key), answers.get(key)]
     if (one.isServed === true && !exit.value.has(key) && write === undefined) unreplaced.push(key)
-    if (!exit.value.has(key) || unencodable.has(key)) continue
+    if (!exit.value.has(key)) continue
     const isUnchanged = write && sameAsBefore(one, write.json)
     if (isUnchanged !== undefined) stats.reloaded(isUnchanged)
     if (outageOf(answer) !== undefined) stats.report("Outage", key, clock)
@@ -324,19 +328,25 @@ const report = <A, E, R>(
 
 /** Finds the keys whose tags were expired during the load. Only callers that joined late have to know of that. */
 const outdatedKeys = <A, E, R>(
-  { backend, entries, settings }: Lookup<A, E, R>,
-  { dependencies, keys }: LoadedEntries.Loaded<A, E>,
+  { backend, entries, settings, source }: Lookup<A, E, R>,
+  { dependencies, exit, keys }: LoadedEntries.Loaded<A, E>,
   writes: Stored["writes"]
 ): Effect.Effect<ReadonlyMap<string, "invalid" | "stale">> => {
   const shared = keys.filter(({ flight }) => flight.hasLateCallers)
   if (shared.length === 0 || !entries.format.isExact) return Effect.succeed(new Map())
-  // A key that gets no entry, as after a failure, still has the tags that do not depend on a value.
-  const tagKeys = [...entries.tagKeys(settings.fixedTags), ...dependencies.gained].filter((key) =>
-    dependencies.states.has(key)
+  // A key that gets no entry, as after a failure, still has tags.
+  const unwritten = shared.filter(({ key }) => !writes.has(key))
+  const ownKeys = new Map(
+    unwritten.map(({ key }) => [key, Entries.tagKeysOf(entries, settings, valuesOf(exit, key), source.idOf(key))])
   )
-  const unwritten = { ...dependencies.recordOf(tagKeys, 0), tagKeys }
-  const records = shared.map(({ key }) => writes.get(key) ?? unwritten)
-  return Effect.map(SeenVersions.check(backend, records, undefined, true), (checked) => {
+  const gained = unwritten.length === 0 ? [] : [...dependencies.gained]
+  const recordOf = (tagKeys: ReadonlyArray<string>) => ({ ...dependencies.recordOf(tagKeys, 0), tagKeys })
+  const check = Effect.suspend(() => {
+    const records = shared.map(({ key }) => writes.get(key) ?? recordOf([...(ownKeys.get(key) ?? []), ...gained]))
+    return SeenVersions.check(backend, records, undefined, true)
+  })
+  const completed = dependencies.complete([...ownKeys.values(), gained].flat(), dependencies.holder.lifetime)
+  return Effect.map(Effect.zipRight(completed, check), (checked) => {
     const outdated = new Map<string, "invalid" | "stale">()
     for (const [{ key }, validity] of Batch.zip(shared, checked)) {
       if (Either.isLeft(validity) || validity.right.isInvalidated) outdated.set(key, "invalid")

@@ -13,6 +13,7 @@ import type { Asker, Flight, SingleFlight } from "../flight/SingleFlight.js"
 import type { Recorder } from "../stats/StoreStats.js"
 import type { Dependencies, Ingredient } from "../tags/Dependencies.js"
 import type { Loads } from "../tags/Enclosing.js"
+import type { PendingRead } from "../tags/PendingRead.js"
 import type { Compared } from "../tags/SeenVersions.js"
 import type { LoadTimeout } from "./LoadTimeout.js"
 
@@ -22,6 +23,8 @@ export interface Lookup<A, E, R> extends Asker, Reader<A, E, R> {
   readonly flights: SingleFlight
   readonly stats: Recorder
   readonly source: Source<A, E, R>
+  /** This is set if one of the loads inherits tags. */
+  readonly pending: PendingRead<A, R> | undefined
 }
 
 /** Missing values come from a source, which is the user's effect or loader. Its keys have the store's prefix. */

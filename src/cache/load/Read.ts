@@ -27,6 +27,7 @@ import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as Enclosing from "../tags/Enclosing.js"
+import * as PendingRead from "../tags/PendingRead.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
@@ -46,6 +47,8 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
    * closed or the effect interrupted itself. Another background load would end in the same way.
    */
   loadsItself = false
+  hasWaitedUnsure = false
+  hasGivenUp = false
   /** A caller inside a load reloads the values that `keepStale` has kept, and falls back on them if that fails. */
   kept: Map<string, Serve.Kept<A>> | undefined = undefined
 
@@ -60,7 +63,8 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
     readonly flights = SingleFlight.of(backend.context),
     readonly began = flights.count,
     readonly shape = entries.shape(),
-    readonly stats = StoreStats.of(backend.context, entries.name)
+    readonly stats = StoreStats.of(backend.context, entries.name),
+    readonly pending = PendingRead.of(loads, backend, entries, settings)
   ) {}
 
   report(type: CacheEvent["type"], key: string): void {
@@ -179,7 +183,9 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
     const all = awaited.splice(0)
     const due = lookups.length > 0 ? lookups : all
     if (due !== all) for (const one of all) if (!isLookup(one)) awaited.push(one)
-    if (due.length > 0) yield* caller.flights.join(caller.clock, due)
+    for (const { flight } of due) if (flight.kind !== "lookup") caller.pending?.meets(flight.key, flight)
+    if (due.length > 0 && !(yield* caller.flights.join(caller.clock, due, isRecursive(caller))))
+      caller.hasGivenUp = true
     for (const one of due) {
       const next = afterWaiting(caller, one)
       take(one.flight.key, Eager.valueOf(next) ?? (yield* next))
@@ -339,6 +345,7 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
       return toLoad({ key, origin, compared, found, previous: served._tag === "Miss" ? served.previous : undefined })
     }
     if (isOwn) caller.report(served._tag === "Failure" || served._tag === "Absence" ? "NegativeHit" : served._tag, key)
+    if (!("value" in served)) caller.pending?.meets(key, Serve.ingredientOf(backend, found, Infinity))
     if (served._tag === "Absence") return Fibers.succeed({ _tag: "Answer" })
     if (served._tag === "Failure") return answer(Exit.fail(served.error))
     const { previous, value } = served
@@ -360,17 +367,23 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
     : Effect.matchCauseEffect(served, { onSuccess: next, onFailure: (cause) => answer<A, E>(Exit.failCause(cause)) })
 }
 
-/** The caller that loaded a value gets the value itself. The others get copies, so that none can change another's. */
+/**
+ * The caller that loaded a value gets the value itself. The others get copies, so that none can change another's. A value
+ * that cannot be encoded cannot be copied either, so they get that too.
+ */
 const copyOf = <A, R>(
   entries: Entries.Entries<A, R>,
   key: string,
-  loaded: { readonly value: A; readonly json?: Json | undefined }
+  { json, value }: { readonly value: A; readonly json?: Json | undefined }
 ) =>
-  Effect.flatMap(
-    loaded.json === undefined ? entries.encode(key, loaded.value) : Effect.succeed(loaded.json),
-    (json) => {
-      JsonValue.freeze(json)
-      return entries.decode(json)
+  Effect.matchCauseEffect(
+    json === undefined ? Effect.suspend(() => entries.encode(key, value)) : Effect.succeed(json),
+    {
+      onFailure: (cause) => (Cause.isInterruptedOnly(cause) ? Effect.failCause(cause) : Effect.succeed(value)),
+      onSuccess: (json) => {
+        JsonValue.freeze(json)
+        return entries.decode(json)
+      }
     }
   )
 
@@ -395,6 +408,9 @@ const load = <A, E, R>(
 
 // Waiting
 
+const isRecursive = <A, E, R>({ entries, loads }: Caller<A, E, R>): boolean =>
+  loads.some(({ holder }) => holder.name === entries.name.text)
+
 /** A lookup ends by the client's deadline, so only the wait for a load has a timeout. */
 const waitUntil = <A, E, R>(caller: Caller<A, E, R>, { flight }: SingleFlight.Joined): number => {
   if (flight.kind === "lookup") return Infinity
@@ -414,7 +430,7 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
   const outcome = (state._tag === "ended" ? state.result : undefined) as Outcome<A, E> | undefined
   if (one.stale !== undefined) {
     const stale = answer<A, E>(Exit.succeed(one.stale.value))
-    if (outcome?._tag !== "Loaded" || isOutdated(one)) return stale
+    if (outcome?._tag !== "Loaded" || one.since === "unsure" || isOutdated(one)) return stale
     caller.outcome = "Refreshed"
     Enclosing.use(caller.loads, outcome.ingredient)
     return Effect.matchEffect(copyOf(caller.entries, key, outcome), {
@@ -426,7 +442,8 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
     return answer(Exit.failCause(timedOut(caller, key)))
   }
   if (outcome === undefined || isForOthers(caller, one, outcome)) {
-    caller.loadsItself ||= one.since === "start"
+    caller.loadsItself ||= one.since === "start" && !caller.hasGivenUp
+    caller.hasWaitedUnsure ||= one.since === "unsure"
     return Fibers.succeed(toRead)
   }
   const next = after(caller, key, outcome, false)
@@ -445,7 +462,8 @@ const isOutdated = ({ flight: { state }, since }: SingleFlight.Joined): boolean 
 /** Whether this caller cannot use a flight's outcome, and has to read again. */
 const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: SingleFlight.Joined, outcome: Outcome<A, E>): boolean => {
   if (one.since === "start") return false
-  if (one.since === "after" || (outcome._tag === "Absent" && !caller.source.isMany)) return true
+  if (one.since === "after" || one.since === "unsure") return true
+  if (outcome._tag === "Absent" && !caller.source.isMany) return true
   if (outcome._tag === "Failed" && !canShare(caller.source, outcome.of)) return true
   // A load that waited for a lock may have read the other process's value before this caller joined.
   return one.flight.kind !== "lookup" && outcome._tag === "Found" ? one.since !== "earlier" : isOutdated(one)

@@ -17,7 +17,10 @@ import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, 
 
 /** The options in force. Times are in milliseconds. */
 export interface Settings<A, F = unknown, R = unknown> {
-  /** Gives the TTL of a value: `Infinity` for never, 0 for "do not store". It throws if the user's function does. */
+  /**
+   * Gives the TTL of a value: `Infinity` for never, 0 for "do not store". It throws if the user's function does. If that
+   * gives -1, which also means never, so does this.
+   */
   readonly lifetimeOf: (value: A, key: unknown) => number
   /** No value lives longer than this. It is `Infinity` if `ttl` is a function. */
   readonly longest: number
@@ -34,7 +37,7 @@ export interface Settings<A, F = unknown, R = unknown> {
   readonly absenceLifetime: number
   readonly lock: Lock.LockSettings | undefined
   readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
-  /** These tags do not depend on a value, so cached failures and absences have them too. */
+  /** These tags are listed, so they are known before any load. */
   readonly fixedTags: ReadonlyArray<string>
   readonly inheritsTags: boolean
   readonly onDecodeError: OnDecodeError
@@ -46,7 +49,7 @@ export interface Failures<F, R> {
   readonly lifetime: number
   readonly decode: (json: unknown) => Effect.Effect<F, ParseResult.ParseError, R>
   /** The JSON of a failure; none if it is not cached. */
-  readonly encode: (error: unknown) => Effect.Effect<Option.Option<Json>, ParseResult.ParseError, R>
+  readonly encode: (key: string, error: unknown) => Effect.Effect<Option.Option<Json>, ParseResult.ParseError, R>
 }
 
 /** All options, for callers whose types have already been checked. */
@@ -69,6 +72,13 @@ const lifetime = (ttl: Ttl | ShortText): number => {
     return 0
   if (typeof ttl === "string" && Number.parseFloat(ttl) === 0) return 0
   return Ttl.toMillis(ttl)
+}
+
+/** A function often gives the seconds that its value has left, which may be a fraction, or none. */
+const computedLifetime = (ttl: Ttl | ShortText): number => {
+  if (ttl === Ttl.forever) return ttl
+  const isTimeLeft = typeof ttl === "number" && Number.isFinite(ttl) && (ttl < 0 || !Number.isInteger(ttl))
+  return isTimeLeft ? Math.max(Math.floor(ttl * 1000), 0) : lifetime(ttl)
 }
 
 const millis = (name: string, duration: DurationLike | ShortText | undefined, otherwise: number): number =>
@@ -109,15 +119,15 @@ const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exac
 const failuresOf = <F, R>({
   schema,
   ttl
-}: NonNullable<AnyOptions<never, F, R>["failure"]>): Failures<F, R> | undefined =>
-  lifetime(ttl) === 0
-    ? undefined
-    : {
-        lifetime: lifetime(ttl),
-        decode: ValueCodec.make(AsJson.ofValue(schema)).decode,
-        encode: (error) =>
-          Schema.is(schema)(error) ? Effect.asSome(Schema.encode(AsJson.ofValue(schema))(error)) : Effect.succeedNone
-      }
+}: NonNullable<AnyOptions<never, F, R>["failure"]>): Failures<F, R> | undefined => {
+  if (lifetime(ttl) === 0) return undefined
+  const { decode, encode } = ValueCodec.make(AsJson.ofValue(schema))
+  return {
+    lifetime: lifetime(ttl),
+    decode,
+    encode: (key, error) => (Schema.is(schema)(error) ? Effect.asSome(encode(key, error)) : Effect.succeedNone)
+  }
+}
 
 /** Throws on invalid options (a defect inside an Effect), before anything is looked up. */
 export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R> => {
@@ -141,7 +151,7 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
     throw illegal(`reloadBackoff is a Schedule, as Schedule.spaced("5 seconds"): not ${shown(reloadBackoff)}`)
   }
   return {
-    lifetimeOf: typeof ttl === "function" ? (value, key) => lifetime(ttl(value, key)) : () => longest,
+    lifetimeOf: typeof ttl === "function" ? (value, key) => computedLifetime(ttl(value, key)) : () => longest,
     longest,
     isTtlByValue: typeof ttl === "function",
     jitter,

@@ -81,7 +81,8 @@ export interface FreshnessOptions<
 > {
   /**
    * The TTL of all values, or a function of a value and its key: shorter for an absence, for instance. With 0,
-   * `getOrElse` returns the value and does not store it. Default -1: values never expire.
+   * `getOrElse` returns the value and does not store it. A function may also give a fraction of seconds, and a negative
+   * number for 0, but its -1 still means forever, and logs a warning. Default -1: values never expire.
    */
   readonly ttl?: Ttl | ShortText | ((value: A, key: K) => Ttl | ShortText) | undefined
   /**
@@ -141,11 +142,11 @@ export interface ExactFreshnessOptions<A, F, FI, FR, K = string> {
   readonly failure?: FailureOptions<F, FI, FR> | undefined
   /**
    * How long `getOrElseMany` remembers that its loader has left a key out. A write of the key ends that, and so do the
-   * tags that are no function. Default: not at all.
+   * key's tags. Default: not at all.
    */
   readonly absenceTtl?: Ttl | ShortText | undefined
   /**
-   * Tags of all entries, or a function of a value and its key, which leaves failures and absences without tags:
+   * Tags of all entries, or a function of a value and its key. Failures and absences get those made of the key alone.
    * `GhostDB.expireTags` invalidates all entries with a tag. Each lookup of an entry costs one more lookup for each
    * tag. Those of a call **replace** the store's: see `extraTags`. Default: none.
    */

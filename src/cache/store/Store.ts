@@ -3,7 +3,7 @@
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
 import type * as Schema from "effect/Schema"
 import type { Backend } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
@@ -27,6 +27,7 @@ import * as Settings from "../options/Settings.js"
 import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as Enclosing from "../tags/Enclosing.js"
+import * as PendingRead from "../tags/PendingRead.js"
 import * as Rule from "../transactions/Rule.js"
 import * as Internals from "./Internals.js"
 import { sourceOf } from "./Loader.js"
@@ -127,12 +128,20 @@ const withFormerKeys = <A, R, B, F, S>(
 }
 
 const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
-  const { client, keyOf, tag } = parts
+  const { client, entries, fix, keyOf, settings, tag } = parts
+  const pendingIn = (backend: Backend, fiber: Caller) => PendingRead.of(Enclosing.of(fiber), backend, entries, settings)
+  const one = <F, S>(backend: Backend, fiber: Caller, id: K, read: Effect.Effect<Option.Option<A>, F, S>) =>
+    pendingIn(backend, fiber)?.run([fix(id)], read, Option.isSome) ?? read
   const getMany = (given: Iterable<K>) => {
     const all = Batch.repeatable(given)
     return withBackend(parts, (backend, operations, fiber) => {
       const ids = Batch.distinctKeys(all)
-      const results = operations.getMany(backend, ids.map(keyOf), fiber)
+      const read = operations.getMany(backend, ids.map(keyOf), fiber)
+      const results =
+        pendingIn(backend, fiber)?.run(ids.map(fix), read, (found, _, at) => {
+          const result = found[at]
+          return result?._tag === "Right" && Option.isSome(result.right)
+        }) ?? read
       return Effect.map(results, (results) => Batch.zip(ids, results))
     })
   }
@@ -146,14 +155,15 @@ const reads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     return client === undefined ? request(id) : Effect.provideService(request(id), tag, client)
   }
   return {
-    get: (id: K) => withBackend(parts, (backend, operations, fiber) => operations.get(backend, keyOf(id), fiber)),
+    get: (id: K) =>
+      withBackend(parts, (backend, operations, fiber) =>
+        one(backend, fiber, id, operations.get(backend, keyOf(id), fiber))
+      ),
     getMany,
     getSomes: (ids: Iterable<K>) => Effect.flatMap(getMany(ids), (results) => fromEither(Batch.somes(results))),
     request: (id: K) =>
-      withBackend(
-        parts,
-        (backend, operations, fiber) =>
-          operations.request?.(backend, keyOf(id), fiber) ?? inBatch(id, Enclosing.of(fiber))
+      withBackend(parts, (backend, operations, fiber) =>
+        one(backend, fiber, id, operations.request?.(backend, keyOf(id), fiber) ?? inBatch(id, Enclosing.of(fiber)))
       )
   }
 }
@@ -217,9 +227,11 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     ) =>
       withOptions("getOrElse", id, call, (own) =>
         withBackend(parts, (backend, operations, fiber) => {
-          const { id: copy, key } = fix(id)
-          const source = new EffectSource(key, copy, entries, effect)
-          return operations.getOrElse(new Read.Caller(backend, entries, own, source, fiber), key)
+          const fixed = fix(id)
+          const source = new EffectSource(fixed.key, fixed.id, entries, own, effect)
+          const caller = new Read.Caller(backend, entries, own, source, fiber)
+          const value = operations.getOrElse(caller, fixed.key)
+          return caller.pending?.run([fixed], value, () => true) ?? value
         })
       ),
     getOrElseMany: (ids: Iterable<K>, loader: Loader<K, A, E, R>, call?: Call) => {
@@ -234,16 +246,26 @@ const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
             copies.set(key, copy)
           }
           const source = sourceOf(backend.context, copies, keyOf, loader)
-          return operations.getOrElseMany(new Read.Caller(backend, entries, own, source, fiber), keys)
+          const caller = new Read.Caller(backend, entries, own, source, fiber)
+          const values = operations.getOrElseMany(caller, keys)
+          if (caller.pending === undefined) return values
+          const asked = Array.from(keys, ([given, key]) => ({ given, key, id: copies.get(key) }))
+          return caller.pending.run(asked, values, (found, { given }) => found.has(given))
         })
       )
     },
     refresh: (id: K, effect: Effect.Effect<A, E, R>, call?: Call) =>
       withOptions("refresh", id, call, (own) =>
-        withBackend(parts, (backend, operations) => {
+        withBackend(parts, (backend, operations, fiber) => {
           const fixed = fix(id)
           const refreshed = operations.refresh(backend, entries, fixed.key, fixed.id, effect, own)
-          return withFormerKeys(backend, operations, [fixed], refreshed)
+          const value = withFormerKeys(backend, operations, [fixed], refreshed)
+          const pending = PendingRead.of(Enclosing.of(fiber), backend, entries, own)
+          if (pending === undefined) return value
+          const handedOn = Effect.tap(value, (value) =>
+            Effect.sync(() => pending.loaded(() => Entries.tagKeysOf(entries, own, [value], fixed.id)))
+          )
+          return pending.run([fixed], handedOn, () => true)
         })
       )
   }

@@ -156,7 +156,7 @@ export interface StoreOf<
    *   number is made of that argument does it stand for the key.
    * - A failure of the effect is not cached, unless `failure` says so; then it is the answer until its TTL ends.
    * - In an outage of the cache, the effect runs without it, unless `onOutage` is `"fail"`.
-   * - A value that the schema cannot encode is a defect.
+   * - A value that cannot be encoded, or is too large, is returned and not stored. The log says why.
    */
   readonly getOrElse: <
     E2,

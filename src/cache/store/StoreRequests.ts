@@ -7,12 +7,13 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import { groupOf } from "../../backend/Service.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
+import * as Callers from "../../runtime/Callers.js"
 
 interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
-  readonly group: object
+  readonly group: string
   readonly key: K
 }
 
@@ -36,7 +37,7 @@ export const make = <Self, K, A, E, R>(
   )
   return (key) =>
     Effect.flatMap(Effect.zip(tag, Effect.context<Self | R>()), ([db, context]) => {
-      const group = groupOf(db, context)
+      const group = groupOf(db, () => Callers.ofContext(context))
       return Effect.request(
         lookup({ owner: resolver, group, key }),
         RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)

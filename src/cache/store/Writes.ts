@@ -7,6 +7,7 @@ import * as Exit from "effect/Exit"
 import type { ParseError } from "effect/ParseResult"
 import type { Backend, CommandError, Entry } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
+import * as Outage from "../../backend/Outage.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { toStoreResult, type Written } from "../../model/Answer.js"
 import { fromEither } from "../../model/fromEither.js"
@@ -31,7 +32,7 @@ type Result = Either.Either<StoreResult, CommandError | ParseError>
 
 /** These values were given by the user, not loaded. */
 const given = <A, R>(backend: Backend, entries: Entries.Entries<A, R>, settings: Settings<A>): Prepare.LoadRecord => ({
-  dependencies: new Dependencies(backend, Entries.holderOf(entries, settings), undefined),
+  dependencies: new Dependencies(backend, { ...Entries.holderOf(entries, settings), isPut: true }, undefined),
   took: 0
 })
 
@@ -136,7 +137,9 @@ const replace = <M extends { readonly entry: Entry | undefined }, E, R>(
   const store = Effect.fnUntraced(function* (fill: Fill.Fill) {
     const computed = yield* compute
     const answer = (yield* fill.store(computed.entry === undefined ? [] : [computed.entry])).get(key)
-    return { ...computed, isStored: answer !== undefined && (yield* fromEither(answer)) === "STORED" }
+    const written = answer && (yield* fromEither(answer))
+    if (written === "TOO_LARGE") yield* Outage.recordTooLarge(backend.context, key)
+    return { ...computed, isStored: written === "STORED" }
   })
   return Fill.replace(backend, key, { isExact }, store)
 }
@@ -153,7 +156,8 @@ export const refresh = <A, E, R>(
   if (typeof key !== "string") return Effect.fail(new KeyError({ key, reason: "NotAString" }))
   const load = Effect.gen(function* () {
     const clock = yield* Effect.clock
-    const dependencies = new Dependencies(backend, Entries.holderOf(entries, settings), clock.unsafeCurrentTimeMillis())
+    const holder = { ...Entries.holderOf(entries, settings), isPut: true }
+    const dependencies = new Dependencies(backend, holder, clock.unsafeCurrentTimeMillis())
     yield* dependencies.begin(entries.tagKeys(settings.fixedTags))
     const startedAt = Fibers.now(clock)
     const outer = yield* Enclosing.current
@@ -165,9 +169,8 @@ export const refresh = <A, E, R>(
     const value = yield* Effect.onError(running, () => Effect.sync(() => handTagsOn([])))
     const took = Fibers.now(clock) - startedAt
     StoreStats.of(backend.context, entries.name).loaded(1, took)
-    const [prepared] = yield* Prepare.values(entries, [{ key, id, value }], settings, { dependencies, took })
+    const [own] = yield* Prepare.loaded(entries, [{ key, id, value }], settings, { dependencies, took })
     handTagsOn([value])
-    const own = prepared && (yield* Effect.orDie(prepared))
     return { value, json: own?.json, entry: own?.entry }
   })
   const { format } = entries

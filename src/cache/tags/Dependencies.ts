@@ -20,6 +20,8 @@ export interface Holder {
   readonly inheritsTags: boolean
   /** An entry is expected to be used for this many milliseconds. */
   readonly lifetime: number
+  /** The entries are written, and do not follow a miss. A full node keeps those longer, and must keep their versions. */
+  readonly isPut?: boolean
 }
 
 /** A cached or loaded value that a load has used: its tags, the states that they had, and whether it was stale. */
@@ -29,6 +31,13 @@ export interface Ingredient {
   readonly states: TagVersions.States
   /** The value was invalidated with `keepStale` at this time. Otherwise this is `Infinity`. */
   readonly staleSince: number
+  /** The store of this name gave no value, and its tags cannot be known without one. */
+  readonly lacking?: string | undefined
+}
+
+/** A read inside a load that has not got all its values. `PendingRead.ts` says what it hands on. */
+export interface Pending {
+  ingredients(visited: Set<Dependencies>): Iterable<Ingredient>
 }
 
 export class Dependencies {
@@ -40,6 +49,13 @@ export class Dependencies {
   staleSince = Infinity
   /** A fiber may outlive the load that forked it, and is then no part of it. */
   isRunning = false
+  /** True if the load has called `dependsOn`. */
+  hasDeclared = false
+  /** The load depends on a key of the store with this name, and cannot know that key's tags. So it is not stored. */
+  lacking: string | undefined = undefined
+  #pending: Set<Pending> | undefined = undefined
+  /** The states of these tags came with inner values, and may be later than a snapshot that the load reads from. */
+  #inherited: Set<string> | undefined = undefined
   /** This is what the entries that the load replaces had recorded, by tag key. `TagState.recordOf` says what for. */
   readonly #replaced = new Map<string, string>()
   /** The client had made this many expiries when the load began. */
@@ -79,33 +95,79 @@ export class Dependencies {
         if (state !== undefined && state._tag !== "Unknown") read.set(key, state)
       }
     }
-    return Effect.map(this.#versions([...wanted], read), (states) => this.#addAll(states))
+    return Effect.map(this.#versions([...wanted], read), (states) => {
+      for (const [key, state] of states) this.#add(key, state)
+    })
   }
 
-  /** Gives more tags to this load and the `others` of its batch, before the data that the tags guard is read. */
+  /**
+   * Gives more tags to this load and the `others` of its batch. The data may come from a snapshot that a transaction took
+   * earlier in the load, so a version counts only if it was there when the load began.
+   */
   declare(keys: ReadonlyArray<string>, others: ReadonlyArray<Dependencies>): Effect.Effect<void> {
     const { backend, holder } = this
     if (!holder.holdsTags) return Outage.recordUnheldTags(backend.context, holder.name)
     const all = [this, ...others]
-    for (const load of all) for (const key of keys) load.gained.add(key)
+    for (const load of all) {
+      load.hasDeclared = true
+      for (const key of keys) load.gained.add(key)
+    }
     const stored = all.filter((load) => load.isStored)
     const unread = keys.filter((key) => stored.some(({ states }) => !states.has(key)))
-    return Effect.map(this.#versions(unread), (states) => stored.forEach((load) => load.#addAll(states)))
+    return Effect.zipWith(this.#versions(unread), Clock.currentTimeMillis, (read, now) => {
+      for (const load of stored) {
+        for (const key of keys) {
+          const known = load.states.get(key)
+          if (known === undefined || load.#inherited?.delete(key) === true)
+            load.#judge(key, known ?? read.get(key), now)
+        }
+      }
+    })
   }
 
   /** The load has used a cached value, or one that another load gave. */
-  use({ backend, staleSince, states, tagKeys }: Ingredient): void {
+  use({ backend, lacking, staleSince, states, tagKeys }: Ingredient): void {
     if (!this.isRunning) return
     this.staleSince = Math.min(this.staleSince, staleSince)
     if (!this.holder.inheritsTags) return
+    this.lacking ??= lacking
     // Through another client or wrapper, the same key may stand for another version. Those are read after the load.
     const own = this.backend
     const isSamePlace = backend === own || (backend.context === own.context && !backend.wrapper && !own.wrapper)
     for (const key of tagKeys()) {
       this.gained.add(key)
       const state = states.get(key)
-      if (isSamePlace && state !== undefined && state._tag !== "Missing") this.#add(key, state)
+      if (!isSamePlace || state === undefined || state._tag === "Missing") continue
+      if (!this.states.has(key)) this.#inherited = (this.#inherited ?? new Set()).add(key)
+      this.#add(key, state)
     }
+  }
+
+  /** The load depends on this read, even if that never gives a value. */
+  await(read: Pending): void {
+    if (this.isRunning) this.#pending = (this.#pending ?? new Set()).add(read)
+  }
+
+  /** The read has given all its values, which have brought their own tags. */
+  forget(read: Pending): void {
+    this.#pending?.delete(read)
+  }
+
+  /** The user's effect has ended. */
+  end(): void {
+    for (const read of this.#pending ?? []) {
+      for (const ingredient of read.ingredients(new Set([this]))) this.use(ingredient)
+    }
+    this.#pending = undefined
+    this.isRunning = false
+  }
+
+  /** What the load depends on up to now, for another that goes on without its value. Loads may wait for each other. */
+  *soFar(visited: Set<Dependencies>): Iterable<Ingredient> {
+    if (visited.has(this)) return
+    visited.add(this)
+    yield { ...this.ingredient(() => []), staleSince: Infinity }
+    for (const read of this.#pending ?? []) yield* read.ingredients(visited)
   }
 
   /**
@@ -116,9 +178,7 @@ export class Dependencies {
     const unread = [...new Set(keys)].filter((key) => !this.states.has(key))
     if (unread.length === 0) return Fibers.succeed(undefined)
     return Effect.zipWith(this.#versions(unread, undefined, lifetime), Clock.currentTimeMillis, (states, now) => {
-      for (const [key, state] of states) {
-        this.#add(key, state._tag === "Version" && this.#isEarlier(state, now) ? state : TagState.unknown)
-      }
+      for (const [key, state] of states) this.#judge(key, state, now)
     })
   }
 
@@ -138,11 +198,16 @@ export class Dependencies {
 
   /** A value of this load, for the loads that use it. `ownKeys` gives the keys of the tags from its store's options. */
   ingredient(ownKeys: () => ReadonlyArray<string>): Ingredient {
-    const { backend, gained, staleSince, states } = this
-    return { backend, states, staleSince, tagKeys: () => [...ownKeys(), ...gained] }
+    const { backend, gained, lacking, staleSince, states } = this
+    return { backend, states, staleSince, lacking, tagKeys: () => [...ownKeys(), ...gained] }
   }
 
-  /** Whether a version that was read after the load was already there when the load began. */
+  /** Notes a state that was read after the load began. */
+  #judge(key: string, state: TagState.TagState | undefined, now: number): void {
+    this.states.set(key, state?._tag === "Version" && this.#isEarlier(state, now) ? state : TagState.unknown)
+  }
+
+  /** Whether a version was already there when the load began. */
   #isEarlier(version: TagState.Version, now: number): boolean {
     const { startedAt } = this
     if (startedAt === undefined) return true
@@ -161,15 +226,11 @@ export class Dependencies {
     const { backend } = this
     const made = (states: TagVersions.States) =>
       [...states.values()].some(({ _tag }) => _tag === "Missing")
-        ? TagVersions.makeMissing(backend, states, Renewal.lifetimeFor(lifetime))
+        ? TagVersions.makeMissing(backend, states, Renewal.lifetimeFor(lifetime), this.holder.isPut)
         : Fibers.succeed(states)
     const unread = keys.filter((key) => !read.has(key))
     if (unread.length === 0) return made(read)
     return Effect.flatMap(TagVersions.read(backend, unread, true), (states) => made(new Map([...read, ...states])))
-  }
-
-  #addAll(states: TagVersions.States): void {
-    for (const [key, state] of states) this.#add(key, state)
   }
 
   /**

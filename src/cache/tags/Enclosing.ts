@@ -13,10 +13,12 @@ export type Loads = ReadonlyArray<Dependencies>
 
 export const none: Loads = []
 
+const isRunning = (load: Dependencies) => load.isRunning
+
 export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
   // Only this module puts loads into a frame.
   const loads = Frames.innermost.of(fiber)?.loads as Loads | undefined
-  return loads?.some(({ isRunning }) => isRunning) === true ? loads : none
+  return loads?.some(isRunning) === true ? loads : none
 }
 
 export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
@@ -42,9 +44,7 @@ export const run = <A, E, R>(
   const loads = [load]
   return Effect.ensuring(
     within(loads, Traversals.asPartOf({ loads, flights }, effect), flights),
-    Effect.sync(() => {
-      load.isRunning = false
-    })
+    Effect.sync(() => load.end())
   )
 }
 
@@ -55,7 +55,7 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
 
 /** Gives the tags with these keys to the entries that are being loaded. */
 export const dependsOn = (keys: ReadonlyArray<string>): Effect.Effect<void> =>
-  Fibers.withCaller((fiber) => declare(of(fiber), keys))
+  Fibers.withCaller((fiber) => declare(of(fiber).filter(isRunning), keys))
 
 /** The loads of a batch may be of different stores and tenants. Those that are alike read the versions together. */
 const declare = ([first, ...others]: Loads, keys: ReadonlyArray<string>): Effect.Effect<void> => {

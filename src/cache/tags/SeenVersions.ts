@@ -59,7 +59,8 @@ const validityOf = (backend: Backend, entry: Tagged, states: TagVersions.States)
     isInvalidated ||= verdict === "invalid"
     if (entry.expiresAt !== undefined && TagState.isOfAbsence(record)) {
       const known = TagVersions.knownOf(backend.context)
-      known.earlierEntriesUntil = Math.max(known.earlierEntriesUntil, entry.expiresAt)
+      // One such entry shows that there are others, which may live much longer.
+      known.earlierEntriesUntil = Math.max(known.earlierEntriesUntil, entry.expiresAt + TagVersions.longestLife)
     }
   }
   return Either.right({ isInvalidated, staleSince, compared: { entry, states } })

@@ -104,13 +104,14 @@ export const isSameBase = (one: Version, other: Version): boolean =>
 /** No two versions have the same name, whatever their keys and servers. */
 export const nameOf = ({ id, token }: Version): string => (token === undefined ? id : `${baseOf(id)}~${token}~${id}`)
 
-/** A version as servers hold it. */
-export const toJson = ({ at, ends, id, token, until }: Version): Json => ({
+/** A version as servers hold it. With `isPut`, it tells a node that it is not to be put on probation. */
+export const toJson = ({ at, ends, id, token, until }: Version, isPut = false): Json => ({
   at,
   id,
   ...(Number.isFinite(until) ? { until } : {}),
   ...(token === undefined ? {} : { token }),
-  ...(ends === undefined ? {} : { ends })
+  ...(ends === undefined ? {} : { ends }),
+  ...(isPut ? { put: true } : {})
 })
 
 /** Anything but a version counts as a missing one. */

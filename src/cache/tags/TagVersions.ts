@@ -7,8 +7,9 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Backend, CommandError, Entry, KeyResult, Read } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
-import * as ClientContext from "../../backend/ClientContext.js"
+import type * as ClientContext from "../../backend/ClientContext.js"
 import { fromEither } from "../../model/fromEither.js"
+import { perOwner } from "../../model/perProcess.js"
 import { ttlForServer } from "../../model/Ttl.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import { Lru } from "../../runtime/Lru.js"
@@ -26,7 +27,7 @@ export type States = ReadonlyMap<string, TagState.TagState>
 export const shortestLife = 10 * 60_000
 
 /** No entry has recorded the version of an expiry yet, so it lives no longer than this until one does. */
-const longestLife = 30 * 86_400_000
+export const longestLife = 30 * 86_400_000
 
 /** A version is written this often while others write its key. */
 export const attempts = 3
@@ -36,17 +37,18 @@ class Known {
   /** The client numbers its expiries, by their ids: a clock cannot tell which of two things in a millisecond was first. */
   readonly expiries = new Lru<string, number>(1000)
   count = 0
-  /** The entries of earlier releases that the client has read live until this time, and need versions to stay invalid. */
+  /** Entries of earlier releases may live until this time, and need versions to stay invalid. */
   earlierEntriesUntil = 0
 }
 
-export const knownOf: (context: ClientContext.ClientContext) => Known = /* @__PURE__ */ ClientContext.slot(
+export const knownOf: (context: ClientContext.ClientContext) => Known = /* @__PURE__ */ perOwner(
+  "TagVersions/known",
   () => new Known()
 )
 
-export const entryOf = (key: string, version: TagState.Version, now: number): Entry => ({
+export const entryOf = (key: string, version: TagState.Version, now: number, isPut = false): Entry => ({
   key,
-  value: TagState.toJson(version),
+  value: TagState.toJson(version, isPut),
   ttl: ttlForServer(version.until - now)
 })
 
@@ -74,30 +76,39 @@ export const read = (backend: Backend, keys: ReadonlyArray<string>, fresh: boole
  * Makes versions for the tags that have none, and gives their states. Of several that are made at once, one wins. Each
  * carries the fence of its miss, so a fallback node does not report it to the owner, who may have the tag's real one.
  */
-export const makeMissing: (backend: Backend, states: States, lifetime: number) => Effect.Effect<States> =
-  /* @__PURE__ */ Effect.fnUntraced(function* (backend: Backend, states: States, lifetime: number) {
-    const all = new Map(states)
-    for (let attempt = 1; attempt <= attempts; attempt++) {
-      const now = yield* Clock.currentTimeMillis
-      // A key that takes no version holds something else, which the last attempt replaces.
-      const isLast = attempt === attempts
-      const made = [...all].flatMap(([key, state]) => {
-        if (state._tag !== "Missing") return []
-        const version = isLast ? TagState.expired(state, now, now + lifetime) : TagState.first(state, now + lifetime)
-        return { ...entryOf(key, version, now), fence: isLast ? undefined : state.fence, version }
-      })
-      const answers = yield* backend[isLast ? "put" : "add"](made, { strict: true, fill: "load" })
-      const lost: Array<string> = []
-      for (const [{ key, version }, answer] of Batch.zip(made, answers)) {
-        if (Either.isLeft(answer)) all.set(key, { _tag: "Unknown", error: answer.left })
-        else if (answer.right === "STORED") all.set(key, version)
-        else lost.push(key)
-      }
-      if (lost.length === 0) break
-      for (const [key, state] of yield* read(backend, lost, true)) all.set(key, state)
+export const makeMissing: (
+  backend: Backend,
+  states: States,
+  lifetime: number,
+  isPut?: boolean
+) => Effect.Effect<States> = /* @__PURE__ */ Effect.fnUntraced(function* (
+  backend: Backend,
+  states: States,
+  lifetime: number,
+  isPut = false
+) {
+  const all = new Map(states)
+  for (let attempt = 1; attempt <= attempts; attempt++) {
+    const now = yield* Clock.currentTimeMillis
+    // A key that takes no version holds something else, which the last attempt replaces.
+    const isLast = attempt === attempts
+    const made = [...all].flatMap(([key, state]) => {
+      if (state._tag !== "Missing") return []
+      const version = isLast ? TagState.expired(state, now, now + lifetime) : TagState.first(state, now + lifetime)
+      return { ...entryOf(key, version, now, isPut), fence: isLast ? undefined : state.fence, version }
+    })
+    const answers = yield* backend[isLast ? "put" : "add"](made, { strict: true, fill: "load" })
+    const lost: Array<string> = []
+    for (const [{ key, version }, answer] of Batch.zip(made, answers)) {
+      if (Either.isLeft(answer)) all.set(key, { _tag: "Unknown", error: answer.left })
+      else if (answer.right === "STORED") all.set(key, version)
+      else lost.push(key)
     }
-    return all
-  })
+    if (lost.length === 0) break
+    for (const [key, state] of yield* read(backend, lost, true)) all.set(key, state)
+  }
+  return all
+})
 
 /** The options of an expiry. */
 interface Expiry {

@@ -14,7 +14,6 @@ import * as Serve from "../entry/Serve.js"
 import { LoadTimeout } from "../load/LoadTimeout.js"
 import type { LookupError, Missing } from "../load/Lookup.js"
 import type { Caller } from "../load/Read.js"
-import * as Enclosing from "../tags/Enclosing.js"
 
 /** Finds the values of distinct keys. It leaves out those that have none. */
 export type Find = <A, E, R>(
@@ -30,7 +29,7 @@ export const load = <A, E, R>(
   const { hard } = caller.settings
   const [first] = missing
   if (first === undefined) return Effect.succeed(new Map())
-  const values = caller.loads.length === 0 ? caller.source.load(missing) : handingTagsOn(caller, missing)
+  const values = caller.pending === undefined ? caller.source.load(missing) : handingTagsOn(caller, missing)
   if (!Number.isFinite(hard)) return values
   return Effect.flatMap(Fibers.timeoutOption(values, hard), (loaded) =>
     Option.isSome(loaded)
@@ -41,17 +40,14 @@ export const load = <A, E, R>(
 
 /** The values get no entries, but a load around the transaction still inherits the tags that those would have had. */
 const handingTagsOn = <A, E, R>(
-  { backend, entries, loads, settings, source }: Caller<A, E, R>,
+  { entries, pending, settings, source }: Caller<A, E, R>,
   missing: ReadonlyArray<Missing>
-): Effect.Effect<ReadonlyMap<string, A>, E, R> => {
-  const use = (tagKeys: () => ReadonlyArray<string>) =>
-    Enclosing.use(loads, { backend, tagKeys, states: new Map(), staleSince: Infinity })
-  use(() => entries.tagKeys(settings.fixedTags))
-  return Effect.map(source.load(missing), (values) => {
-    for (const [key, value] of values) use(() => Entries.tagKeysOf(entries, settings, [value], source.idOf(key)))
+): Effect.Effect<ReadonlyMap<string, A>, E, R> =>
+  Effect.map(source.load(missing), (values) => {
+    for (const [key, value] of values)
+      pending?.loaded(() => Entries.tagKeysOf(entries, settings, [value], source.idOf(key)))
     return values
   })
-}
 
 /** Reads keys from the cache, and says which need a load. A stale value is an answer, and is not refreshed. */
 export const lookUp = <A, E, R>(
@@ -78,7 +74,8 @@ export const lookUp = <A, E, R>(
         found.right._tag === "Miss" ? { _tag: "Miss" } : yield* Serve.serve(caller, found.right)
       if (served._tag === "Miss" || (served._tag === "Absence" && !source.isMany)) {
         caller.report("Miss", key)
-        missing.push({ key, previous: served._tag === "Miss" ? served.previous : undefined })
+        const { compared } = found.right
+        missing.push({ key, compared, previous: served._tag === "Miss" ? served.previous : undefined })
       } else if (served._tag === "Failure" || served._tag === "Absence") {
         caller.report("NegativeHit", key)
         if (served._tag === "Failure") return yield* Effect.fail(served.error)

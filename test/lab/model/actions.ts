@@ -109,7 +109,7 @@ const produce = (
   }
   const all = [
     ...fixedTagsOf(entry),
-    options.tags === "function" && made.kind === "value" ? tagOfKey(key) : undefined,
+    options.tags === "function" && (made.kind === "value" || isRecent(code)) ? tagOfKey(key) : undefined,
     ...(options.expiry ? tags : [])
   ]
   const value: H.Value = {
@@ -178,7 +178,7 @@ const read = (scene: Scene, action: Read): Act => {
   const began = moment()
   const isMany = way === "getOrElseMany" || way === "rows"
   const reads = (way === "refresh" ? [] : entries).map(
-    (entry): H.Read => ({
+    (entry, at): H.Read => ({
       entry,
       by: scene.by,
       step: scene.step,
@@ -190,7 +190,7 @@ const read = (scene: Scene, action: Read): Act => {
           : isMany
             ? "load many"
             : "load",
-      fixedTags: fixedTagsOf(entry),
+      fixedTags: [...fixedTagsOf(entry), ...(options.tags === "function" ? [tagOfKey(keys[at]!)] : [])],
       isNested: scene.loading !== undefined,
       isInTransaction,
       began,

@@ -80,6 +80,7 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
     if (change.value === value) return false
     const parts = partsOf(value)
     if (change.tag !== undefined && value.inheritsTags && parts.some((part) => ends(change, part))) return true
+    if (value.inheritsTags && value.reads.some((read) => endsAsked(change, read))) return true
     if (!names(change, value)) return false
     if ((value.read === undefined ? lastsUntil(value.by, value.askedAt, value.madeAt) : value.madeAt) < change.began)
       return true
@@ -89,6 +90,10 @@ export const judge = ({ changes, disturbances, mishaps, program, reads, values }
       parts.some((part) => ends(one, part))
     )
   }
+
+  /** A load inherits the tags of a key that it has asked for, even if it got no value. */
+  const endsAsked = (change: Change, { ended, entry, fixedTags: tags, got }: Read): boolean =>
+    change.tag !== undefined && got.length === 0 && ended < change.began && names(change, { entry, tags })
 
   /** Whether a process of the last release is involved, beside those of the sources. It has its own faults. */
   const isMixed = (...callers: ReadonlyArray<Caller | undefined>) =>

@@ -37,6 +37,9 @@ const keySchemas = {
   arguments: Schema.Tuple(Schema.Number)
 }
 
+/** The number of a key in any of its forms. That of `GhostDB.cached` has the store's prefix in front. */
+const numberOf = (key: unknown) => Number(JSON.stringify(key).replace(/\D/g, "").slice(-1))
+
 const millis = (value: number | undefined) => (value === undefined ? undefined : Duration.millis(value))
 
 /** Whether the code has what came after 0.2.0: inherited tags, pauses between reloads, and `awaitIdle`. */
@@ -54,7 +57,7 @@ const optionsOf = (code: Code, at: number, plan: StorePlan, version: number) => 
     staleFor: millis(staleFor),
     failure: failure === undefined ? undefined : { schema: Failed, ttl: millis(failure) },
     absenceTtl: millis(absenceTtl),
-    tags: tags && (tags === "list" ? [listedTag] : ({ key }: Thing) => [tagOfKey(key)]),
+    tags: tags && (tags === "list" ? [listedTag] : (_: Thing, key: unknown) => [tagOfKey(numberOf(key))]),
     extraTags: extraTags && [extraTags],
     version: plan.version === "by client" ? version + 1 : plan.version,
     ...(isRecent(code) && { inheritTags, reloadBackoff: reloadBackoff && Schedule.spaced(reloadBackoff) })
@@ -81,7 +84,6 @@ export const make = (code: Code, at: number, plan: StorePlan, version: number): 
   const store = typed(code, options)
   const keyOf = (key: number) =>
     ({ text: `${key}`, number: key, struct: { id: key }, arguments: [key] })[plan.key ?? "text"] as string
-  const numberOf = (key: unknown) => Number(JSON.stringify(key).replace(/\D/g, ""))
   const only = (load: Load, key: number) => Effect.map(load([key], false), ([thing]) => thing!)
 
   const source = RequestResolver.fromEffect(({ load }: Ask) => load)

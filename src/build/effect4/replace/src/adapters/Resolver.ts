@@ -6,7 +6,6 @@
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
 import { dual } from "effect/Function"
 import type * as Request from "effect/Request"
@@ -18,8 +17,8 @@ import * as Internals from "../cache/store/Internals.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
 import type { Store } from "../GhostDB.js"
 import { GhostDB } from "../GhostDB.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
 import { type ShortText, Ttl } from "../model/Ttl.js"
+import * as Callers from "../runtime/Callers.js"
 import * as SharedBatch from "../runtime/SharedBatch.js"
 import * as ResolverBatch from "./ResolverBatch.js"
 
@@ -66,38 +65,32 @@ export const cached: {
     options: CachedOptions<Req, E, R, X, G, K>
   ) => {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
-    const usual = new WeakMap<object, JoinEntries<Req, GhostDB | R, K>>()
-    const ofLoads = new WeakMap<object, JoinEntries<Req, GhostDB | R, K>>()
+    const { store } = options
+    const [usual, ofLoads] = [batched(self, options, false), batched(self, options, true)]
     // One resolver for all requests of a traversal, so that they form a batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
-    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, options.store)?.id
-
-    /** The requests of a transaction share no batch with others, and those of loads only with each other. */
-    const batchIn = (context: Context.Context<GhostDB>, group: object, isInLoad: boolean) => {
-      const batches = isInLoad ? ofLoads : usual
-      const db = Context.get(context, GhostDB)
-      if (transactionOf(context) !== undefined) return batched(db, self, options, isInLoad)
-      const join = batches.get(group) ?? batched(db, self, options, isInLoad)
-      batches.set(group, join)
-      return join
-    }
+    const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, store)?.id
 
     const make = (context: Context.Context<GhostDB | R>) => {
-      const groupOf = (entry: Request.Entry<Req>) =>
-        ResolverBatch.groupOf(Context.get(context, GhostDB), entry.context, options.store)
-      const resolver = RequestResolver.makeGrouped<Req, object>({
+      const db = Context.get(context, GhostDB)
+      const groupOf = (services: Context.Context<never>) =>
+        ResolverBatch.groupOf(db, store, () => Callers.ofContext(services))
+      const resolver = RequestResolver.makeGrouped<Req, string>({
         // Each transaction has a group of its own, and so have the callers of a wrapper.
-        key: (entry) => Equal.byReferenceUnsafe(transactionOf(entry.context) ?? groupOf(entry)),
+        key: (entry) => `${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`,
         resolver: (entries) => {
           const own = Context.merge(entries[0].context as Context.Context<never>, context)
           const loadsOf = (entry: Request.Entry<Req>) => Effect.runSyncWith(entry.context)(Enclosing.current)
-          const join = batchIn(
-            own,
-            groupOf(entries[0]),
-            entries.some((entry) => loadsOf(entry).length > 0)
-          )
-          return join((ask) =>
-            complete(entries, (entry) => ResolverBatch.received(ask(options.key(entry.request), entry), loadsOf(entry)))
+          const isInLoad = entries.some((entry) => loadsOf(entry).length > 0)
+          // The requests of a transaction share no batch with others, and those of loads only with each other.
+          const join = transactionOf(own) !== undefined ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
+          return join(
+            (ask) =>
+              complete(entries, (entry) => {
+                const key = options.key(entry.request)
+                return ResolverBatch.received(db, store, key, ask(key, entry), loadsOf(entry))
+              }),
+            groupOf(own)
           ).pipe(Effect.provideContext(own))
         }
       })
@@ -135,7 +128,6 @@ const complete = <Req extends Request.Any>(
 
 /** Answers the requests of one moment together, from the store or the resolver behind it. */
 const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
-  db: GhostDBService,
   self: RequestResolver.RequestResolver<Req>,
   { store, ttl }: CachedOptions<Req, E, R, X, G, K>,
   isInLoad: boolean
@@ -143,7 +135,6 @@ const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X ext
   SharedBatch.make<Request.Entry<Req>, Resolved<Req>, never, GhostDB | R, K>(
     (entries, answer) =>
       ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G, K>({
-        db,
         store,
         ttl: Ttl.known(ttl),
         keys: [...entries.keys()],

@@ -12,8 +12,10 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
+import * as References from "effect/References"
 import * as Result from "effect/Result"
-import type * as Scope from "effect/Scope"
+import * as Scheduler from "effect/Scheduler"
+import * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 import * as Tracer from "effect/Tracer"
 import * as AsyncContext from "./AsyncContext.js"
@@ -35,6 +37,26 @@ export const optional = <Self, S>(context: Context.Context<never>, tag: Context.
 
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.mapUnsafe.values()
+
+/** The names of this package's own references. */
+const ownNames = /* @__PURE__ */ new Set<string>()
+
+/** The services and references that may say who a caller is, by their keys. */
+export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> => {
+  const incidental = [
+    Tracer.ParentSpan,
+    Scope.Scope,
+    Scheduler.Scheduler,
+    References.CurrentLogSpans,
+    References.CurrentStackFrame,
+    References.TracerSpanAnnotations,
+    References.TracerSpanLinks
+  ].map(({ key }): string => key)
+  return [...context.mapUnsafe].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
+}
+
+/** References are part of the context. */
+export const callerReferences = (_fiber: Fiber.Fiber<unknown, unknown>): Iterable<readonly [unknown, unknown]> => []
 
 /** The fiber's clock. */
 export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
@@ -91,13 +113,46 @@ export interface Local<A> {
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
 }
 
-export const inherited = <A>(name: string, initial: A): Local<A> => {
+/**
+ * A reference is part of the context, so a context that was kept and is provided again replaces a fiber's own value.
+ * With `merge`, each value is also under a key of its own. Both are then still there, and count together.
+ */
+export const inherited = <A>(
+  name: string,
+  initial: A,
+  merge?: (values: ReadonlyArray<NonNullable<A>>) => A
+): Local<A> => {
   const ref = Context.Reference<A>(name, { defaultValue: () => initial })
+  ownNames.add(name)
+  let count = 0
+  const keysIn = (context: Context.Context<never>) =>
+    [...context.mapUnsafe.keys()].filter((key) => key.startsWith(`${name}#`))
+  const merged = new WeakMap<object, A>()
+  const valueIn = (context: Context.Context<never>): A => {
+    const latest = Context.get(context, ref)
+    if (merge === undefined || latest === initial) return latest
+    let value = merged.get(context)
+    if (value === undefined) {
+      const all = [...new Set([latest, ...keysIn(context).map((key) => context.mapUnsafe.get(key))])]
+      value = all.length === 1 ? latest : merge(all)
+      merged.set(context, value)
+    }
+    return value
+  }
+  const withValue = <R>(context: Context.Context<R>, change: (value: A) => A): Context.Context<R> => {
+    const [own, before] = [context as Context.Context<never>, valueIn(context as Context.Context<never>)]
+    const value = change(before)
+    if (merge === undefined) return Context.add(context, ref, value)
+    const keys = before === initial ? [] : keysIn(own).map((key) => Context.Service<never, A>(key))
+    // These keys are no requirements of any effect, so the context keeps its type.
+    const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
+    return Context.add(Context.add(cleared, ref, value), Context.Service<never, A>(`${name}#${++count}`), value)
+  }
   return {
-    get: Effect.withFiber((fiber) => Effect.succeed(fiber.getRef(ref))),
-    of: (fiber) => fiber.getRef(ref),
-    locallyWith: (effect, change) =>
-      Effect.withFiber((fiber) => Effect.provideService(effect, ref, change(fiber.getRef(ref))))
+    get: Effect.withFiber((fiber) => Effect.succeed(valueIn(fiber.context))),
+    of: (fiber) => valueIn(fiber.context),
+    locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) =>
+      Effect.updateContext(effect, (context: Context.Context<R>) => withValue(context, change))
   }
 }
 

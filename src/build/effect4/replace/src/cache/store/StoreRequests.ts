@@ -4,7 +4,6 @@
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
 import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
@@ -12,12 +11,13 @@ import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
 import { groupOf } from "../../backend/Service.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
+import * as Callers from "../../runtime/Callers.js"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
   // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
   readonly owner: object
-  readonly group: object
+  readonly group: string
   readonly key: K
 }
 
@@ -28,7 +28,7 @@ export const make = <Self, K, A, E, R>(
 ): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
   type Lookup = Get<K, A, E, Self | R>
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
-  const resolver = RequestResolver.makeGrouped<Lookup, object>({
+  const resolver = RequestResolver.makeGrouped<Lookup, string>({
     key: ({ request }) => request.group,
     resolver: (entries) =>
       Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
@@ -41,7 +41,7 @@ export const make = <Self, K, A, E, R>(
   })
   return (key) =>
     Effect.flatMap(Effect.zip(tag, Effect.context<never>()), ([db, context]) => {
-      const group = Equal.byReferenceUnsafe(groupOf(db, context))
+      const group = groupOf(db, () => Callers.ofContext(context))
       return Effect.request(lookup({ owner: resolver, group, key }), resolver)
     })
 }

@@ -1,0 +1,90 @@
+/**
+ * A read inside loads that inherit tags, for as long as one of its keys has got no value. A value brings its own tags.
+ * Without one, a load still depends on what it has asked for, so at its end it takes the tags that are known by then.
+ */
+import * as Effect from "effect/Effect"
+import type { Backend } from "../../backend/Backend.js"
+import type { Entries } from "../entry/Entries.js"
+import type { Settings } from "../options/Settings.js"
+import type { Dependencies, Ingredient, Pending } from "./Dependencies.js"
+import * as Enclosing from "./Enclosing.js"
+import * as KeyTags from "./KeyTags.js"
+
+/** A key, as the server has it and as the user gave it. */
+interface Asked {
+  readonly key: string
+  readonly id: unknown
+}
+
+/** What a read has met in place of a value: a load, which may not have begun, or a cached failure or absence. */
+type Met = { readonly load: unknown } | Ingredient
+
+/** Gives undefined unless one of the loads inherits tags, as for most reads. */
+export const of = <A, R>(
+  loads: Enclosing.Loads,
+  backend: Backend,
+  entries: Entries<A, R>,
+  settings: Settings<A>
+): PendingRead<A, R> | undefined =>
+  loads.some(inherits) ? new PendingRead(loads.filter(inherits), backend, entries, settings) : undefined
+
+const inherits = ({ holder }: Dependencies) => holder.inheritsTags
+
+export class PendingRead<A, R> implements Pending {
+  /** The ids of the keys without a value. */
+  readonly #ids = new Map<string, unknown>()
+  readonly #met = new Map<string, Met>()
+
+  constructor(
+    private readonly loads: Enclosing.Loads,
+    private readonly backend: Backend,
+    private readonly entries: Entries<A, R>,
+    private readonly settings: Settings<A>
+  ) {}
+
+  /** Runs the read of these keys. `hasValue` says of its result whether a key, at its position, has got a value. */
+  run<T extends Asked, B, E, S>(
+    asked: ReadonlyArray<T>,
+    read: Effect.Effect<B, E, S>,
+    hasValue: (result: B, one: T, at: number) => boolean
+  ): Effect.Effect<B, E, S> {
+    return Effect.suspend(() => {
+      for (const { id, key } of asked) this.#ids.set(key, id)
+      for (const load of this.loads) load.await(this)
+      return Effect.map(read, (result) => {
+        for (const [at, one] of asked.entries()) if (hasValue(result, one, at)) this.#ids.delete(one.key)
+        if (this.#ids.size === 0) for (const load of this.loads) load.forget(this)
+        return result
+      })
+    })
+  }
+
+  /** The key's read has met a flight, or an entry without a value. Either may know more tags than the options do. */
+  meets(key: string, met: Met): void {
+    this.#met.set(key, met)
+  }
+
+  *ingredients(visited: Set<Dependencies>): Iterable<Ingredient> {
+    const { backend, entries, settings } = this
+    for (const [key, id] of this.#ids) {
+      const { needsValue, tags } = KeyTags.of(settings, id)
+      const tagKeys = entries.tagKeys(tags)
+      const met = this.#met.get(key)
+      // Only a load's `Dependencies` are given to its flight.
+      const load = met !== undefined && "load" in met ? (met.load as Dependencies | undefined) : undefined
+      if (load !== undefined) yield* load.soFar(visited)
+      // Tags beyond those of the options come from `dependsOn` or from inner entries, and stand for the row.
+      const isNamed =
+        load !== undefined ? load.gained.size > 0 : met && "tagKeys" in met && met.tagKeys().length > tagKeys.length
+      const lacking = needsValue && isNamed !== true ? entries.name.text : undefined
+      yield { backend, tagKeys: () => tagKeys, states: load?.states ?? noStates, staleSince: Infinity, lacking }
+    }
+  }
+
+  /** A value that gets no entry, as in a transaction, hands on the tags that its entry would have had. */
+  loaded(tagKeys: () => ReadonlyArray<string>): void {
+    Enclosing.use(this.loads, { backend: this.backend, tagKeys, states: noStates, staleSince: Infinity })
+  }
+}
+
+const noStates: Ingredient["states"] = /* @__PURE__ */ new Map()

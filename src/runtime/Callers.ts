@@ -1,0 +1,36 @@
+/**
+ * Tells callers apart by what their code can read of them, such as a tenant's name. Work that is done once for several
+ * callers runs in one fiber, so it is right only for those that are alike. Spans and scopes do not count.
+ */
+import type * as Context from "effect/Context"
+import type * as Fiber from "effect/Fiber"
+import * as Fibers from "./Fibers.js"
+
+const numbers = /* @__PURE__ */ new WeakMap<object, number>()
+let count = 0
+
+/** A text that only this value has. */
+export const nameOf = (value: unknown): string => {
+  if (typeof value === "symbol") return `symbol ${value.description}`
+  if (value === null || (typeof value !== "object" && typeof value !== "function")) return `${typeof value} ${value}`
+  if (!numbers.has(value)) numbers.set(value, ++count)
+  return `${numbers.get(value)}`
+}
+
+const nameOfAll = (pairs: Iterable<readonly [unknown, unknown]>): string =>
+  Array.from(pairs, (pair) => JSON.stringify(pair.map(nameOf)))
+    .sort()
+    .join()
+
+const names = /* @__PURE__ */ new WeakMap<object, string>()
+
+/** A text that is equal for contexts with the same services. */
+export const ofContext = (context: Context.Context<never>): string => {
+  const name = names.get(context) ?? nameOfAll(Fibers.callerServices(context))
+  names.set(context, name)
+  return name
+}
+
+/** A text that is equal for fibers with the same services and references. */
+export const ofFiber = (fiber: Fiber.RuntimeFiber<unknown, unknown>): string =>
+  ofContext(Fibers.contextOf(fiber)) + nameOfAll(Fibers.callerReferences(fiber))
