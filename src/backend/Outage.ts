@@ -50,6 +50,10 @@ export const warn = (
     return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
   })
 
+/** Logs a warning whose reason names a key. */
+const warnOfKey = (context: ClientContext.ClientContext, message: string, reason: string): Effect.Effect<void> =>
+  Withheld.fromSpans(warn(context, message, reason))
+
 /** No node served `count` commands, and the callers continue without the cache. */
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
@@ -66,7 +70,7 @@ export const recordFailedRefresh = (
 
 /** The effect of a background call did not end in time, and is interrupted. */
 export const recordAbandoned = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
-  warn(context, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
+  warnOfKey(context, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
 
 /** Entries could not be read because a decoder threw, not because of the nodes. They count as missing. */
 export const recordNotRead = (context: ClientContext.ClientContext, defect: unknown): Effect.Effect<void> =>
@@ -82,7 +86,7 @@ export const recordNotStored = (
   key: string,
   cause: Cause.Cause<unknown>
 ): Effect.Effect<void> =>
-  warn(context, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
+  warnOfKey(context, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
 
 /** A cached resolver stores through methods that a user has written, which pass no fences on. */
 export const recordUnfencedStore = (context: ClientContext.ClientContext): Effect.Effect<void> =>
@@ -98,7 +102,7 @@ export const recordUnmatchedRow = (
   returned: unknown,
   asked: unknown
 ): Effect.Effect<void> =>
-  warn(
+  warnOfKey(
     context,
     "GhostDB getOrElseMany: the loader returned rows that match no key, so they are left out; compare the ids' type and letter case",
     `it was asked for ${shown(asked)}, and returned ${typeof returned === "string" ? shown(returned) : `an id of type ${typeof returned}`}`
@@ -140,7 +144,7 @@ export const recordUnknownTags = (
   key: string,
   store: string
 ): Effect.Effect<void> =>
-  warn(
+  warnOfKey(
     context,
     "GhostDB cache-aside: a result is not stored, because it depends on a key whose tags are unknown",
     `the key ${shown(key)} got no value from the store ${shown(store)}, whose tags are made of values alone; make one of the key, as tags: (_, key) => [...]`
@@ -148,7 +152,7 @@ export const recordUnknownTags = (
 
 /** The server does not take a loaded value. */
 export const recordTooLarge = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
-  warn(
+  warnOfKey(
     context,
     "GhostDB cache-aside: a result is not stored, because it is too large",
     `the key ${shown(key)} needs more than maxRequestBytes, or than the server allows`
@@ -161,7 +165,7 @@ export const recordTooManyTags = (
   count: number,
   limit: number
 ): Effect.Effect<void> =>
-  warn(
+  warnOfKey(
     context,
     "GhostDB cache-aside: a result is not stored, because it depends on too many tags",
     `the key ${shown(key)} has ${count}, and the limit is ${limit}; use fewer and wider tags`

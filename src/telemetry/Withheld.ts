@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
 import type * as SchemaAST from "effect/SchemaAST"
+import * as Tracer from "effect/Tracer"
 import * as Fibers from "../runtime/Fibers.js"
 import * as SchemaMessages from "./SchemaMessages.js"
 
@@ -73,6 +74,14 @@ export const pretty = (cause: Cause.Cause<unknown>): string => {
   // Only an object holds a value.
   return `${nameOf(error)}: ${reasons.get(error as object) ?? "a value does not match its schema, and is not shown"}`
 }
+
+/** Logs without a tracer making an event of the line, which it does only for spans of its own. The ids stay the same. */
+export const fromSpans = (log: Effect.Effect<void>): Effect.Effect<void> =>
+  Effect.flatMap(Effect.serviceOption(Tracer.ParentSpan), (span) => {
+    if (span._tag === "None") return log
+    const { sampled, spanId, traceId } = span.value
+    return Effect.withParentSpan(log, Tracer.externalSpan({ sampled, spanId, traceId }))
+  })
 
 /**
  * An effect with a span, which `inSpan` makes; what runs within the span goes through the guard. A tracer gets the

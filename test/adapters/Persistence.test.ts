@@ -39,6 +39,21 @@ const directory = () => {
 
 const timeToLive = (_: GetUser, exit: Exit.Exit<User, NotFound>) => (Exit.isSuccess(exit) ? "5 seconds" : "1500 millis")
 
+// This test comes first, because `withLayer` leaves its layer on the shared `it`, and some of those below need Redis.
+it.scoped("PersistedCache answers with a value that cannot be stored", () =>
+  Effect.gen(function* () {
+    for (const name of ["cut 🎉".slice(0, 5), "x".repeat(5 * 1024 * 1024)]) {
+      const found = new User({ ...user(1), name })
+      const cache = yield* PersistedCache.make({
+        storeId: "users",
+        lookup: (_: GetUser) => Effect.succeed(found),
+        timeToLive
+      })
+      expect(yield* cache.get(new GetUser({ id: 1 }))).toBe(found)
+    }
+  }).pipe(Effect.provide(Layer.provide(GhostDBPersistence.layerResult(), inMemory())))
+)
+
 for (const [name, layer, isSkipped] of [
   ["nodes in memory", inMemory()],
   ["v1 nodes in memory", inMemory("v1")],
@@ -244,20 +259,6 @@ for (const [name, layer, isSkipped] of [
 }
 
 describe("Persistence", () => {
-  it.scoped("PersistedCache answers with a value that cannot be stored", () =>
-    Effect.gen(function* () {
-      for (const name of ["cut 🎉".slice(0, 5), "x".repeat(5 * 1024 * 1024)]) {
-        const found = new User({ ...user(1), name })
-        const cache = yield* PersistedCache.make({
-          storeId: "users",
-          lookup: (_: GetUser) => Effect.succeed(found),
-          timeToLive
-        })
-        expect(yield* cache.get(new GetUser({ id: 1 }))).toBe(found)
-      }
-    }).pipe(Effect.provide(Layer.provide(GhostDBPersistence.layerResult(), inMemory())))
-  )
-
   withLayer(Layer.provideMerge(GhostDBPersistence.layer(), inMemory()))((it) => {
     it.scoped("an outage is a PersistenceBackingError with the nodes' failures", () =>
       Effect.gen(function* () {

@@ -25,7 +25,6 @@ const failures: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
     GhostDB.put(key, { token: secret }),
     numbers.getOrElseMany([key, "other"], () => Effect.succeed([]))
   ),
-  "a result that the schema cannot encode": numbers.getOrElse(key, untyped(secret)),
   "a timeout": numbers.getOrElse(key, Effect.never, { timeout: { hard: "1 second" } }),
   "a key that no server can hold": numbers.getOrElse(`${key}\ud800`, Effect.succeed(1)),
   "a value that is not JSON": Effect.suspend(() => GhostDB.put(key, { [secret]: 1n } as never)),
@@ -53,6 +52,15 @@ describe("the spans of a failed command", () => {
       }).pipe(Effect.provide(GhostDBTest))
     )
   }
+
+  it.effect("a result that the schema cannot encode leaves neither key nor value in them", () =>
+    Effect.gen(function* () {
+      const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
+      assert.strictEqual<unknown>(yield* Effect.withTracer(numbers.getOrElse(key, untyped(secret)), tracer), secret)
+      assert.isNotEmpty(spans)
+      for (const span of spans) assert.notInclude(inspect(span, { depth: 20 }), secret)
+    }).pipe(Effect.provide(GhostDBTest))
+  )
 
   it.effect("an error of the user's effect is shown as it is", () =>
     Effect.gen(function* () {
