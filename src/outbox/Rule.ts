@@ -100,7 +100,7 @@ export interface Rule {
   /** The entries for the JSON text of a note, or the reason why it has none. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
   /** What the layer logs about the rule's options. */
-  readonly warnings?: ReadonlyArray<string>
+  readonly warnings?: ReadonlyArray<string> | undefined
 }
 
 const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } = {

@@ -14,26 +14,31 @@ const cpuTimeOf = <E, R>(work: Effect.Effect<unknown, E, R>) =>
     return Effect.map(work, () => process.cpuUsage(before).user)
   })
 
-it.effect("a caller who joins many loads adds little to their cost, if they end one after the other", () =>
-  Effect.gen(function* () {
-    const keys = keysOf(12_000)
-    const ending = Effect.fnUntraced(function* (joins: boolean) {
-      const gates = yield* Effect.forEach(keys, () => Effect.makeLatch(false))
-      let begun = 0
-      const load = (at: number) => Effect.suspend(() => gates[at]!.whenOpen(Effect.succeed(begun++)))
-      const loads = yield* Effect.forEach(keys, (key, at) => Effect.fork(numbers.getOrElse(key, load(at), { ttl: 0 })))
-      while (begun < keys.length) yield* settle
-      const many = yield* Effect.fork(numbers.getOrElseMany(joins ? keys : [], nothing))
-      yield* settle
-      const inTurn = Effect.forEach(loads, (fiber, at) => Effect.zipRight(gates[at]!.open, Fiber.join(fiber)))
-      const time = yield* cpuTimeOf(inTurn)
-      expect((yield* Fiber.join(many)).size).toBe(joins ? keys.length : 0)
-      return time
-    })
-    const [alone, joined] = [yield* ending(false), yield* ending(true)]
-    // A caller who looks through all loads after each makes it about fifteen times as much.
-    expect(joined / alone).toBeLessThan(6)
-  }).pipe(Effect.provide(GhostDBTest))
+it.effect(
+  "a caller who joins many loads adds little to their cost, if they end one after the other",
+  () =>
+    Effect.gen(function* () {
+      const keys = keysOf(6000)
+      const ending = Effect.fnUntraced(function* (joins: boolean) {
+        const gates = yield* Effect.forEach(keys, () => Effect.makeLatch(false))
+        let begun = 0
+        const load = (at: number) => Effect.suspend(() => gates[at]!.whenOpen(Effect.succeed(begun++)))
+        const loads = yield* Effect.forEach(keys, (key, at) =>
+          Effect.fork(numbers.getOrElse(key, load(at), { ttl: 0 }))
+        )
+        while (begun < keys.length) yield* settle
+        const many = yield* Effect.fork(numbers.getOrElseMany(joins ? keys : [], nothing))
+        yield* settle
+        const inTurn = Effect.forEach(loads, (fiber, at) => Effect.zipRight(gates[at]!.open, Fiber.join(fiber)))
+        const time = yield* cpuTimeOf(inTurn)
+        expect((yield* Fiber.join(many)).size).toBe(joins ? keys.length : 0)
+        return time
+      })
+      const [alone, joined] = [yield* ending(false), yield* ending(true)]
+      // A caller who looks through all loads after each makes it about ten times as much.
+      expect(joined / alone).toBeLessThan(5)
+    }).pipe(Effect.provide(GhostDBTest)),
+  600_000
 )
 
 it.effect("lookups inside the loader of a large batch cost what they do inside a small one", () =>

@@ -184,8 +184,8 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
     const due = lookups.length > 0 ? lookups : all
     if (due !== all) for (const one of all) if (!isLookup(one)) awaited.push(one)
     for (const { flight } of due) if (flight.kind !== "lookup") caller.pending?.meets(flight.key, flight)
-    if (due.length > 0 && !(yield* caller.flights.join(caller.clock, due, isRecursive(caller))))
-      caller.hasGivenUp = true
+    const hasWaited = due.length === 0 || (yield* caller.flights.join(caller.clock, due, isRecursive(caller)))
+    caller.hasGivenUp ||= !hasWaited
     for (const one of due) {
       const next = afterWaiting(caller, one)
       take(one.flight.key, Eager.valueOf(next) ?? (yield* next))
