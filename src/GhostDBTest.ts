@@ -234,6 +234,7 @@ const connect = (
     const timedOut = (): Fault => ({ reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` })
     const connections: Connections & Line = {
       isInProcess: true,
+      answersAtOnce: faults.isEmpty,
       post: (address, command, body, deadline) =>
         Effect.flatMap(member(address), (found) => {
           if (!found.running) return Effect.fail(refused)

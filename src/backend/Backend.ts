@@ -34,9 +34,13 @@ export interface Commands {
    * not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server
    * may keep an old one until the load is over.
    */
-  readonly fences: (keys: ReadonlyArray<Located>, isExact: boolean) => Effect.Effect<ReadonlyArray<Fence | undefined>>
+  readonly fences: (
+    keys: ReadonlyArray<Located>,
+    isExact: boolean,
+    options?: Options
+  ) => Effect.Effect<ReadonlyArray<Fence | undefined>>
   /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
-  readonly holds: (fenced: ReadonlyArray<Fenced>) => Effect.Effect<ReadonlyArray<boolean>>
+  readonly holds: (fenced: ReadonlyArray<Fenced>, options?: Options) => Effect.Effect<ReadonlyArray<boolean>>
   /**
    * Gives back fences that no `put` has used, each once, for servers that keep something for a fence. It does not wait
    * for them, and other loads of the keys keep their fences.
@@ -71,6 +75,8 @@ export interface Backend extends Commands {
    * `spreads` is the back end of that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
+  /** A store may put middleware of its own on the back end of a service, which is then this one. */
+  readonly base?: Backend | undefined
   /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
   readonly peek?: ((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) | undefined
   /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
@@ -89,6 +95,8 @@ export type Admin = Omit<GhostDBService, keyof DataCommands>
 export interface Options {
   /** An outage is an error even if the back end fails open, because the caller has to know of it. */
   readonly strict?: boolean | undefined
+  /** The command is part of a read, and fails once its server has been silent for this many milliseconds. */
+  readonly readTimeout?: number | undefined
   /**
    * If a user's wrapper passes the command on to a client, it goes to the back end that this gives for the client's. A
    * near cache above the wrapper answers in this way in the client's place. That of release 0.3.0 needs `isRenamed`.
@@ -117,6 +125,8 @@ export interface WriteOptions extends Options {
   readonly fill?: FillKind | undefined
   /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
   readonly startedAt?: number | undefined
+  /** A back end that fails open calls this if it answers for a write that no server has confirmed. */
+  readonly onDropped?: (() => void) | undefined
 }
 
 /**

@@ -7,7 +7,7 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
 import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, KeyResult, Options, Read, Results } from "./Backend.js"
+import type { Backend, KeyResult, Read, Results, WriteOptions } from "./Backend.js"
 import { aroundWrites, withMiddleware } from "./Middleware.js"
 import { originOf } from "./Origins.js"
 import * as Outage from "./Outage.js"
@@ -35,10 +35,15 @@ export const failOpen = (backend: Backend): Backend => {
     Effect.catchIf(command, Outage.isOutage, (error) => Effect.as(Outage.record(context, error), answer))
   const eachOrElse = <A>(
     answer: (error: NoMoreServers) => A,
-    options: Options | undefined,
+    options: WriteOptions | undefined,
     command: Results<A>
   ): Results<A> =>
-    options?.strict === true ? command : Effect.flatMap(command, (results) => orElse(backend, answer, results))
+    options?.strict === true
+      ? command
+      : Effect.flatMap(command, (results) => {
+          if (results.some(Outage.isOutageResult)) options?.onDropped?.()
+          return orElse(backend, answer, results)
+        })
   return withMiddleware(backend, {
     failsOpen: true,
     get: (key, options) =>

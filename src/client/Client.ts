@@ -30,6 +30,7 @@ import { admin } from "./Admin.js"
 import type { Environment } from "./Command.js"
 import { counter } from "./Count.js"
 import { commands } from "./Keys.js"
+import * as ReadTimeouts from "./ReadTimeouts.js"
 
 /**
  * {@link GhostDBConfig.GhostDBOptions} and the nodes.
@@ -107,11 +108,13 @@ const start = Effect.fnUntraced(function* (
     clock,
     registry: counted,
     attempts: Telemetry.attemptsOf(counted),
+    unlessSilent: (_, effect) => effect,
     isTraced
   }
   const connect: Backend["connect"] = (limits) => transport.connect({ ...settings, ...limits })
+  const withReadTimeout = yield* ReadTimeouts.make(env, connections)
   return Service.ofClient(
-    { ...commands(env, context.forkWrite), context, admin: admin(env), connect, count: counter(env) },
+    { ...commands(env, withReadTimeout, context.forkWrite), context, admin: admin(env), connect, count: counter(env) },
     settings
   )
 })

@@ -4,6 +4,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
+import type * as Silence from "../backend/Silence.js"
 import type * as Cluster from "../cluster/Cluster.js"
 import type * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
@@ -34,6 +35,14 @@ export interface Environment {
   readonly attempts: Telemetry.Attempts
   /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
   readonly startedAt?: number | undefined
+  /** This is set for the commands of a read that has a timeout. */
+  readonly breaker?: Silence.Breaker<string> | undefined
+  /** Runs an effect that waits for a node, and goes on with `orElse` if the breaker gives that node up. */
+  readonly unlessSilent: <A, E>(
+    node: string,
+    effect: Effect.Effect<A, E>,
+    orElse: (fault: Fault) => Effect.Effect<A, E>
+  ) => Effect.Effect<A, E>
   /** Whether a command of the fiber has a span. */
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
@@ -109,6 +118,10 @@ export const prepare = (
   }
   return cluster.protocolFor(protocol, to, key)
 }
+
+/** The node that a command on a key waits for. While it has no route, its owner stands for the cluster. */
+export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
+  typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
 
 // Requests and replies
 

@@ -107,9 +107,10 @@ class FastPath<A> implements Keyed<A> {
     const to = routeKey(env, env.cluster.state.current, key, access, at)
     if (typeof to === "string") return this.fallBack()
     const { dialect, node } = to
+    if (env.breaker?.isSilent(node) === true) return this.fallBack()
     if (dialect === undefined) {
       // Thousands of commands may wait for a node's first answer, so each holds no more memory than one in a queue.
-      return Effect.matchEffect(env.cluster.handshake(node, deadline), {
+      return Effect.matchEffect(env.unlessSilent(node, env.cluster.handshake(node, deadline), Effect.fail), {
         onFailure: (fault) => this.fallBack({ node, dialect, fault }),
         onSuccess: () => this.run(now(env))
       })

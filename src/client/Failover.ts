@@ -8,6 +8,7 @@ import * as Backoff from "../runtime/Backoff.js"
 import {
   type AddEvent,
   attemptFailed,
+  awaitedNode,
   type Command,
   type CommandResult,
   type Environment,
@@ -101,7 +102,10 @@ export const runWithFailover = <A>(
 
   const started =
     first === undefined ? run(Progress.initial) : tryNode(Progress.initial, first.node, command.route, first)
-  return Effect.matchEffect(started, {
+  const state = cluster.state.current
+  const node = first?.node ?? awaitedNode(state, command.route(state), command.key ?? "")
+  const ended = env.unlessSilent(node, started, (fault) => noMoreServers([{ node, ...fault }]))
+  return Effect.matchEffect(ended, {
     onFailure: (error): CommandResult<A> => {
       recorder.failed(error._tag, elapsed(env, command.startedAt))
       return error
@@ -132,9 +136,9 @@ const endLate = <A>(
 }
 
 /** The failure of a command whose deadline has passed. One that was not the node's fault keeps its reason. */
-export const lateFailure = ({ settings }: Environment, node: string, fault: Fault): NodeFailure => {
+export const lateFailure = ({ breaker, settings }: Environment, node: string, fault: Fault): NodeFailure => {
   const faultClass = ClusterState.classify(fault)
-  return faultClass === "refusal" || (faultClass === "local" && fault.reason !== "Deadline")
+  return fault === breaker?.fault || faultClass === "refusal" || (faultClass === "local" && fault.reason !== "Deadline")
     ? { ...fault, node }
     : { node, reason: "Deadline", detail: `no answer within the deadline of ${settings.deadline} ms` }
 }

@@ -21,19 +21,27 @@ import { routeKey, runKeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
 import { leavingHints } from "./SilentOwners.js"
 
-export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
+/** `withReadTimeout` gives the environment of the commands that have that option. */
+export const commands = (
+  env: Environment,
+  withReadTimeout: (millis: number) => Environment,
+  forkWrite: ForkWrite
+): Commands => {
   const recorders = {
     get: Telemetry.recorder("get", env.registry),
     put: Telemetry.recorder("put", env.registry),
     add: Telemetry.recorder("add", env.registry),
     delete: Telemetry.recorder("delete", env.registry)
   }
+  const envOf = (options: WriteOptions | undefined) => {
+    const own = options?.readTimeout === undefined ? env : withReadTimeout(options.readTimeout)
+    return options?.startedAt === undefined ? own : { ...own, startedAt: options.startedAt }
+  }
   // A follower may not have a lock yet, so a fresh read goes to the leader even if `readFrom` is "any".
-  const onLeader: Environment =
+  const onLeader = (env: Environment): Environment =>
     env.settings.readFrom === "any" ? { ...env, settings: { ...env.settings, readFrom: "leader" } } : env
-  const toRead = (options: ReadOptions | undefined) => (options?.fresh === true ? onLeader : env)
-  const toWrite = (options: WriteOptions | undefined) =>
-    options?.startedAt === undefined ? env : { ...env, startedAt: options.startedAt }
+  const toRead = (options: ReadOptions | undefined) =>
+    options?.fresh === true ? onLeader(envOf(options)) : envOf(options)
 
   /** One key is a single command, in metrics and spans too. */
   const run = <A>(env: Environment, command: ManyCommand<A>): Results<A> => {
@@ -55,7 +63,7 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
       const text = AsyncContext.bind(({ key, value }: Entry) => stringify(key, value))
       // An `add` and the storing of a loaded value replace nothing that the owner must drop.
       const replaces = operation === "put" && options?.fill !== "load"
-      return (replaces ? replace : run)<Written>(toWrite(options), {
+      return (replaces ? replace : run)<Written>(envOf(options), {
         operation,
         access: "write",
         keys: entries.map(({ key }) => key),
@@ -82,17 +90,17 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
     put: (entries, options) => store("put", entries, options),
     add: (entries, options) => store("add", entries, options),
     delete: (keys, options) =>
-      replace(toWrite(options), {
+      replace(envOf(options), {
         operation: "delete",
         access: "write",
         keys,
         toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
       }),
-    fences: fences(env, forkWrite),
+    fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact),
     release: release(env, forkWrite),
-    holds: (fenced) =>
+    holds: (fenced, options) =>
       Effect.map(
-        run<Read>(onLeader, {
+        run<Read>(onLeader(envOf(options)), {
           operation: "get",
           access: "read",
           keys: fenced.map(({ key }) => key),
@@ -111,7 +119,8 @@ export const commands = (env: Environment, forkWrite: ForkWrite): Commands => {
 /** Asks each node once for the fences of its keys. */
 const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env
-  const ask = <A>(node: string, own: OwnRequest<A>) => request(env, node, own, now(env) + settings.attemptTimeout)
+  const ask = <A>(node: string, own: OwnRequest<A>) =>
+    env.unlessSilent(node, request(env, node, own, now(env) + settings.attemptTimeout), Effect.fail)
   const textsOn = Effect.fnUntraced(function* (
     to: ClusterState.NodeState,
     keys: ReadonlyArray<string>,

@@ -22,6 +22,7 @@ import type { Exchanges } from "../transport/Transport.js"
 import {
   type AddEvent,
   attemptFailed,
+  awaitedNode,
   type Environment,
   earlierOn,
   elapsed,
@@ -177,6 +178,11 @@ class Batch<A> {
       const key = this.#key(index)
       const failed = failureOf(one, state)
       const to = routeKey(env, state, key, command.access, time)
+      const silence = this.#silence(awaitedNode(state, to, key))
+      if (silence !== undefined) {
+        this.#settle(index, Either.left(silence))
+        continue
+      }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
         // One key asks for all with its route. But a failed attempt is its own, and so is a node that is gone.
@@ -328,6 +334,14 @@ class Batch<A> {
       this.#defer(cause, env.cluster.timedOut(node, fault))
     }
     return known ?? this.#share(cause, noMoreServers([lateFailure(env, node, fault)]))
+  }
+
+  /** The error of a read's keys on a node, if that is silent. */
+  #silence(node: string): NoMoreServers | undefined {
+    const { breaker } = this.env
+    if (breaker?.isSilent(node) !== true) return undefined
+    const cause = `${node} silent`
+    return this.#errors?.get(cause) ?? this.#share(cause, noMoreServers([{ node, ...breaker.fault }]))
   }
 
   #share(cause: string, error: NoMoreServers): NoMoreServers {

@@ -45,12 +45,12 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
   const fetch = (keys: ReadonlyArray<string>, options: ReadOptions = {}): Results<Read> => {
-    const { fresh, strict } = options
+    const { fresh, readTimeout, strict } = options
     const sentAt = tier.now()
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
-      // A fresh read must not share an older request, and a strict one must not share one that fails open.
-      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen}`,
+      // A fresh read must not share an older request, and others share only one that fails as theirs would.
+      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))

@@ -166,7 +166,10 @@ export const make = Effect.fnUntraced(function* (
           request.goneAt = Math.min(deadline, time + attemptTimeout) + attemptTimeout
           ownTimers.sent(timer)
           abort = new AbortController()
-          const onProgress = () => ownTimers.progressed(timer)
+          const onProgress = () => {
+            node.replyCount += 1
+            ownTimers.progressed(timer)
+          }
           void encodeAndSend(send, `${node.url}${command}`, body, abort.signal, onProgress).then((exit) => {
             if (Exit.isSuccess(exit) && exit.value.status !== withheld.status) node.replyCount += 1
             end(exit)

@@ -158,6 +158,8 @@ export interface Connections {
    * Absent in a transport that cannot count them: successful commands then show that a node answers.
    */
   readonly replyCount?: ((node: string) => number) | undefined
+  /** @internal True while all nodes answer without any delay, as those in this process do, so that reads need no timer. */
+  readonly answersAtOnce?: (() => boolean) | undefined
   /**
    * Ends every request in flight to a node with `Reset`, at once, and closes its connections; for a node that has been
    * found dead. Later requests are posted as usual.

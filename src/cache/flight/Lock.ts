@@ -77,28 +77,32 @@ interface Lock {
 const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
   const lockKey = ReservedKeys.lock(key)
   const token = crypto.randomUUID()
-  const read = Effect.suspend(() => backend.get(lockKey, { fresh: true }))
-  const remove = Effect.suspend(() => Batch.only(backend.delete([lockKey])))
+  const readOn = (via: Backend) => Effect.suspend(() => via.get(lockKey, { fresh: true }))
+  const removeOn = (via: Backend) => Effect.suspend(() => Batch.only(via.delete([lockKey])))
   const isOwn = (found: Read) =>
     found._tag === "Hit" && Option.exists(decode(found.value), (holder) => holder.token === token)
   let added = false
-  const release = Effect.ignore(Effect.flatMap(read, (found) => (isOwn(found) ? Effect.asVoid(remove) : Effect.void)))
+  // Nobody waits for the release, so the store's read timeout does not apply to it.
+  const { base = backend } = backend
+  const release = Effect.ignore(
+    Effect.flatMap(readOn(base), (found) => (isOwn(found) ? Effect.asVoid(removeOn(base)) : Effect.void))
+  )
   return {
     take: Effect.gen(function* () {
-      const current = yield* read
+      const current = yield* readOn(backend)
       const now = yield* Clock.currentTimeMillis
       if (current._tag === "Hit") {
         const holder = decode(current.value)
         // A value that is not a lock belongs to a user: never delete it.
         if (Option.isNone(holder) || holder.value.until > now) return false
-        yield* remove
+        yield* removeOn(backend)
       }
       added = true
       const entry = { key: lockKey, value: { token, until: now + lease }, ttl: ttlForServer(lease) }
       if ((yield* Batch.only(backend.add([entry]))) === "STORED") return true
       // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the
       // client fails open in an outage: there is nothing to wait for.
-      const after = yield* read
+      const after = yield* readOn(backend)
       return after._tag === "Miss" || isOwn(after)
     }),
     releasing: (work) => {

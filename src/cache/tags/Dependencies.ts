@@ -133,7 +133,9 @@ export class Dependencies {
     this.lacking ??= lacking
     // Through another client or wrapper, the same key may stand for another version. Those are read after the load.
     const own = this.backend
-    const isSamePlace = backend === own || (backend.context === own.context && !backend.wrapper && !own.wrapper)
+    const isSamePlace =
+      (backend.base ?? backend) === (own.base ?? own) ||
+      (backend.context === own.context && !backend.wrapper && !own.wrapper)
     for (const key of tagKeys()) {
       this.gained.add(key)
       const state = states.get(key)

@@ -55,6 +55,8 @@ export interface FaultInjection {
   readonly inject: (node: string, fault: NodeFault, options?: InjectOptions) => () => void
   /** Removes all faults of a node, or of all nodes. */
   readonly heal: (node?: string) => void
+  /** Whether no node has a fault. */
+  readonly isEmpty: () => boolean
   /** What happens to a request, by its command's name on the wire; undefined if nothing. Uses up one of the `times`. */
   readonly meet: (node: string, command: string) => Encounter | undefined
 }
@@ -93,6 +95,7 @@ export const make = (): FaultInjection => {
       if (node === undefined) byNode.clear()
       else byNode.delete(node)
     },
+    isEmpty: () => byNode.size === 0,
     meet: (node, wireName) => {
       const command = commandNames[wireName] ?? wireName
       const meeting = byNode.get(node)?.filter(({ commands }) => commands === undefined || commands.includes(command))

@@ -1,0 +1,170 @@
+/**
+ * A circuit breaker for the requests of a store's reads. A server is **silent** once it has owed such a request its reply
+ * for the read timeout, and has sent nothing meanwhile. Its requests are then given up, and later ones fail at once,
+ * until it answers a probe in time. Other commands do not pass here, and keep the client's deadline.
+ */
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type { Fault } from "../model/GhostDBError.js"
+import * as AsyncContext from "../runtime/AsyncContext.js"
+import * as Fibers from "../runtime/Fibers.js"
+
+/** What a breaker needs to know of a client's servers, which have the type `S`. */
+export interface Servers<S> {
+  /** Gives a number that changes whenever something arrives from the server, such as a part of a large value. */
+  readonly progress: (server: S) => number | undefined
+  /** Ends when the server has answered or failed. A client that can do nothing in the background has none. */
+  readonly probe: ((server: S) => Effect.Effect<unknown>) | undefined
+}
+
+/** The timeout is counted in this many ticks. A process that is blocked uses up only one, however long that takes. */
+const ticksOfTimeout = 16
+
+/** Nothing shows how far an upload has come, so a request has a millisecond more for this many of its bytes. */
+const bytesPerMilli = 500
+
+/** A request that waits. It is a link of a circular list, because a `Set` with such turnover delays garbage collection. */
+export class Waiting {
+  previous: Waiting = this
+  next: Waiting = this
+  /** The sender sets this to the size of the request, if that may be large. */
+  bytes = 0
+
+  constructor(
+    readonly since: number,
+    readonly giveUp: () => void
+  ) {}
+
+  /** The request has its outcome, or nobody wants that any more. */
+  end(): void {
+    this.previous.next = this.next
+    this.next.previous = this.previous
+    this.previous = this
+    this.next = this
+  }
+}
+
+/** The requests to one server, the oldest first, and the tick at which the server was last heard. */
+interface Line {
+  readonly start: Waiting
+  progress: number | undefined
+  heardAt: number
+  isUsed: boolean
+}
+
+export class Breaker<S> {
+  /** A request to a silent server fails with this. */
+  readonly fault: Fault
+  readonly #lines = new Map<S, Line>()
+  readonly #silent = new Set<S>()
+  readonly #interval: number
+  #ticks = 0
+  #isTicking = false
+
+  constructor(
+    private readonly timeout: number,
+    private readonly servers: Servers<S>,
+    private readonly fork: (work: Effect.Effect<void>) => void
+  ) {
+    this.fault = { reason: "Deadline", detail: `silent for the store's readTimeout of ${timeout} ms` }
+    this.#interval = timeout / ticksOfTimeout
+  }
+
+  isSilent(server: S): boolean {
+    return this.#silent.size > 0 && this.#silent.has(server)
+  }
+
+  /** Calls `giveUp` if the server falls silent before the request has ended. */
+  watch(server: S, giveUp: () => void): Waiting {
+    const line = this.#lines.get(server) ?? this.#open(server)
+    const waiting = new Waiting(this.#ticks, giveUp)
+    waiting.previous = line.start.previous
+    waiting.next = line.start
+    line.start.previous.next = waiting
+    line.start.previous = waiting
+    line.isUsed = true
+    return waiting
+  }
+
+  #open(server: S): Line {
+    const line = { start: new Waiting(0, () => {}), progress: this.servers.progress(server), heardAt: 0, isUsed: true }
+    this.#lines.set(server, line)
+    if (!this.#isTicking) {
+      this.#isTicking = true
+      this.fork(this.#tickWhileUsed())
+    }
+    return line
+  }
+
+  #tickWhileUsed(): Effect.Effect<void> {
+    return Effect.gen(this, function* () {
+      const clock = yield* Effect.clock
+      for (let due = Fibers.now(clock); this.#lines.size > 0; ) {
+        // A timer is always a little late, which must not add up.
+        due = Math.max(due + this.#interval, Fibers.now(clock) + this.#interval / 2)
+        yield* Fibers.sleepUntil(clock, due)
+        this.#ticks++
+        for (const [server, line] of this.#lines) this.#check(server, line)
+      }
+      this.#isTicking = false
+    })
+  }
+
+  /** A server answers in order, so only its oldest request is judged. */
+  #check(server: S, line: Line): void {
+    const { start } = line
+    const oldest = start.next
+    if (oldest === start && !line.isUsed) this.#lines.delete(server)
+    line.isUsed = false
+    const progress = this.servers.progress(server)
+    if (progress !== line.progress) line.heardAt = this.#ticks
+    line.progress = progress
+    // The last progress was noticed up to a tick late.
+    const allowed = ticksOfTimeout - 1 + Math.floor(oldest.bytes / bytesPerMilli / this.#interval)
+    if (oldest === start || this.#ticks - Math.max(oldest.since, line.heardAt) < allowed) return
+    const wasSilent = this.#silent.has(server)
+    this.#silent.add(server)
+    for (let waiting = oldest; waiting !== start; waiting = start.next) {
+      waiting.end()
+      waiting.giveUp()
+    }
+    if (!wasSilent && this.servers.probe !== undefined) this.fork(this.#recover(server, this.servers.probe))
+  }
+
+  /** A probe that fails in time ends the silence too, since reads will then fail as quickly. */
+  #recover(server: S, probe: NonNullable<Servers<S>["probe"]>): Effect.Effect<void> {
+    return Effect.gen(this, function* () {
+      const clock = yield* Effect.clock
+      for (let isLate = true; isLate; ) {
+        const sentAt = Fibers.now(clock)
+        yield* Effect.exit(probe(server))
+        isLate = Fibers.now(clock) - sentAt >= this.timeout - this.#interval
+      }
+      this.#silent.delete(server)
+    })
+  }
+}
+
+/**
+ * Gives a function from a read timeout to what `use` makes of its breaker. That is kept for all commands, unless nothing
+ * could end a silence: without probes, each command has a breaker of its own.
+ */
+export const breakers = <S, A>(
+  servers: Servers<S>,
+  use: (breaker: Breaker<S>) => A
+): Effect.Effect<(timeout: number) => A, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const scope = yield* Effect.scope
+    const runFork = Runtime.runFork(yield* Effect.runtime())
+    const fork = (work: Effect.Effect<void>) =>
+      AsyncContext.outside(() => void runFork(Effect.forkIn(Effect.interruptible(work), scope)))
+    const kept = new Map<number, A>()
+    return (timeout) => {
+      const known = kept.get(timeout)
+      if (known !== undefined) return known
+      const made = use(new Breaker(timeout, servers, fork))
+      if (servers.probe !== undefined) kept.set(timeout, made)
+      return made
+    }
+  })
