@@ -5,34 +5,39 @@
 
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import { dual } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type * as Types from "effect/Types"
-import type { KeyResult } from "./backend/Backend.js"
+import type { Backend, KeyResult } from "./backend/Backend.js"
 import * as Batch from "./backend/Batch.js"
 import * as ClientContext from "./backend/ClientContext.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
 import * as Service from "./backend/Service.js"
 import * as KeyEncoding from "./cache/keys/KeyEncoding.js"
+import * as Namespaces from "./cache/namespaces/Namespaces.js"
+import * as Owners from "./cache/namespaces/Owners.js"
 import { keepsStale } from "./cache/options/checkOptions.js"
+import * as Defaults from "./cache/options/Defaults.js"
 import type * as StoreOptions from "./cache/options/StoreOptions.js"
 import * as StoreStats from "./cache/stats/StoreStats.js"
 import * as CachedFunction from "./cache/store/CachedFunction.js"
+import * as Operations from "./cache/store/Operations.js"
 import * as Stores from "./cache/store/Store.js"
 import type { StoreOf } from "./cache/store/StoreOf.js"
 import * as Writes from "./cache/store/Writes.js"
 import * as Enclosing from "./cache/tags/Enclosing.js"
-import * as TagVersions from "./cache/tags/TagVersions.js"
 import * as Rule from "./cache/transactions/Rule.js"
 import { fromEither } from "./model/fromEither.js"
 import { type KeyError, NoMoreServers } from "./model/GhostDBError.js"
 import type { DeleteResult, FlushResult, GhostDBService, StoreResult } from "./model/GhostDBService.js"
 import type { Json, Storable } from "./model/Json.js"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "./model/Metrics.js"
-import { checkTtl, named } from "./model/misuse.js"
+import { checked, checkTtl, named } from "./model/misuse.js"
 import type { Topology } from "./model/Topology.js"
 import { type DurationLike, type ShortText, Ttl } from "./model/Ttl.js"
 import * as Fibers from "./runtime/Fibers.js"
@@ -54,8 +59,9 @@ export interface Store<
   G = never,
   W extends StoreOptions.Written = StoreOptions.Written,
   K = string,
-  KE = KeyError
-> extends StoreOf<GhostDB, A, E, R, X, G, W, K, KE> {}
+  KE = KeyError,
+  OE = NoMoreServers
+> extends StoreOf<GhostDB, A, E, R, X, G, W, K, KE, OE> {}
 
 const id = "effect-ghostdb/GhostDB"
 
@@ -106,8 +112,22 @@ export const add: typeof GhostDB.add = (key, value, ttl) => {
 const remove: typeof GhostDB.delete = (key) =>
   Fibers.withService(tag, (db, fiber) => {
     const own = ReservedKeys.ofUser(key)
-    return Rule.deleting(Fibers.contextOf(fiber), Service.backendOf(db), [own], db.delete(own))
+    return deleting(fiber, Service.backendOf(db), [own], db.delete(own))
   })
+
+/** Plain keys have no namespace. But a plain `delete` is how a `GhostDB.cached` is invalidated, whose key has one. */
+const deleting = <A, E>(
+  fiber: Fiber.RuntimeFiber<unknown, unknown>,
+  backend: Backend,
+  keys: ReadonlyArray<string>,
+  command: Effect.Effect<A, E>
+): Effect.Effect<A, E> => {
+  const { owner } = Namespaces.of(fiber)
+  if (!Owners.isTenant(owner)) return Rule.deleting(Fibers.contextOf(fiber), backend, keys, command)
+  const ofTenant = keys.map((key) => Owners.keyOf(owner, key))
+  const both = Effect.zipRight(Operations.remove(backend, ofTenant), command)
+  return Rule.deleting(Fibers.contextOf(fiber), backend, [...ofTenant, ...keys], both)
+}
 
 export { remove as delete }
 
@@ -185,8 +205,42 @@ export const forSchema: typeof GhostDB.forSchema = (schema, options) =>
   named("GhostDB.forSchema", options?.prefix, () => storeOf(schema, options ?? {}))
 
 /** A store of the type that its caller's signature has worked out from the schema and the options. */
-const storeOf = <Made, A, I, R>(schema: Schema.Schema<A, I, R>, options: object): Made =>
-  Stores.make(tag, schema, options) as Made
+const storeOf = <Made, A, I, R>(schema: Schema.Schema<A, I, R>, options: object, isTransparent = false): Made =>
+  Stores.make(tag, schema, options, isTransparent) as Made
+
+/**
+ * {@link GhostDB.store} as a function: a typed cache for one kind of value.
+ *
+ * @category caching
+ * @since 0.4.0
+ */
+export const store: typeof GhostDB.store = (name, schema, options) =>
+  named("GhostDB.store", name, () => storeOf(schema, Defaults.ofNamedStore(name, options), true))
+
+/**
+ * {@link GhostDB.memoize} as a function of the module: caches the results of a function by its arguments.
+ *
+ * @category caching
+ * @since 0.4.0
+ */
+export const memoize: typeof GhostDB.memoize = (name, f, given) =>
+  named("GhostDB.memoize", name, () => {
+    const options = Defaults.ofNamedStore(name, { ...given, args: undefined, schema: undefined, key: given?.args })
+    const arity = CachedFunction.arityOf(f, given.args, given.prefix ?? name)
+    return CachedFunction.make(storeOf(given.schema, options, true), f, arity, KeyEncoding.make(given.args))
+  })
+
+/**
+ * {@link GhostDB.withNamespace} as a function: within the effect, stores have the entries of one tenant.
+ *
+ * @category caching
+ * @since 0.4.0
+ */
+export const withNamespace: typeof GhostDB.withNamespace = /* @__PURE__ */ dual(
+  2,
+  <A, E, R>(self: Effect.Effect<A, E, R>, name: unknown) =>
+    checked("GhostDB.withNamespace", undefined, () => Namespaces.enter(Owners.named(name), self))
+)
 
 /**
  * {@link GhostDB.cached} as a function: the value of an effect, from the cache or by running it.
@@ -234,8 +288,11 @@ export const expireTags: typeof GhostDB.expireTags = (
 ) => {
   const tags = Batch.repeatable(given)
   return Fibers.withService(tag, (db, fiber) => {
-    const [backend, keys] = [Service.backendOf(db), Writes.keysOfTags(tags)]
-    return Rule.expiring(Fibers.contextOf(fiber), backend, keys, TagVersions.expire(backend, keys, keepsStale(options)))
+    const [backend, keys] = [
+      Service.backendOf(db),
+      Owners.expired(Namespaces.of(fiber).owner, Writes.distinctTags(tags))
+    ]
+    return Rule.expiring(Fibers.contextOf(fiber), backend, keys, Operations.expire(backend, keys, keepsStale(options)))
   })
 }
 
@@ -247,7 +304,7 @@ export const expireTags: typeof GhostDB.expireTags = (
  */
 export const dependsOn: typeof GhostDB.dependsOn = (given) => {
   const tags = Batch.repeatable(given)
-  return Effect.suspend(() => Enclosing.dependsOn(Writes.keysOfTags(tags)))
+  return Effect.suspend(() => Enclosing.dependsOn(Writes.distinctTags(tags)))
 }
 
 /**
@@ -347,7 +404,7 @@ export const deleteMany: typeof GhostDB.deleteMany = (given) => {
   return Fibers.withService(tag, (db, fiber) => {
     const [backend, distinct] = [Service.backendOf(db), Batch.distinctKeys(keys)]
     const command = Service.deleteMany(backend, distinct)
-    return Rule.deleting(Fibers.contextOf(fiber), backend, distinct.map(ReservedKeys.ofUser), command)
+    return deleting(fiber, backend, distinct.map(ReservedKeys.ofUser), command)
   })
 }
 
@@ -368,7 +425,7 @@ const failUnlessLive = /* @__PURE__ */ Effect.fnUntraced(function* (db: GhostDBS
  * import { Effect, Schema } from "effect"
  * import { GhostDB } from "effect-ghostdb"
  *
- * const greetings = GhostDB.forSchema(Schema.String, { prefix: "greeting:", ttl: "5 minutes" })
+ * const greetings = GhostDB.store("greeting", Schema.String, { ttl: "5 minutes" })
  *
  * const greeting = (name: string) => greetings.getOrElse(name, Effect.succeed(`Hello, ${name}`))
  *
@@ -487,8 +544,139 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   static readonly topology: Stream.Stream<Topology, never, GhostDB> = topology
 
   /**
-   * A store of the values of a schema: typed commands and cache-aside. Making one runs no effect; make it once and
-   * share it.
+   * A typed cache for one kind of value. Making one runs no effect; make it once and share it. The name is the prefix of
+   * its keys, and its name in metrics.
+   *
+   * - Its reads fail only with the errors of your load, and wait half a second at most for a server that is silent.
+   * - A miss gives the same value as a hit: what the schema does not describe is left out of both.
+   * - Each version of the schema has its own values, so a deploy may change it.
+   * - An entry gets the tags of all entries that its load reads.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const User = Schema.Struct({ id: Schema.String, name: Schema.String })
+   * const users = GhostDB.store("user", User, { ttl: "5 minutes" })
+   *
+   * const user = (id: string) => users.getOrElse(id, Effect.succeed({ id, name: "from the database" }))
+   *
+   * @category caching
+   * @since 0.4.0
+   */
+  static store<
+    A,
+    I,
+    R,
+    D extends StoreOptions.OnDecodeError | undefined = "miss",
+    O extends StoreOptions.OnOutage | undefined = undefined,
+    H extends DurationLike | ShortText | undefined = undefined,
+    F = never,
+    FI = never,
+    FR = never,
+    S = unknown,
+    K = string,
+    KI = never
+  >(
+    name: string,
+    schema: Schema.Schema<A, I, R> & StoreOptions.JsonEncoded<I> & S,
+    options: StoreOptions.NamedStoreOptions<A, D, O, H, F, FI, FR, K, KI>
+  ): Store<
+    A,
+    StoreOptions.CallDecodeError<never, D>,
+    R | FR,
+    "exact",
+    F | StoreOptions.OutageError<O> | StoreOptions.TimeoutError<H>,
+    StoreOptions.WrittenOf<A, S>,
+    Types.NoInfer<K>,
+    never,
+    StoreOptions.OutageError<O>
+  > {
+    return store(name, schema, options)
+  }
+
+  /**
+   * Caches the results of a function by its arguments, in a {@link GhostDB.store} of this name. `args` is a `Schema.Tuple`
+   * of the arguments, and `schema` describes the result. The function that you get has `delete` and `refresh` for the
+   * same arguments.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const fetchRate = (from: string, to: string) => Effect.succeed(from === to ? 1 : 1.08)
+   *
+   * const rate = GhostDB.memoize("rate", fetchRate, {
+   *   args: Schema.Tuple(Schema.String, Schema.String),
+   *   schema: Schema.Number,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.all([rate("EUR", "USD"), rate.delete("EUR", "USD")])
+   *
+   * @category caching
+   * @since 0.4.0
+   */
+  static memoize<
+    P extends ReadonlyArray<unknown>,
+    PI,
+    A,
+    I,
+    R,
+    V extends A,
+    E2,
+    R2,
+    D extends StoreOptions.OnDecodeError | undefined = "miss",
+    O extends StoreOptions.OnOutage | undefined = undefined,
+    H extends DurationLike | ShortText | undefined = undefined,
+    F = never,
+    FI = never,
+    FR = never,
+    S = unknown
+  >(
+    name: string,
+    f: ((...args: Types.NoInfer<P>) => Effect.Effect<V, E2, R2>) &
+      StoreOptions.Instance<A, V, StoreOptions.WrittenOf<A, S>>,
+    options: Omit<StoreOptions.NamedStoreOptions<A, D, O, H, F, FI, FR, Types.NoInfer<P>>, "key" | "clearable"> & {
+      readonly args: Schema.Schema<P, PI> & StoreOptions.JsonEncoded<PI>
+      readonly schema: Schema.Schema<A, I, R> & StoreOptions.JsonEncoded<I> & S
+    }
+  ): CachedFunction.CachedFunction<
+    GhostDB,
+    P,
+    A,
+    E2,
+    R | FR | R2,
+    StoreOptions.CallDecodeError<never, D> | F | StoreOptions.OutageError<O> | StoreOptions.TimeoutError<H>
+  > {
+    return memoize(name, f, options)
+  }
+
+  /**
+   * Runs an effect for one tenant. The keys, tags, locks, shared loads and `clear` of its stores belong to that tenant,
+   * unless a store has `namespace: "common"`. An inner namespace takes the place of an outer one. Plain commands, rate
+   * limits, `KeyValueStore` and `Persistence` have no namespaces.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const titles = GhostDB.store("title", Schema.String, { ttl: "1 hour", namespace: "required" })
+   *
+   * const title = (tenant: string) =>
+   *   titles.getOrElse("home", Effect.succeed(`Welcome to ${tenant}`)).pipe(GhostDB.withNamespace(tenant))
+   *
+   * @category caching
+   * @since 0.4.0
+   */
+  static readonly withNamespace: {
+    (name: string | number | bigint): <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+    <A, E, R>(self: Effect.Effect<A, E, R>, name: string | number | bigint): Effect.Effect<A, E, R>
+  } = withNamespace
+
+  /**
+   * A store whose entries are the plain JSON of its values by default, so that programs in other languages can share
+   * them. For all other values, use {@link GhostDB.store}, which has safer defaults.
    *
    * @example
    * import { Effect, Schema } from "effect"
@@ -571,7 +759,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   }
 
   /**
-   * Caches the results of a function by its arguments. The result has `delete` and `refresh` for the same arguments.
+   * {@link GhostDB.memoize} with the defaults of {@link GhostDB.forSchema}.
    * The other options are those of a store; functions among them get the arguments as the key.
    *
    * The function gets a copy of the arguments as they were at the call. A call is a defect if `args` would leave
@@ -691,7 +879,7 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
 
   /**
    * Ends when the client has no work left in the background: reloads of stale values, loads that have outlived their
-   * callers, releases of locks, a near cache's messages, and the retries of a transaction's removals. Give it to a
+   * callers, releases of locks, a near cache's messages, and the retries of failed removals. Give it to a
    * Worker's `waitUntil`, or run it before a function ends or the client is closed.
    *
    * It also waits for work that begins meanwhile, and removals are retried for as long as an outage lasts, so add a

@@ -5,6 +5,7 @@ export * as Stats from "./adapters/Stats.js"
 export type { KeyResult } from "./backend/Backend.js"
 export type { LockOptions } from "./cache/flight/Lock.js"
 export { LoadTimeout } from "./cache/load/LoadTimeout.js"
+export type { LookupResult } from "./cache/load/LookupResult.js"
 export type {
   CachedOptions,
   CallDecodeError,
@@ -20,6 +21,8 @@ export type {
   Instance,
   JsonEncoded,
   KeyErrorOf,
+  NamedStoreOptions,
+  NamespaceRule,
   NeedsExactExpiry,
   NotJsonEncoded,
   OnDecodeError,
@@ -45,6 +48,9 @@ export * as Gateway from "./Gateway.js"
 export type { Store } from "./GhostDB.js"
 export { GhostDB } from "./GhostDB.js"
 export { GhostDBLive } from "./GhostDBLive.js"
+export type { MemoryOptions } from "./GhostDBMemory.js"
+export { GhostDBMemory } from "./GhostDBMemory.js"
+export { GhostDBOff } from "./GhostDBOff.js"
 export type { InjectedFault, InjectOptions, NodeFault, TestClusterOptions, TestClusterService } from "./GhostDBTest.js"
 export { GhostDBTest, TestCluster } from "./GhostDBTest.js"
 export { Dialect } from "./model/Dialect.js"

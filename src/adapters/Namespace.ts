@@ -247,7 +247,9 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       const unstored = all.filter((one) => answerOf(one) === "NOT_STORED" || answerOf(one) === "TOO_LARGE")
       const removed = unstored.length === 0 ? [] : yield* backend.delete(keysOf(unstored))
       yield* fromEither(Either.all<ReadonlyArray<KeyResult<unknown>>>([...answers.values(), ...removed]))
-      return unstored.map(
+      // A cache that is switched off stores nothing, which is no fault of the value.
+      const faulty = unstored.filter(({ flaw }) => flaw !== undefined || context.isOff !== true)
+      return faulty.map(
         ({ flaw, name }): Unstored => ({
           key: name,
           isJson: flaw === undefined,

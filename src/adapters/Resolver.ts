@@ -10,6 +10,7 @@ import type { ParseError } from "effect/ParseResult"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Types from "effect/Types"
+import * as Namespaces from "../cache/namespaces/Namespaces.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
@@ -59,7 +60,7 @@ export interface CachedOptions<
  * const fromDatabase = RequestResolver.makeBatched((requests: ReadonlyArray<NameOf>) =>
  *   Effect.forEach(requests, (request) => Request.succeed(request, `user ${request.id}`), { discard: true })
  * )
- * const names = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 300 })
+ * const names = GhostDB.store("name", Schema.String, { ttl: "5 minutes" })
  * const resolver = fromDatabase.pipe(Resolver.cached({ store: names, key: (request) => String(request.id) }))
  *
  * const nameOf = (id: number) => Effect.request(new NameOf({ id }), resolver)
@@ -92,7 +93,7 @@ export const cached: {
 
     const resolver = RequestResolver.makeBatched((requests: Arr.NonEmptyArray<Req>) =>
       Fibers.withService(GhostDB, (db, fiber) => {
-        const loads = Enclosing.of(fiber)
+        const [loads, namespace] = [Enclosing.of(fiber), Namespaces.of(fiber)]
         const isInLoad = loads.length > 0
         // The requests of a transaction share no batch with others, and those of loads only with each other.
         const isInTransaction = transactionOf(Fibers.contextOf(fiber)) !== undefined
@@ -101,9 +102,16 @@ export const cached: {
           (ask) =>
             complete(requests, (request) => {
               const key = options.key(request)
-              return ResolverBatch.received(db, store, key, ask(key, request), Enclosing.ofRequest(request, loads))
+              return ResolverBatch.received(
+                db,
+                store,
+                key,
+                ask(key, request),
+                Enclosing.ofRequest(request, loads),
+                namespace
+              )
             }),
-          ResolverBatch.groupOf(db, store, () => Callers.ofFiber(fiber))
+          `${namespace.owner}:${ResolverBatch.groupOf(db, store, () => Callers.ofFiber(fiber))}`
         )
       })
     )

@@ -9,6 +9,7 @@ import type { ParseError } from "effect/ParseResult"
 import type { Backend } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as Outage from "../backend/Outage.js"
+import * as ReadTimeout from "../backend/ReadTimeout.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import * as Entries from "../cache/entry/Entries.js"
@@ -16,6 +17,8 @@ import * as Prepare from "../cache/entry/Prepare.js"
 import * as Serve from "../cache/entry/Serve.js"
 import * as Versions from "../cache/entry/Versions.js"
 import * as Fill from "../cache/flight/Fill.js"
+import * as Namespaces from "../cache/namespaces/Namespaces.js"
+import * as Owners from "../cache/namespaces/Owners.js"
 import * as Settings from "../cache/options/Settings.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
@@ -59,11 +62,13 @@ export const received = <A, F>(
   store: Parameters<typeof Internals.of>[0],
   request: unknown,
   result: Effect.Effect<Resolved<A, F>>,
-  loads: Enclosing.Loads
+  loads: Enclosing.Loads,
+  namespace: Namespaces.Namespace
 ): Effect.Effect<A, F> => {
-  const internals = loads.length === 0 ? undefined : Internals.of<A, unknown, unknown>(store)
+  const internals = loads.length === 0 ? undefined : Internals.ofOwner<A, unknown, unknown>(store, namespace.owner)
   if (internals === undefined) return Effect.flatMap(result, ({ exit, ingredient }) => used(loads, ingredient, exit))
   const { client = db, entries, fix } = internals
+  if (Owners.isTenant(namespace.owner) && internals.views?.rule !== "common") Namespaces.readBy(namespace, loads)
   const [backend, asked] = [Service.backendOf(client), fix(request)]
   const pending = PendingRead.of(loads, backend, entries, entries.settings)
   const value = Effect.flatMap(result, ({ exit, ingredient }) => {
@@ -125,9 +130,14 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
   Effect.gen(function* () {
     const { ask, finish, store } = batch
     const transaction = transactionOf(yield* Effect.context<never>(), store)
-    const ttl = transaction === undefined ? batch.ttl : 0
-    const internals = Internals.of<A, R, K>(store)
-    const backend = Service.backendOf(internals?.client ?? (yield* GhostDB))
+    const { owner } = yield* Namespaces.current
+    const internals = Internals.ofOwner<A, R, K>(store, owner)
+    const client = Service.backendOf(internals?.client ?? (yield* GhostDB))
+    const backend = ReadTimeout.within(client, internals?.entries.settings.readTimeout ?? Infinity)
+    const isAmbiguous = internals?.views?.isAmbiguous(owner) === true
+    if (isAmbiguous) yield* Outage.recordAmbiguousNamespace(backend.context, internals.entries.name.text)
+    const isEmpty = transaction?._tag === "Tracked" || isAmbiguous
+    const ttl = transaction === undefined && !isAmbiguous ? batch.ttl : 0
     const access: Access<A, GhostDB | R, K> =
       internals === undefined || internals.isChanged
         ? byMethods(batch, backend, internals)
@@ -135,7 +145,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
 
     const requests = [...batch.keys]
     const lookups = yield* Effect.catchAllDefect(
-      Effect.suspend(() => (transaction?._tag === "Tracked" ? Effect.succeed([]) : access.lookUp(requests))),
+      Effect.suspend(() => (isEmpty ? Effect.succeed([]) : access.lookUp(requests))),
       (defect) => Effect.as(Outage.recordNotRead(backend.context, defect), [])
     )
     const missing: Array<K> = []
@@ -183,7 +193,11 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       const ingredient = dependencies.ingredient(() =>
         access.tagKeysOf(request, Exit.isSuccess(exit) ? [exit.value] : [])
       )
-      finish(request, { exit, ingredient })
+      const isCopied = internals?.entries.isTransparent === true && Exit.isSuccess(exit)
+      finish(request, {
+        exit: isCopied ? Exit.succeed(yield* internals.entries.roundTrip(exit.value)) : exit,
+        ingredient
+      })
     }
   })
 

@@ -21,6 +21,8 @@ export interface ClientContext {
   readonly deadline: number
   /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */
   readonly isolatesCallers: boolean
+  /** True if the client keeps no entries, so that stores neither ask it nor share their loads. */
+  readonly isOff?: boolean | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
   /** Each copy of the package that loads values through this client adds one listener. */
@@ -53,7 +55,7 @@ export const open = <A, E, R>(
   Effect.gen(function* () {
     yield* InternalsCheck.start
     const connections = yield* childScope
-    const tasks = new Tasks()
+    const tasks = new Tasks(true)
     yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
     const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
     return yield* Scope.extend(start({ scope: yield* childScope, forkWrite, tasks }), connections)
@@ -102,6 +104,11 @@ export const tasksOf = (context: Place): Tasks => {
   ofOlderClients.set(context, tasks)
   return tasks
 }
+
+/** Whether work in the background will be ended, by the client's scope or with the clients behind a wrapper. */
+export const willClose = (context: Place): boolean =>
+  // The context of a wrapper may be one of release 0.3.0, which lacks the method.
+  context.scope !== undefined || tasksOf(context).hasOpenClient?.() === true
 
 /**
  * Runs the effect in the background until the client's scope closes, as a task that can be waited for. If the scope has

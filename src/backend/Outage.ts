@@ -170,3 +170,50 @@ export const recordTooManyTags = (
     "GhostDB cache-aside: a result is not stored, because it depends on too many tags",
     `the key ${shown(key)} has ${count}, and the limit is ${limit}; use fewer and wider tags`
   )
+
+/** A batch has given many tags to each of its entries, since nothing tells which entry needs which. */
+export const recordBatchWithManyTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB: a batch of the store ${shown(store)} gives each of its entries hundreds of inherited tags, so each hit reads them all, and each of them ends the whole batch; load smaller batches, or set inheritTags: false and tags: (value, key) => [...]`
+  )
+
+/** A key of a read does not fit the store's schema for keys. */
+export const recordUnfitKey = (
+  context: ClientContext.ClientContext,
+  store: string,
+  reason: string
+): Effect.Effect<void> =>
+  warn(context, `GhostDB: a read of the store ${shown(store)} goes on without the cache, because of its key`, reason)
+
+/** The load of an entry for all tenants has read one tenant's entry. */
+export const recordTenantInCommon = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB namespace: a value of the common store ${shown(store)} is not stored, because its load has read a store of the caller's namespace; give both stores namespace: "common", or neither`
+  )
+
+/** A store is read where its caller may work for several namespaces. */
+export const recordAmbiguousNamespace = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB namespace: the store ${shown(store)} is read without the cache, because its caller may work for several namespaces, as a resolver does; call GhostDB.withNamespace there`
+  )
+
+/** A store that has entries in namespaces is written outside any. */
+export const recordMissingNamespace = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB namespace: the store ${shown(store)} is used in namespaces, and a write outside them ends none of their entries; use GhostDB.withNamespace, or give the store namespace: "common" or "optional"`
+  )
+
+/** A rate limit is counted while the cache is switched off. */
+export const recordLocalRateLimits = (context: ClientContext.ClientContext): Effect.Effect<void> =>
+  warnOnce(context, "GhostDBOff: rate limits are counted in this process alone, so each process allows the whole limit")
+
+/** A rule of the outbox removes keys outside any namespace, from a store that has entries in namespaces. */
+export const recordRuleWithoutNamespace = (context: ClientContext.ClientContext, rule: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB namespace: the store of the rule ${shown(rule)} is used in namespaces, and the rule's keys end none of their entries; give it namespace: (row) => ...`
+  )

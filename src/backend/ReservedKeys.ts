@@ -13,6 +13,7 @@ const mark = "\u0001"
 const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "volatile">>([
   ["lock", ["volatile"]],
   ["notices", []],
+  ["namespace", []],
   ["KeyValueStore", []],
   ["Persistence", []],
   ["tag", ["overwritten"]],
@@ -52,6 +53,16 @@ export const tag = (tag: string): string => `${mark}tag:${tag}`.toWellFormed()
 /** The key of the version that clears a store: all its entries carry it as a tag. */
 export const prefix = (prefix: string): string => `${mark}prefix:${prefix}`.toWellFormed()
 
+/** A key, a tag or a prefix in a namespace, whose name has no colon. */
+export const inNamespace = (name: string, text: string): string => `${mark}namespace:${name}:${text}`
+
+/** Takes {@link inNamespace} apart. Any other text has no name. */
+export const outOfNamespace = (whole: string): { readonly name?: string; readonly text: string } => {
+  if (kindOf(whole) !== "namespace") return { text: whole }
+  const rest = afterKind(whole)
+  return { name: rest.slice(0, rest.indexOf(":")), text: afterKind(rest) }
+}
+
 /** The key of the numbers that a process reports; without a process, that of their list. */
 export const report = (process: string): string => `${mark}report:${process}`
 
@@ -88,6 +99,8 @@ const has = (key: string, trait: "overwritten" | "volatile"): boolean => {
 
 export const isVolatile = (key: string): boolean => has(key, "volatile")
 
+export const isOfRateLimit = (key: string): boolean => typeof key === "string" && key.includes(`${mark}RateLimiter:`)
+
 export const isOverwritten = (key: string): boolean => has(key, "overwritten")
 
 /** Whether the key holds the version of a tag or of a store. Entries of earlier releases are valid without one. */
@@ -100,3 +113,10 @@ export const tagOf = (key: string): string | undefined => (kindOf(key) === "tag"
 
 /** The prefix of the store whose version has this key. */
 export const prefixOf: (key: string) => string = afterKind
+
+/** Names the entry, the tag or the store that a key stands for, as a log does. */
+export const describe = (key: string): string => {
+  const isVersion = typeof key === "string" && isTagVersion(key)
+  const { name, text } = outOfNamespace(isVersion ? afterKind(key) : String(key))
+  return `the ${isVersion ? kindOf(key) : "key"} ${shown(text)}${name === undefined ? "" : ` in the namespace ${shown(name)}`}`
+}

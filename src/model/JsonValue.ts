@@ -38,3 +38,6 @@ export const isSame = (stored: unknown, json: unknown): boolean => {
     members.every(([name, member]) => isSame(Reflect.get(stored, name), member))
   )
 }
+
+/** An encoded value as a server gives it back: without undefined members, and with nothing in common with the original. */
+export const copy = (json: Json): Json => (typeof json === "string" ? json : JSON.parse(JSON.stringify(json)))

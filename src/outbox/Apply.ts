@@ -47,6 +47,7 @@ export const inOrder = <A, E>(
 
 export const apply = ({ backend, rule }: Target, rows: ReadonlyArray<string>): Effect.Effect<Outcome> =>
   Effect.gen(function* () {
+    if (rule.lacksNamespace?.() === true) yield* Outage.recordRuleWithoutNamespace(backend.context, rule.name)
     const read = [...new Set(rows)].map((row) => ({ row, entries: rule.entriesOf(row) }))
     const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
     const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))

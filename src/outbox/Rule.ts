@@ -3,7 +3,7 @@ import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
-import * as ReservedKeys from "../backend/ReservedKeys.js"
+import * as Owners from "../cache/namespaces/Owners.js"
 import * as Internals from "../cache/store/Internals.js"
 import { unknownOptions } from "../model/GhostDBConfig.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -69,6 +69,13 @@ export interface RuleOptions<C extends Columns, K> {
   readonly keys?: ((row: Row<C>) => ReadonlyArray<Key<K>>) | undefined
   /** The tags that a change of the row expires. */
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
+  /**
+   * The namespace in which the row's keys and tags are invalidated, or null for none. Without one, the tags end the
+   * entries of all namespaces, and the keys end none of them.
+   *
+   * @since 0.4.0
+   */
+  readonly namespace?: ((row: Row<C>) => string | number | bigint | null) | undefined
 }
 
 /**
@@ -99,6 +106,8 @@ export interface Rule {
   readonly client: GhostDBService | undefined
   /** The entries for the JSON text of a note, or the reason why it has none. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
+  /** Whether tenants use the rule's store, whose entries its keys do not reach. */
+  readonly lacksNamespace?: (() => boolean) | undefined
   /** What the layer logs about the rule's options. */
   readonly warnings?: ReadonlyArray<string> | undefined
 }
@@ -110,7 +119,8 @@ const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } 
   columns: true,
   store: true,
   keys: true,
-  tags: true
+  tags: true,
+  namespace: true
 }
 
 /** Throws unless PostgreSQL takes the name as it is: it would cut a longer one short, and two names could become one. */
@@ -145,7 +155,7 @@ const listOf = <A>(what: string, list: ReadonlyArray<A>): ReadonlyArray<A> => {
 /** Throws if the options are invalid. */
 export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => {
   check(options)
-  const { columns = {}, keys, name, schema, store, table, tags } = options
+  const { columns = {}, keys, name, namespace, schema, store, table, tags } = options
   // Each column has been checked to be a schema, and the struct of them decodes to a row.
   const Row = Schema.Struct(columns)
   const decode = (note: unknown) =>
@@ -154,13 +164,22 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     ) as Row<C>
   const internals = Internals.of<unknown, unknown, unknown>(Object(store))
   if (keys !== undefined && internals === undefined) {
-    throw illegal(`keys need a store of GhostDB.forSchema or a cached function, not ${shown(store)}`)
+    throw illegal(`keys need a store of GhostDB.store or GhostDB.forSchema, or a cached function, not ${shown(store)}`)
   }
+  if (namespace !== undefined && typeof namespace !== "function")
+    throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
+  const unnamed = keys !== undefined && namespace === undefined ? internals?.views : undefined
+  if (unnamed?.rule === "required") throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
   const entriesOf = (note: string): Entries => {
     const row = decode(JSON.parse(note))
+    const tenant = namespace === undefined ? null : namespace(row)
+    const owner = tenant === null ? Owners.nobody : Owners.named(tenant)
     return {
-      keys: keys && internals ? listOf("keys", keys(row)).map((key) => internals.fix(key).key) : [],
-      tags: tags ? listOf("tags", tags(row)).map(ReservedKeys.tag) : []
+      keys:
+        keys && internals
+          ? listOf("keys", keys(row)).map((key) => (internals.views?.of(owner) ?? internals).fix(key).key)
+          : [],
+      tags: tags ? Owners.expired(owner, listOf("tags", tags(row))) : []
     }
   }
   return {
@@ -170,6 +189,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     columns: Object.keys(columns),
     client: internals?.client,
     entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String }),
+    lacksNamespace: () => unnamed?.expectsNamespace === true,
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }
 }

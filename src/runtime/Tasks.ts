@@ -6,6 +6,9 @@ import * as Fibers from "./Fibers.js"
 type Task = Fiber.RuntimeFiber<unknown, unknown>
 
 export class Tasks {
+  /** A service that a user has written has tasks too, but nothing tells when it ends. */
+  constructor(readonly isOfClient = false) {}
+
   /** This is set when the client has closed. */
   isClosed = false
   private readonly running = new Set<Task>()
@@ -25,6 +28,11 @@ export class Tasks {
     // A wrapper may make a client for each command.
     for (const tasks of this.reached) if (tasks.isClosed) this.reached.delete(tasks)
     this.reached.add(others)
+  }
+
+  /** Whether these are the tasks of a client that is open, or of a wrapper that has reached one. */
+  hasOpenClient(): boolean {
+    return [...this.all()].some(({ isClosed, isOfClient }) => isOfClient && !isClosed)
   }
 
   /** Ends when no task runs, which includes those that begin meanwhile. */

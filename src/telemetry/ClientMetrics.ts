@@ -176,28 +176,25 @@ export const store = (name: string): StoreMetrics => {
 export const outages = /* @__PURE__ */ counter("outages", "Times that the cache was bypassed in an outage")
 
 /**
- * `ghostdb.client.removals.pending`: the keys and tags that transactions could not remove, and that wait for a retry now.
+ * `ghostdb.client.removals.pending`: the keys and tags that could not be removed, and that wait for a retry now.
  *
  * @category metrics
  * @since 0.2.0
  */
 export const pendingRemovals: Metric.Metric.Counter<number> = /* @__PURE__ */ Instrument.upDownCounter(
   "ghostdb.client.removals.pending",
-  "Removals of transactions that wait for a retry",
+  "Removals that wait for a retry",
   {}
 )
 
 /**
- * `ghostdb.client.removals.dropped`: removals of transactions that were given up, because too many were waiting or the
+ * `ghostdb.client.removals.dropped`: removals that were given up, because too many were waiting or the
  * client was closed. Their entries may be old until their TTLs end.
  *
  * @category metrics
  * @since 0.2.0
  */
-export const droppedRemovals = /* @__PURE__ */ counter(
-  "removals.dropped",
-  "Removals of transactions that were given up"
-)
+export const droppedRemovals = /* @__PURE__ */ counter("removals.dropped", "Removals that were given up")
 
 /**
  * `ghostdb.client.near_cache.hits`: gets answered from this process.

@@ -1,14 +1,19 @@
 /** The entries of one store: how its values are encoded and decoded, and how its entries are read with their tags. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
 import type * as Schema from "effect/Schema"
 import type { Backend, CommandError, KeyResult, Miss, Read, ReadOptions } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import * as FailOpen from "../../backend/FailOpen.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import type { Json } from "../../model/Json.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import type { Owner } from "../namespaces/Owners.js"
+import * as Owners from "../namespaces/Owners.js"
 import type { Settings } from "../options/Settings.js"
+import * as Unsent from "../removals/Unsent.js"
 import type { Name } from "../stats/StoreStats.js"
 import type { Holder } from "../tags/Dependencies.js"
 import * as KeyTags from "../tags/KeyTags.js"
@@ -21,6 +26,9 @@ import * as ValueCodec from "./ValueCodec.js"
 
 export interface Entries<A, R> extends ValueCodec.ValueCodec<A, R> {
   readonly name: Name
+  readonly owner: Owner
+  /** True for a store whose reads fail only as their loaders do, and give the same value for a miss as for a hit. */
+  readonly isTransparent: boolean
   readonly format: Format
   /** These are the store's own settings. A call may have others. */
   readonly settings: Settings<A>
@@ -32,29 +40,36 @@ export interface Entries<A, R> extends ValueCodec.ValueCodec<A, R> {
   readonly readOptions: ReadOptions
 }
 
-/** `clearKey` is the key of the version that clears the store, if it can be cleared. */
+/** Makes the entries outside any namespace. `clearable` has the store's prefix if it can be cleared, and is otherwise empty. */
 export const make = <A, I, R>(
   schema: Schema.Schema<A, I, R>,
-  format: Format,
-  settings: Settings<A>,
-  clearKey: string | undefined,
-  name: Name
+  parts: Pick<Entries<A, R>, "format" | "isTransparent" | "name" | "settings">,
+  clearable: ReadonlyArray<string>
 ): Entries<A, R> => {
-  const ownKeys = clearKey === undefined ? [] : [clearKey]
+  const { format, settings } = parts
   let shape: string | undefined
   return {
     ...ValueCodec.make(AsJson.ofValue(schema)),
-    name,
-    format,
-    settings,
+    ...parts,
+    owner: Owners.nobody,
     shape: () => {
       shape ??= `${format.isExact}:${format.version?.()}:${SchemaKey.of(schema.ast)}`
       return shape
     },
-    tagKeys: (tags) => (tags.length === 0 || !format.isExact ? ownKeys : [...tags.map(ReservedKeys.tag), ...ownKeys]),
+    tagKeys: tagKeysWith(format, clearable),
     readOptions: format.isExact ? { expiryOf } : { holdFor: settings.longest }
   }
 }
+
+/** Makes `tagKeys` for entries that a `clear` of each of these prefixes ends. */
+export const tagKeysWith = ({ isExact }: Format, prefixes: ReadonlyArray<string>): Entries<never, never>["tagKeys"] => {
+  const ownKeys = prefixes.map(ReservedKeys.prefix)
+  return (tags) => (tags.length === 0 || !isExact ? ownKeys : tags.map(ReservedKeys.tag).concat(ownKeys))
+}
+
+/** A loaded value as its caller gets it. `json` is its encoded form, if that is at hand. */
+export const delivered = <A, R>(entries: Entries<A, R>, value: A, json?: Json): Effect.Effect<A, never, R> =>
+  entries.isTransparent ? entries.roundTrip(value, json) : Fibers.succeed(value)
 
 /** A version that turns out to be too short for its entry is renewed. */
 const guessedLifetime = 10 * 60_000
@@ -62,6 +77,7 @@ const guessedLifetime = 10 * 60_000
 /** What a load with these settings needs to know of its store. */
 export const holderOf = <A, R>(entries: Entries<A, R>, { isTtlByValue, longest, staleFor }: Settings<A>): Holder => ({
   name: entries.name.text,
+  owner: entries.owner,
   holdsTags: entries.format.isExact,
   inheritsTags: entries.settings.inheritsTags,
   lifetime: (isTtlByValue ? guessedLifetime : longest) + staleFor
@@ -99,9 +115,13 @@ export const fetch = <A, R>(
   expected: ReadonlyArray<string>,
   options = entries.readOptions
 ): Effect.Effect<Read | Found | Missed, CommandError> =>
-  expected.length === 0 && entries.tagKeys(expected).length === 0
+  expected.length === 0 && entries.tagKeys(expected).length === 0 && !Unsent.of(backend.context).has(key)
     ? backend.get(key, options)
     : Batch.only(findMany(backend, entries, [key], expected, options))
+
+/** The entry that a near cache holds for a key. */
+export const peek = (backend: Backend, key: string, caller: Fiber.RuntimeFiber<unknown, unknown>): Read | undefined =>
+  backend.peek === undefined || Unsent.of(backend.context).has(key) ? undefined : backend.peek(key, caller)
 
 /** Parses a hit, and checks its tags. Unless it has any, the result is there at once. */
 export const examine = <A, R>(
@@ -125,19 +145,29 @@ export const findMany = <A, R>(
   expected: ReadonlyArray<string>,
   options = entries.readOptions
 ): Effect.Effect<ReadonlyArray<KeyResult<Found | Missed>>> => {
+  const unsent = Unsent.of(backend.context)
+  const removed = unsent.among(keys)
   const check = (reads: ReadonlyArray<KeyResult<Read>>, states?: TagVersions.States) => {
     const compared = states && { states }
     const found = reads.map((result, at) =>
-      Either.map(result, (read) => parse(entries, keys[at] ?? "", read, compared))
+      Either.map(result, (read) => {
+        const key = keys[at] ?? ""
+        const isRemoved = read._tag === "Hit" && removed?.has(key) === true
+        return parse(entries, key, isRemoved ? { _tag: "Miss", fence: undefined, origin: read.origin } : read, compared)
+      })
     )
     return checkTags(backend, entries, found, states, options.fresh)
   }
   // A user's wrapper may hide a near cache or a client that fails open, which treat entries and tags differently.
   const tagKeys = keys.length === 0 || backend.wrapper !== undefined ? [] : entries.tagKeys(expected)
   if (tagKeys.length === 0) return Effect.flatMap(backend.getMany(keys, options), (reads) => check(reads))
+  const expired = unsent.among(tagKeys)
   // The read is strict for all keys, because an outage must not pass for a missing version.
   return Effect.flatMap(backend.getMany(keys.concat(tagKeys), { ...options, strict: true }), (results) => {
-    const [reads, states] = [results.slice(0, keys.length), TagVersions.statesOf(tagKeys, results, keys.length)]
+    const [reads, states] = [
+      results.slice(0, keys.length),
+      TagVersions.statesOf(tagKeys, results, expired, keys.length)
+    ]
     if (!backend.failsOpen) return check(reads, states)
     return Eager.flatMap(FailOpen.orElse(backend, FailOpen.missed, reads), (reads) => check(reads, states))
   })

@@ -51,6 +51,9 @@ export interface LoadRecord {
 /** Each hit reads the version of each tag, so an entry that has gained more tags than this is not stored. */
 export const maxGainedTags = 5000
 
+/** Each entry of a batch gets all tags that the batch has gained. From this many on, the log says so. */
+const manyGainedTags = 200
+
 /**
  * The entries of values, in their order. A value whose TTL is 0 has none. If a function among the settings or in the
  * schema throws, that is a defect of its value alone.
@@ -101,6 +104,9 @@ export const wrap = <A, R>(
   if (lacking !== undefined && all[0] !== undefined) {
     return Effect.as(Outage.recordUnknownTags(backend.context, all[0].key, lacking), new Map())
   }
+  if (dependencies.isPrivate && all[0] !== undefined) {
+    return Effect.as(Outage.recordTenantInCommon(backend.context, entries.name.text), new Map())
+  }
   if (gained.size > maxGainedTags && all[0] !== undefined) {
     return Effect.as(Outage.recordTooManyTags(backend.context, all[0].key, gained.size, maxGainedTags), new Map())
   }
@@ -111,7 +117,12 @@ export const wrap = <A, R>(
   const tagged = contents.map((content) => ({ content, ...tagsOf(entries, content.tags, gained) }))
   const longest = contents.reduce((longest, { lifetime, staleFor }) => Math.max(longest, lifetime + staleFor), 0)
   const tagKeys = tagged.flatMap(({ ownKeys, storeKeys }) => ownKeys.concat(storeKeys))
-  const time = Eager.flatMap(dependencies.complete(tagKeys, longest), () => Clock.currentTimeMillis)
+  const warned =
+    gained.size >= manyGainedTags && (all.length > 1 || dependencies.isOfBatch)
+      ? Outage.recordBatchWithManyTags(backend.context, entries.name.text)
+      : Fibers.succeed(undefined)
+  const completed = Eager.flatMap(warned, () => dependencies.complete(tagKeys, longest))
+  const time = Eager.flatMap(completed, () => Clock.currentTimeMillis)
   return Effect.flatMap(time, (now) => {
     const prepared = new Map<Content, Prepared>()
     const needs = new Map<string, Renewal.Need>()
@@ -139,29 +150,31 @@ interface Tags {
 const tagsOf = <A, R>(entries: Entries<A, R>, own: ReadonlyArray<string>, gained: ReadonlySet<string>): Tags => {
   if (gained.size === 0) return { tags: own, ownKeys: entries.tagKeys(own), storeKeys: [] }
   const tags = [...new Set([...own, ...[...gained].flatMap((key) => ReservedKeys.tagOf(key) ?? [])])]
-  const [clearKey] = entries.tagKeys([])
-  const storeKeys = [...gained].filter((key) => ReservedKeys.tagOf(key) === undefined && key !== clearKey)
+  const clearKeys = entries.tagKeys([])
+  const storeKeys = [...gained].filter((key) => ReservedKeys.tagOf(key) === undefined && !clearKeys.includes(key))
   return { tags, ownKeys: entries.tagKeys(tags), storeKeys }
 }
 
 const untagged = { loadedAt: -Infinity, seen: [] }
 
 const entryOf = <A, R>(
-  { format }: Entries<A, R>,
+  { format, isTransparent }: Entries<A, R>,
   { _tag, json, key, lifetime, staleFor, took }: Content,
   { ownKeys, storeKeys, tags }: Tags,
   dependencies: Dependencies,
   now: number
 ): Prepared => {
   const tagKeys = ownKeys.concat(storeKeys)
-  const { loadedAt, seen } = tagKeys.length === 0 ? untagged : dependencies.recordOf(tagKeys, now)
+  // Tags need the time of the load, and so does the age that `lookup` gives.
+  const { loadedAt, seen } = tagKeys.length === 0 && !isTransparent ? untagged : dependencies.recordOf(tagKeys, now)
   const stores = storeKeys.map((key, at) => [ReservedKeys.prefixOf(key), seen[ownKeys.length + at] ?? ""] as const)
   // Untyped code may cache a failure in any store, and as plain JSON it would pass for a value.
   const { write } = _tag === "Value" || format.isExact ? format : EntryFormat.exact
+  const expiresAt = Math.min(now + lifetime, dependencies.staleSince)
   const value = write({
     _tag,
     json,
-    expiresAt: Math.min(now + lifetime, dependencies.staleSince),
+    expiresAt,
     isKept: Number.isFinite(dependencies.staleSince),
     loadedAt,
     seen: seen.slice(0, ownKeys.length),
@@ -169,7 +182,7 @@ const entryOf = <A, R>(
     tags,
     took
   })
-  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, tagKeys, loadedAt, seen }
+  return { json, entry: { key, value, ttl: format.ttl(lifetime, staleFor) }, tagKeys, loadedAt, seen, expiresAt }
 }
 
 const contentOf = <A, R>(

@@ -108,7 +108,8 @@ const hit = <A, F, R>(
 ): Effect.Effect<Served<A, F>, ParseError, R> => {
   const previous = needsRefresh ? entry : undefined
   const decoded = decode(entries, found, entry)
-  if (settings.onDecodeError === "fail") return Eager.map(decoded, (value) => ({ _tag, value, previous }))
+  if (settings.onDecodeError === "fail" || Eager.valueOf(decoded) !== undefined)
+    return Eager.map(decoded, (value) => ({ _tag, value, previous }))
   return Eager.map(recover("miss", decoded), (value) =>
     Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous }
   )
@@ -121,13 +122,13 @@ const decode = <A, R>(
   { json }: StoredEntry
 ): Effect.Effect<A, ParseError, R> => {
   // The slot was filled by this store, so its value has the store's type.
-  if (decoded?.store === entries) return Fibers.succeed(decoded.value as A)
+  if (decoded?.store === entries.decode) return Fibers.succeed(decoded.value as A)
   const value = entries.decode(json)
   // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
   const result = decoded === undefined ? undefined : Fibers.resultOf(value)
   if (decoded !== undefined && result !== undefined && Either.isRight(result)) {
     JsonValue.freezeData(result.right)
-    Object.assign(decoded, { store: entries, value: result.right })
+    Object.assign(decoded, { store: entries.decode, value: result.right })
   }
   return value
 }

@@ -1,13 +1,16 @@
 /** The values of a schema as the JSON that is stored, and back. */
 
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import type { Json } from "../../model/Json.js"
+import * as JsonValue from "../../model/JsonValue.js"
 import * as Losses from "../../model/Losses.js"
 import { shown } from "../../model/shown.js"
+import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
 import * as SchemaParts from "../../telemetry/SchemaParts.js"
@@ -22,6 +25,11 @@ export interface ValueCodec<A, R> {
   readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
   /** Decodes untrusted JSON. If a decoder of the user's throws, the effect dies. */
   readonly decode: (json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>
+  /**
+   * The value that a hit would give. One that JSON cannot hold only passes the schema, and one that does not even do that
+   * stays as it is. `json` is the result of `encode`, if that is at hand.
+   */
+  readonly roundTrip: (value: A, json?: Json) => Effect.Effect<A, never, R>
 }
 
 /** The issues of Effect 4 do not name their schema, so that edition has no use for `_ast`. */
@@ -84,7 +92,7 @@ export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> 
   }
   const readBack = (key: string, json: Json) => {
     const refuse = (why: string) => Fibers.fail(notStorable(schema.ast, key, json, `its JSON is not read back: ${why}`))
-    return decode(JSON.parse(JSON.stringify(json))).pipe(
+    return decode(JsonValue.copy(json)).pipe(
       Effect.catchAll((error) => refuse(error.message)),
       Effect.catchAllDefect(() => refuse("a function of the schema throws")),
       Effect.as(json)
@@ -96,15 +104,41 @@ export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> 
       ? (value, key) => Effect.flatMap(toJson(value, key), (json) => readBack(key, json))
       : toJson
   }
+  const toJson: ValueCodec<A, R>["encode"] = (key, value) => {
+    try {
+      encode ??= makeEncoder()
+      return encode(value, key)
+    } catch (defect) {
+      throw Withheld.thrownBySchema(defect)
+    }
+  }
+  const asStored = (json: Json) => decode(JsonValue.copy(json))
   return {
-    encode: (key, value) => {
-      try {
-        encode ??= makeEncoder()
-        return encode(value, key)
-      } catch (defect) {
-        throw Withheld.thrownBySchema(defect)
-      }
-    },
-    decode
+    encode: toJson,
+    decode,
+    roundTrip: (value, json) =>
+      orElse(
+        () => (json === undefined ? Eager.flatMap(toJson("", value), asStored) : asStored(json)),
+        () =>
+          orElse(
+            () => Effect.flatMap(Schema.encode(schema)(value), (encoded) => Schema.decode(schema)(encoded)),
+            () => Fibers.succeed(value)
+          )
+      )
+  }
+}
+
+/** Goes on with `otherwise` if a schema fails or throws. */
+export const orElse = <A, R>(
+  attempt: () => Effect.Effect<A, unknown, R>,
+  otherwise: () => Effect.Effect<A, never, R>
+): Effect.Effect<A, never, R> => {
+  try {
+    const effect = attempt()
+    const result = Fibers.resultOf(effect)
+    if (result !== undefined && Either.isRight(result)) return Fibers.succeed(result.right)
+    return Effect.catchAllCause(effect, (cause) => (Cause.isInterruptedOnly(cause) ? Effect.interrupt : otherwise()))
+  } catch {
+    return otherwise()
   }
 }

@@ -35,7 +35,7 @@ export interface Asker {
   readonly loads: ReadonlyArray<unknown>
   /** A caller who does not know its entry waits only once, or else all tenants would load one after the other. */
   readonly hasWaitedUnsure: boolean
-  /** The caller has stopped waiting for a load that may be waiting for it, and joins no other. */
+  /** The caller has stopped waiting for a load that may be waiting for it, or that is not shared, and joins no other. */
   readonly hasGivenUp: boolean
 }
 

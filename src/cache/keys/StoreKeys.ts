@@ -2,6 +2,7 @@
 
 import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { illegal, kindOf } from "../../model/shown.js"
 import * as KeyContents from "./KeyContents.js"
 import * as KeyEncoding from "./KeyEncoding.js"
 import * as KeyOrder from "./KeyOrder.js"
@@ -19,6 +20,20 @@ export interface Fixed<K> {
    * there too, because processes of that version read it during a deploy and after a rollback.
    */
   readonly formerKey?: string | undefined
+}
+
+/** Makes keys that are the user's strings behind the prefix. Any other is left unchanged, so that the client rejects it. */
+export const asGiven =
+  <K>(prefix: string) =>
+  (id: K): Fixed<K> => ({ key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string), id })
+
+/** Makes the keys that {@link make} does for `Schema.String`, without the cost of a schema. */
+export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
+  const start = prefix.toWellFormed()
+  return (id) => {
+    if (isPlain(id)) return { key: ReservedKeys.ofUser(`${start}${KeyText.of(id)}`), id }
+    throw illegal(`a key is a string, not ${kindOf(id)}; for other keys, give the store their schema as its option key`)
+  }
 }
 
 /**

@@ -255,7 +255,14 @@ const outcomeOf = <A, E, R>(
   }
   if (values.length === 0) return { _tag: "Absent", ingredient }
   const value = values[0] as A
-  return { _tag: "Loaded", value, json: write?.json, outage: outage ?? outageOf(stored?.answers.get(key)), ingredient }
+  return {
+    _tag: "Loaded",
+    value,
+    json: write?.json,
+    expiresAt: write?.expiresAt,
+    outage: outage ?? outageOf(stored?.answers.get(key)),
+    ingredient
+  }
 }
 
 /** The value that a load has given for a key, if there is one. */

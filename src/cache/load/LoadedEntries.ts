@@ -26,10 +26,14 @@ export const prepare = <A, E, R>(lookup: Lookup<A, E, R>, load: Loaded<A, E>): E
     ? ofValues(lookup, load, load.exit.value)
     : Effect.map(ofFailure(lookup, load, load.exit.cause), byKey)
 
-const writeOf = ({ found, key }: Loading, { entry, json, loadedAt, seen, tagKeys }: Prepare.Prepared): Write => ({
+const writeOf = (
+  { found, key }: Loading,
+  { entry, expiresAt, json, loadedAt, seen, tagKeys }: Prepare.Prepared
+): Write => ({
   key,
   found,
   entry,
+  expiresAt,
   json,
   loadedAt,
   seen,

@@ -63,11 +63,12 @@ export type Outcome<A, E> =
   | Found
   | Missed
   | { readonly _tag: "Outage"; readonly error: NoMoreServers }
-  /** The value has `json` if it was encoded to be stored, and `outage` if the cache did not answer. */
+  /** The value has `json` and `expiresAt` if it was encoded to be stored, and `outage` if the cache did not answer. */
   | {
       readonly _tag: "Loaded"
       readonly value: A
       readonly json?: Json | undefined
+      readonly expiresAt?: number | undefined
       readonly outage?: NoMoreServers | undefined
       readonly ingredient: Ingredient
     }

@@ -14,7 +14,6 @@ import type { Backend, CommandError, KeyResult } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import { originOf } from "../../backend/Origins.js"
 import { KeyError } from "../../model/GhostDBError.js"
-import type { Json } from "../../model/Json.js"
 import * as JsonValue from "../../model/JsonValue.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
@@ -23,6 +22,7 @@ import * as Withheld from "../../telemetry/Withheld.js"
 import * as Entries from "../entry/Entries.js"
 import type { Found } from "../entry/EntryFormat.js"
 import * as Serve from "../entry/Serve.js"
+import * as ValueCodec from "../entry/ValueCodec.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
@@ -31,13 +31,14 @@ import * as PendingRead from "../tags/PendingRead.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
+import type { Provenance } from "./LookupResult.js"
 import * as ReloadPauses from "./ReloadPauses.js"
 
 /**
  * One call of `getOrElse`, with the state that only its caller needs. It is a class because V8 would allocate an object
  * literal that lives through a request among the long-lived objects.
  */
-export class Caller<A, E, R> implements Lookup<A, E, R> {
+export class Caller<A, E, R> implements Lookup<A, E, R>, Provenance {
   /** The call's span reports the last event as its outcome. */
   outcome: CacheEvent["type"] = "Miss"
   /** The caller waits for loads until this time of the monotonic clock. Its first wait sets it. */
@@ -47,6 +48,8 @@ export class Caller<A, E, R> implements Lookup<A, E, R> {
    * closed or the effect interrupted itself. Another background load would end in the same way.
    */
   loadsItself = false
+  answeredBy: Provenance["answeredBy"] = undefined
+  isStale = false
   hasWaitedUnsure = false
   hasGivenUp = false
   /** A caller inside a load reloads the values that `keepStale` has kept, and falls back on them if that fails. */
@@ -240,7 +243,7 @@ const read = <A, E, R>(
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
 const readAlone = <A, E, R>(caller: Caller<A, E, R>, key: string): Effect.Effect<A, E | LookupError, R> => {
   const { backend, entries, flights, settings } = caller
-  const held = backend.peek?.(key, caller.fiber)
+  const held = Entries.peek(backend, key, caller.fiber)
   // An entry that a near cache holds needs no flight, since sharing its read would save nothing.
   if (held !== undefined) {
     const found = Entries.examine(backend, entries, key, held)
@@ -299,7 +302,7 @@ const after = <A, E, R>(
   outcome: Outcome<A, E>,
   isOwn: boolean
 ): Next<A, E, R> => {
-  const { entries, loads, settings } = caller
+  const { loads, settings } = caller
   if (loads.length > 0 && "ingredient" in outcome) Enclosing.use(loads, outcome.ingredient)
   // A new read may show that the kept value has been invalidated since.
   if (outcome._tag === "Found" || outcome._tag === "Miss") caller.kept?.delete(key)
@@ -315,8 +318,7 @@ const after = <A, E, R>(
       return toLoad({ key, outage: outcome.error, origin: originOf(outcome.error) })
     case "Loaded":
       if (outcome.outage !== undefined && settings.onOutage === "fail") return answer(Exit.fail(outcome.outage))
-      if (isOwn) return answer(Exit.succeed(outcome.value))
-      return Effect.flatMap(Effect.exit(copyOf(entries, key, outcome)), (exit) => answer<A, E>(exit))
+      return afterLoaded(caller, key, outcome, isOwn)
     case "Failed":
       return answer(Exit.failCause(outcome.cause))
     case "Absent":
@@ -329,6 +331,8 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
   if (!isOwn) JsonValue.freeze(found.json)
   const next = (served: Serve.Served<A, E>): Next<A, E, R> => {
     const { compared, key, origin } = found
+    caller.answeredBy = found
+    caller.isStale = served._tag !== "Hit"
     if (served._tag === "Miss" && served.kept !== undefined) {
       const old = { key, origin, compared, found, previous: served.previous, isServed: true }
       if (isOwn) caller.report("Stale", key)
@@ -368,24 +372,29 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
 }
 
 /**
- * The caller that loaded a value gets the value itself. The others get copies, so that none can change another's. A value
- * that cannot be encoded cannot be copied either, so they get that too.
+ * The caller that loaded a value gets the value itself, unless the store is transparent. The others get copies, so that
+ * none can change another's. A value that cannot be encoded cannot be copied either, so they get that too.
  */
-const copyOf = <A, R>(
-  entries: Entries.Entries<A, R>,
+const afterLoaded = <A, E, R>(
+  caller: Caller<A, E, R>,
   key: string,
-  { json, value }: { readonly value: A; readonly json?: Json | undefined }
-) =>
-  Effect.matchCauseEffect(
-    json === undefined ? Effect.suspend(() => entries.encode(key, value)) : Effect.succeed(json),
-    {
-      onFailure: (cause) => (Cause.isInterruptedOnly(cause) ? Effect.failCause(cause) : Effect.succeed(value)),
-      onSuccess: (json) => {
-        JsonValue.freeze(json)
-        return entries.decode(json)
-      }
-    }
-  )
+  loaded: Outcome<A, E> & { readonly _tag: "Loaded" },
+  isOwn: boolean
+): Next<A, E, R> => {
+  const { entries } = caller
+  const { json, value } = loaded
+  caller.answeredBy = loaded
+  const copy = () =>
+    Eager.flatMap(json === undefined ? entries.encode(key, value) : Fibers.succeed(json), (json) => {
+      JsonValue.freeze(json)
+      return entries.decode(json)
+    })
+  const own =
+    isOwn || entries.isTransparent
+      ? Entries.delivered(entries, value, json)
+      : ValueCodec.orElse(copy, () => Fibers.succeed(value))
+  return Eager.flatMap(own, (value) => answer<A, E>(Exit.succeed(value)))
+}
 
 // Loading
 
@@ -429,14 +438,12 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
   // All flights of one key and shape have one type.
   const outcome = (state._tag === "ended" ? state.result : undefined) as Outcome<A, E> | undefined
   if (one.stale !== undefined) {
-    const stale = answer<A, E>(Exit.succeed(one.stale.value))
-    if (outcome?._tag !== "Loaded" || one.since === "unsure" || isOutdated(one)) return stale
+    if (outcome?._tag !== "Loaded" || one.since === "unsure" || isOutdated(one) || isPrivate(one, outcome)) {
+      return answer(Exit.succeed(one.stale.value))
+    }
     caller.outcome = "Refreshed"
     Enclosing.use(caller.loads, outcome.ingredient)
-    return Effect.matchEffect(copyOf(caller.entries, key, outcome), {
-      onFailure: () => stale,
-      onSuccess: (value) => answer<A, E>(Exit.succeed(value))
-    })
+    return afterLoaded(caller, key, outcome, false)
   }
   if (outcome === undefined && Fibers.now(caller.clock) >= one.until) {
     return answer(Exit.failCause(timedOut(caller, key)))
@@ -444,6 +451,8 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
   if (outcome === undefined || isForOthers(caller, one, outcome)) {
     caller.loadsItself ||= one.since === "start" && !caller.hasGivenUp
     caller.hasWaitedUnsure ||= one.since === "unsure"
+    // The next load would be private too, so the callers would load one after the other.
+    caller.hasGivenUp ||= outcome !== undefined && isPrivate(one, outcome)
     return Fibers.succeed(toRead)
   }
   const next = after(caller, key, outcome, false)
@@ -459,10 +468,14 @@ const afterWaiting = <A, E, R>(caller: Caller<A, E, R>, one: Awaited<A>): Next<A
 const isOutdated = ({ flight: { state }, since }: SingleFlight.Joined): boolean =>
   state._tag === "ended" && state.isOutdated && (since === "during" || since === "after")
 
+/** Whether the outcome is made of the data of another caller's tenant. */
+const isPrivate = <A, E>({ since }: SingleFlight.Joined, outcome: Outcome<A, E>): boolean =>
+  since !== "start" && "ingredient" in outcome && outcome.ingredient?.isPrivate === true
+
 /** Whether this caller cannot use a flight's outcome, and has to read again. */
 const isForOthers = <A, E, R>(caller: Caller<A, E, R>, one: SingleFlight.Joined, outcome: Outcome<A, E>): boolean => {
   if (one.since === "start") return false
-  if (one.since === "after" || one.since === "unsure") return true
+  if (one.since === "after" || one.since === "unsure" || isPrivate(one, outcome)) return true
   if (outcome._tag === "Absent" && !caller.source.isMany) return true
   if (outcome._tag === "Failed" && !canShare(caller.source, outcome.of)) return true
   // A load that waited for a lock may have read the other process's value before this caller joined.

@@ -13,6 +13,7 @@ import { type DurationLike, durationMillis, parseDuration, type ShortText, Ttl }
 import * as AsJson from "../entry/AsJson.js"
 import * as ValueCodec from "../entry/ValueCodec.js"
 import * as Lock from "../flight/Lock.js"
+import * as Owners from "../namespaces/Owners.js"
 import type { ExactFreshnessOptions, FreshnessOptions, OnDecodeError, OnOutage, PutOptions } from "./StoreOptions.js"
 
 /** The options in force. Times are in milliseconds. */
@@ -42,6 +43,8 @@ export interface Settings<A, F = unknown, R = unknown> {
   readonly inheritsTags: boolean
   readonly onDecodeError: OnDecodeError
   readonly onOutage: OnOutage
+  /** A read gives up on a server that is silent for this long, which may be `Infinity`. */
+  readonly readTimeout: number
 }
 
 /** How failures of the effect are cached. */
@@ -58,6 +61,7 @@ export interface AnyOptions<A, F, R>
     Omit<ExactFreshnessOptions<A, never, never, never, unknown>, "failure"> {
   readonly failure?: { readonly schema: Schema.Schema<F, Json, R>; readonly ttl: Ttl | ShortText } | undefined
   readonly inheritTags?: boolean | undefined
+  readonly readTimeout?: DurationLike | ShortText | undefined
 }
 
 /** The pauses stay short, so that a store is fresh again within seconds after its source has recovered. */
@@ -150,6 +154,8 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
   if (!Schedule.isSchedule(reloadBackoff)) {
     throw illegal(`reloadBackoff is a Schedule, as Schedule.spaced("5 seconds"): not ${shown(reloadBackoff)}`)
   }
+  const readTimeout = millis("readTimeout", options.readTimeout, Infinity)
+  if (readTimeout < 10) throw illegal(`readTimeout is 10 milliseconds or more, as "200 millis": not ${readTimeout} ms`)
   return {
     lifetimeOf: typeof ttl === "function" ? (value, key) => computedLifetime(ttl(value, key)) : () => longest,
     longest,
@@ -167,7 +173,8 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
     fixedTags,
     inheritsTags: options.inheritTags === true,
     onDecodeError: options.onDecodeError ?? "fail",
-    onOutage: options.onOutage ?? "run"
+    onOutage: options.onOutage ?? "run",
+    readTimeout
   }
 }
 
@@ -204,3 +211,13 @@ export const withTtl = <A>(settings: Settings<A>, ttl: Ttl | ShortText | undefin
   const longest = Ttl.toMillis(ttl)
   return { ...settings, lifetimeOf: () => longest, longest, isTtlByValue: false }
 }
+
+/** The settings for the entries of an owner, which record that owner's tags too. */
+export const ofOwner = <A, F, R>(settings: Settings<A, F, R>, owner: Owners.Owner): Settings<A, F, R> =>
+  owner === Owners.nobody || settings.tagsOf === noTags.tagsOf
+    ? settings
+    : {
+        ...settings,
+        fixedTags: Owners.recorded(owner, settings.fixedTags),
+        tagsOf: (value, key) => Owners.recorded(owner, settings.tagsOf(value, key))
+      }

@@ -301,7 +301,31 @@ export interface StoreKeyOptions<X extends Expiry, K = string, KI = never> {
    * @since 0.2.0
    */
   readonly transactional?: boolean | undefined
+  /**
+   * What `GhostDB.withNamespace` means for the store: see {@link NamespaceRule}. The default is `"optional"`, with a
+   * warning if a store that tenants use is written outside any namespace.
+   *
+   * @since 0.4.0
+   */
+  readonly namespace?: NamespaceRule | undefined
+  /**
+   * How long a read waits for a server that sends nothing. After that it goes on as in an outage, and later reads do not
+   * wait for that server until it answers in time again. Writes keep the client's `deadline`. Default: half a second for
+   * `GhostDB.store`, and otherwise that deadline.
+   *
+   * @since 0.4.0
+   */
+  readonly readTimeout?: DurationLike | ShortText | undefined
 }
+
+/**
+ * With `"optional"`, each namespace has its own entries, and so have the callers outside any. With `"required"`, a call
+ * outside any namespace is a defect. With `"common"`, all callers have the same entries.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export type NamespaceRule = "optional" | "required" | "common"
 
 /**
  * The decoding errors that a method can fail with.
@@ -470,6 +494,10 @@ export type CachedOptions<
     readonly inheritTags?: StoreKeyOptions<X>["inheritTags"] | undefined
     /** See {@link StoreKeyOptions.transactional}. */
     readonly transactional?: boolean | undefined
+    /** See {@link StoreKeyOptions.namespace}. */
+    readonly namespace?: NamespaceRule | undefined
+    /** See {@link StoreKeyOptions.readTimeout}. */
+    readonly readTimeout?: DurationLike | ShortText | undefined
   }
 
 /**
@@ -483,4 +511,31 @@ export interface FunctionOptions<P, PI> {
   readonly args: Schema.Schema<P, PI> & JsonEncoded<PI>
   /** Put in front of each key. No two functions may have the same. */
   readonly prefix: string
+}
+
+/**
+ * The options of `GhostDB.store`. They are those of `GhostDB.forSchema`, with other defaults: the name and a colon as
+ * `prefix`, `version: "auto"`, `inheritTags: true`, `onDecodeError: "miss"`, and a `readTimeout` of half a second.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface NamedStoreOptions<
+  A = unknown,
+  D extends OnDecodeError | undefined = "miss",
+  O extends OnOutage | undefined = undefined,
+  H extends DurationLike | ShortText | undefined = undefined,
+  F = never,
+  FI = never,
+  FR = never,
+  K = string,
+  KI = never
+> extends Omit<StoreKeyOptions<"exact", K, KI>, "name" | "expiry">,
+    FreshnessOptions<A, D, O, H, Types.NoInfer<K>>,
+    ExactFreshnessOptions<A, F, FI, FR, Types.NoInfer<K>> {
+  /**
+   * How long a value is served, such as `"5 minutes"`, or a function of a value and its key. It is required, because it
+   * bounds the harm of an invalidation that you forget. `Duration.infinity` is for values that never change.
+   */
+  readonly ttl: Ttl | ShortText | ((value: A, key: Types.NoInfer<K>) => Ttl | ShortText)
 }

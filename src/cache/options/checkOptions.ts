@@ -15,6 +15,8 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   expiry: { ofCall: false, isExact: false },
   clearable: { ofCall: false, isExact: false },
   transactional: { ofCall: false, isExact: false },
+  namespace: { ofCall: false, isExact: false },
+  readTimeout: { ofCall: false, isExact: false },
   version: { ofCall: false, isExact: true },
   inheritTags: { ofCall: false, isExact: true },
   ttl: { ofCall: true, isExact: false },
@@ -54,7 +56,10 @@ const problemOf = (schema: unknown, options: Readonly<Record<string, unknown>>):
   if (!Array.isArray(tags) && typeof tags !== "function")
     return `tags must be an array or a function, not ${shown(tags)}`
   if (typeof transactional !== "boolean") return `transactional is true or false, not ${shown(transactional)}`
-  const { inheritTags = false } = options
+  const { inheritTags = false, namespace = "optional" } = options
+  if (namespace !== "optional" && namespace !== "required" && namespace !== "common") {
+    return `namespace is "optional", "required" or "common", not ${shown(namespace)}; GhostDB.withNamespace names a tenant`
+  }
   if (typeof inheritTags !== "boolean") return `inheritTags is true or false, not ${shown(inheritTags)}`
   const inexact = given.filter((name) => expiry !== "exact" && known.get(name)?.isExact === true)
   if (inexact.length > 0) return needExact(inexact)

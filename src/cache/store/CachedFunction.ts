@@ -45,20 +45,23 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
   arity: number,
   encode: (args: P) => Encoded<P>
 ): CachedFunction<Self, P, A, E, R, G> => {
-  const copyOf = (args: P): P => (args.some((arg) => typeof arg === "object") ? encode(args).copy : args)
+  const copyOf = (args: P): P => {
+    try {
+      return args.some((arg) => typeof arg === "object") ? encode(args).copy : args
+    } catch {
+      // The store encodes the arguments too, and decides what follows if they do not fit.
+      return args
+    }
+  }
   const taking =
     <B, E2, R2>(use: (key: P, result: Effect.Effect<A, E, R>) => Effect.Effect<B, E2, R2>) =>
     (...given: P): Effect.Effect<B, E2, R2> => {
       // What `Effect.forEach` passes besides them, the index, is no argument.
       const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
-      try {
-        // The caller may change its objects as soon as this returns, and the function may change those that it gets.
-        const key = copyOf(args)
-        const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
-        return use(key, result)
-      } catch (refusal) {
-        return Effect.die(refusal)
-      }
+      // The caller may change its objects as soon as this returns, and the function may change those that it gets.
+      const key = copyOf(args)
+      const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
+      return use(key, result)
     }
   return Object.assign(
     Internals.share(

@@ -3,10 +3,14 @@ import { version } from "../../backend/Backend.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 import type { Entries } from "../entry/Entries.js"
 import type { Fixed } from "../keys/StoreKeys.js"
+import type { Owner } from "../namespaces/Owners.js"
+import type { Views } from "./Views.js"
 
 export interface Internals<A, R, K> {
   readonly entries: Entries<A, R>
   readonly fix: (id: K) => Fixed<K>
+  /** A store of release 0.3.0 or earlier knows no namespaces, and has none. */
+  readonly views?: Views<A, R, K> | undefined
   /** This is the store's option of that name. */
   readonly transactional?: boolean | undefined
   /** A bound store has its own client. */
@@ -34,6 +38,14 @@ export const of = <A, R, K>(
 ): (Internals<A, R, K> & { readonly isChanged: boolean }) | undefined => {
   const own: (Bypassed & { readonly internals: Internals<A, R, K> }) | undefined = Reflect.get(store, id)
   return own && { ...own.internals, isChanged: own.getMany !== store.getMany || own.putMany !== store.putMany }
+}
+
+/** The internals with the keys and tags of an owner. It throws if the store demands a namespace, and there is none. */
+export const ofOwner = <A, R, K>(store: object & Partial<Bypassed>, owner: Owner): ReturnType<typeof of<A, R, K>> => {
+  const internals = of<A, R, K>(store)
+  if (internals?.views === undefined) return internals
+  const { entries, fix } = internals.views.of(owner)
+  return { ...internals, entries, fix }
 }
 
 /** Gives the same value for keys that are equal. A store that a user has written does not say which are. */

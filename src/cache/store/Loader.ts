@@ -44,6 +44,7 @@ export const sourceOf = <K, A, E, R>(
   const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
+    for (const load of loads) load.isOfBatch = loads.length > 1
     return Effect.map(Enclosing.within(loads, load(keys), flights), (values) => {
       for (const key of keys) answer(key, Exit.succeed(values))
     })

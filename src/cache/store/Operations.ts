@@ -7,6 +7,7 @@ import type { Backend, CommandError, Results } from "../../backend/Backend.js"
 import type { DeleteResult } from "../../model/GhostDBService.js"
 import type { Entries } from "../entry/Entries.js"
 import * as Read from "../load/Read.js"
+import * as Invalidation from "../removals/Invalidation.js"
 import * as TagVersions from "../tags/TagVersions.js"
 import * as Reads from "./Reads.js"
 import * as Writes from "./Writes.js"
@@ -41,19 +42,50 @@ type Get<A, R> = (
   fiber: Fiber.RuntimeFiber<unknown, unknown>
 ) => Effect.Effect<Option.Option<A>, Reads.ReadError, R>
 
-/** These are the operations outside any transaction. */
-export const make = <A, R>(entries: Entries<A, R>): Operations<A, R> => {
+/** The operations that read. */
+export type Reading<A, R> = Pick<Operations<A, R>, "get" | "request" | "getMany" | "getOrElse" | "getOrElseMany">
+
+export const remove: Operations<never, never>["delete"] = (backend, keys) =>
+  Invalidation.run({ backend, kind: "entries", keys }, { owedFrom: "call" }, (via) => via.delete(keys))
+
+export const expire: Operations<never, never>["expire"] = (backend, keys, keepsStale) =>
+  Invalidation.run({ backend, kind: "tags", keys }, { owedFrom: "call", keepsStale }, (via) =>
+    TagVersions.expire(via, keys, keepsStale)
+  )
+
+const makeStale: typeof Writes.makeStale = (backend, entries, key) =>
+  Invalidation.run({ backend, kind: "entries", keys: [key] }, { owedFrom: "call", keepsStale: true }, (via) =>
+    Writes.makeStale(via, entries, key)
+  )
+
+const refresh: typeof Writes.refresh = (backend, entries, key, ...rest) =>
+  Invalidation.run({ backend, kind: "entries", keys: [key] }, { owedFrom: "write" }, (via) =>
+    Writes.refresh(via, entries, key, ...rest)
+  )
+
+const storing =
+  (write: typeof Writes.put, options: Invalidation.Options): typeof Writes.put =>
+  (backend, entries, values, settings) =>
+    Invalidation.run({ backend, kind: "entries", keys: values.map(({ key }) => key) }, options, (via) =>
+      write(via, entries, values, settings)
+    )
+
+/**
+ * These are the operations outside any transaction. With `hasSource`, the values can be loaded again, so a `put` that
+ * fails becomes a removal. Otherwise that could end a value that lives only in the cache.
+ */
+export const make = <A, R>(entries: Entries<A, R>, hasSource: boolean): Operations<A, R> => {
   const { get, getMany } = Reads.make(entries)
   return {
     get,
     getMany,
     getOrElse: Read.getOrElse,
     getOrElseMany: Read.getOrElseMany,
-    put: Writes.put,
-    add: Writes.add,
-    refresh: Writes.refresh,
-    makeStale: Writes.makeStale,
-    delete: (backend, keys) => backend.delete(keys),
-    expire: TagVersions.expire
+    put: storing(Writes.put, { owedFrom: hasSource ? "call" : "never" }),
+    add: storing(Writes.add, { owedFrom: "never" }),
+    refresh,
+    makeStale,
+    delete: remove,
+    expire
   }
 }

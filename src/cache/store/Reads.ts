@@ -5,6 +5,9 @@ import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import type { Backend, CommandError, KeyResult, Read } from "../../backend/Backend.js"
+import * as FailOpen from "../../backend/FailOpen.js"
+import * as Outage from "../../backend/Outage.js"
+import { miss } from "../../model/Answer.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
@@ -49,19 +52,29 @@ export const make = <A, R>(entries: Entries.Entries<A, R>) => {
       )
     )
 
-  return {
-    valuesOf,
-    get: (backend: Backend, key: string, fiber: Caller): Effect.Effect<Option.Option<A>, ReadError, R> => {
-      const answer = (read: Read | Found) =>
-        Eager.flatMap(Entries.examine(backend, entries, key, read), (found) => valueOf(backend, fiber, found))
-      const held = backend.peek?.(key, fiber)
-      return held === undefined
+  const failsOpen = entries.isTransparent && settings.onOutage === "run"
+
+  const get = (backend: Backend, key: string, fiber: Caller): Effect.Effect<Option.Option<A>, ReadError, R> => {
+    const answer = (read: Read | Found) =>
+      Eager.flatMap(Entries.examine(backend, entries, key, read), (found) => valueOf(backend, fiber, found))
+    const held = Entries.peek(backend, key, fiber)
+    const value =
+      held === undefined
         ? Effect.flatMap(Entries.fetch(backend, entries, key, settings.fixedTags), answer)
         : answer(held)
-    },
-    getMany: (backend: Backend, keys: ReadonlyArray<string>, fiber: Caller) =>
-      Effect.flatMap(Entries.findMany(backend, entries, keys, settings.fixedTags), (results) =>
-        valuesOf(backend, fiber, results)
-      )
+    if (!failsOpen || Eager.valueOf(value) !== undefined) return value
+    return Effect.catchIf(value, Outage.isOutage, (error) =>
+      Effect.as(Outage.record(backend.context, error), Option.none<A>())
+    )
   }
+
+  const getMany = (backend: Backend, keys: ReadonlyArray<string>, fiber: Caller) =>
+    Effect.flatMap(Entries.findMany(backend, entries, keys, settings.fixedTags), (results) => {
+      const found = failsOpen
+        ? FailOpen.orElse<Found | Entries.Missed>(backend, () => miss, results)
+        : Fibers.succeed(results)
+      return Eager.flatMap(found, (found) => valuesOf(backend, fiber, found))
+    })
+
+  return { valuesOf, get, getMany }
 }

@@ -8,6 +8,7 @@ import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
 import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
+import type { LookupResult } from "../load/LookupResult.js"
 import type {
   CallDecodeError,
   ExpireOptions,
@@ -65,7 +66,8 @@ export type Loader<K, A, E = never, R = never> =
 /**
  * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G`
  * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error of a wrong
- * one, whose key includes the store's prefix. `Self` is `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
+ * one, whose key includes the store's prefix. `OE` is the error of a `get` in an outage.
+ * `Self` is `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
  *
  * @category models
  * @since 0.1.0
@@ -79,10 +81,11 @@ export interface StoreOf<
   G = never,
   W extends Written = Written,
   K = string,
-  KE = KeyError
+  KE = KeyError,
+  OE = NoMoreServers
 > {
   /** The value of a key. None if there is no value, it has expired, or it is a cached failure. */
-  readonly get: (key: K) => Effect.Effect<Option.Option<A>, NoMoreServers | KE | E, Self | R>
+  readonly get: (key: K) => Effect.Effect<Option.Option<A>, OE | KE | E, Self | R>
   /**
    * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone
    * surrogate, is a `ParseError` that names the key and the path. @see GhostDBService.put
@@ -117,9 +120,9 @@ export interface StoreOf<
   /** {@link StoreOf.get} for many keys, as one operation: each key's result, or its error, in the order of the keys. */
   readonly getMany: (
     keys: Iterable<K>
-  ) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, NoMoreServers | KE | E>>, never, Self | R>
+  ) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, OE | KE | E>>, never, Self | R>
   /** {@link StoreOf.getMany}, but only the keys that have a value. Fails as a whole with the first key's error. */
-  readonly getSomes: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, A>, NoMoreServers | KE | E, Self | R>
+  readonly getSomes: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, A>, OE | KE | E, Self | R>
   /**
    * {@link StoreOf.put} for many keys, as one operation: each key's result, or its error. The last of several entries
    * for a key is stored.
@@ -178,6 +181,42 @@ export interface StoreOf<
     Self | R | R2 | Types.NoInfer<FR>
   >
   /**
+   * {@link StoreOf.getOrElse} that also says where the value came from and how old it is, as for the headers `X-Cache`
+   * and `Age`.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const pages = GhostDB.store("page", Schema.String, { ttl: "1 minute" })
+   *
+   * const response = Effect.map(pages.lookup("/", Effect.succeed("<h1>Home</h1>")), ({ outcome, value }) => ({
+   *   body: value,
+   *   headers: { "X-Cache": outcome }
+   * }))
+   *
+   * @since 0.4.0
+   */
+  readonly lookup: <
+    E2,
+    R2,
+    D extends OnDecodeError | undefined = undefined,
+    O extends OnOutage | undefined = undefined,
+    H extends DurationLike | ShortText | undefined = undefined,
+    F = never,
+    FI = never,
+    FR = never,
+    V extends A = A
+  >(
+    key: K,
+    effect: (Effect.Effect<V, E2, R2> | ((previous: Option.Option<A>) => Effect.Effect<V, E2, R2>)) & Instance<A, V, W>,
+    options?: GetOrElseOptions<A, X, D, O, H, F, FI, FR, K>
+  ) => Effect.Effect<
+    LookupResult<A>,
+    E2 | Types.NoInfer<F> | G | CallDecodeError<E, D> | KE | OutageError<O> | TimeoutError<H>,
+    Self | R | R2 | Types.NoInfer<FR>
+  >
+  /**
    * {@link StoreOf.getOrElse} for many keys with one loader. The loader gets the missing keys and returns the values
    * that it has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has
    * the values by key, in the order of the keys. Concurrent callers of the same keys share lookups and runs, including
@@ -232,7 +271,7 @@ export interface StoreOf<
    *   return { nameOf: (id: number) => names.getOrElse(id, Effect.succeed(`user ${id}`)) }
    * })
    */
-  readonly bound: Effect.Effect<StoreOf<never, A, E, R, X, G, W, K, KE>, never, Self>
+  readonly bound: Effect.Effect<StoreOf<never, A, E, R, X, G, W, K, KE, OE>, never, Self>
   /**
    * Invalidates all entries of the store, for all processes, by one write. A defect unless the store is `clearable`.
    * See `GhostDB.expireTags` for its precision.
@@ -242,5 +281,5 @@ export interface StoreOf<
    * {@link StoreOf.get} as a request: the requests of one `Effect.forEach` or `Effect.all` with `batching` are sent to
    * the cluster together, without duplicate keys.
    */
-  readonly request: (key: K) => Effect.Effect<Option.Option<A>, NoMoreServers | KE | E, Self | R>
+  readonly request: (key: K) => Effect.Effect<Option.Option<A>, OE | KE | E, Self | R>
 }

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import type { Backend } from "../../backend/Backend.js"
 import * as Outage from "../../backend/Outage.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as Owners from "../namespaces/Owners.js"
 import * as Renewal from "./Renewal.js"
 import type { Compared } from "./SeenVersions.js"
 import * as TagState from "./TagState.js"
@@ -15,6 +16,8 @@ import * as TagVersions from "./TagVersions.js"
 /** What a load needs to know of its store. */
 export interface Holder {
   readonly name: string
+  /** A holder without an owner makes entries outside any namespace. */
+  readonly owner?: Owners.Owner | undefined
   /** Only entries with exact expiry have a place for tags. */
   readonly holdsTags: boolean
   readonly inheritsTags: boolean
@@ -33,6 +36,8 @@ export interface Ingredient {
   readonly staleSince: number
   /** The store of this name gave no value, and its tags cannot be known without one. */
   readonly lacking?: string | undefined
+  /** The value was loaded for all tenants, but is only for the one who has loaded it. */
+  readonly isPrivate?: boolean | undefined
 }
 
 /** A read inside a load that has not got all its values. `PendingRead.ts` says what it hands on. */
@@ -53,6 +58,10 @@ export class Dependencies {
   hasDeclared = false
   /** The load depends on a key of the store with this name, and cannot know that key's tags. So it is not stored. */
   lacking: string | undefined = undefined
+  /** True if a load for all tenants has read an entry of its caller's tenant. It is then neither stored nor shared. */
+  isPrivate = false
+  /** True if the load has one key, but its effect runs for the keys of other loads too. */
+  isOfBatch = false
   #pending: Set<Pending> | undefined = undefined
   /** The states of these tags came with inner values, and may be later than a snapshot that the load reads from. */
   #inherited: Set<string> | undefined = undefined
@@ -126,9 +135,10 @@ export class Dependencies {
   }
 
   /** The load has used a cached value, or one that another load gave. */
-  use({ backend, lacking, staleSince, states, tagKeys }: Ingredient): void {
+  use({ backend, isPrivate, lacking, staleSince, states, tagKeys }: Ingredient): void {
     if (!this.isRunning) return
     this.staleSince = Math.min(this.staleSince, staleSince)
+    this.isPrivate ||= isPrivate === true && this.holder.owner === Owners.everybody
     if (!this.holder.inheritsTags) return
     this.lacking ??= lacking
     // Through another client or wrapper, the same key may stand for another version. Those are read after the load.
@@ -200,8 +210,8 @@ export class Dependencies {
 
   /** A value of this load, for the loads that use it. `ownKeys` gives the keys of the tags from its store's options. */
   ingredient(ownKeys: () => ReadonlyArray<string>): Ingredient {
-    const { backend, gained, lacking, staleSince, states } = this
-    return { backend, states, staleSince, lacking, tagKeys: () => [...ownKeys(), ...gained] }
+    const { backend, gained, isPrivate, lacking, staleSince, states } = this
+    return { backend, states, staleSince, lacking, isPrivate, tagKeys: () => [...ownKeys(), ...gained] }
   }
 
   /** Notes a state that was read after the load began. */

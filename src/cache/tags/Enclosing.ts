@@ -4,9 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Frames from "../flight/Frames.js"
 import * as Traversals from "../flight/Traversals.js"
+import * as Namespaces from "../namespaces/Namespaces.js"
+import * as Owners from "../namespaces/Owners.js"
 import type { Dependencies, Ingredient } from "./Dependencies.js"
 
 export type Loads = ReadonlyArray<Dependencies>
@@ -53,15 +56,18 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
   if (ingredient !== undefined) for (const load of loads) load.use(ingredient)
 }
 
-/** Gives the tags with these keys to the entries that are being loaded. */
-export const dependsOn = (keys: ReadonlyArray<string>): Effect.Effect<void> =>
-  Fibers.withCaller((fiber) => declare(of(fiber).filter(isRunning), keys))
+/** Gives tags to the entries that are being loaded. */
+export const dependsOn = (tags: ReadonlyArray<string>): Effect.Effect<void> =>
+  Fibers.withCaller((fiber) => declare(of(fiber).filter(isRunning), Namespaces.of(fiber).owner, tags))
 
 /** The loads of a batch may be of different stores and tenants. Those that are alike read the versions together. */
-const declare = ([first, ...others]: Loads, keys: ReadonlyArray<string>): Effect.Effect<void> => {
+const declare = ([first, ...others]: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> => {
   if (first === undefined) return Effect.void
   const isAlike = ({ backend, holder }: Dependencies) =>
-    backend === first.backend && holder.holdsTags === first.holder.holdsTags
+    backend === first.backend && holder.holdsTags === first.holder.holdsTags && holder.owner === first.holder.owner
   const unlike = others.filter((load) => !isAlike(load))
-  return Effect.flatMap(first.declare(keys, others.filter(isAlike)), () => declare(unlike, keys))
+  // If the caller is in another namespace than the entry, the tags may be those of either.
+  const owner = (first.holder.owner ?? Owners.nobody) === caller ? caller : Owners.everybody
+  const keys = Owners.recorded(owner, tags).map(ReservedKeys.tag)
+  return Effect.flatMap(first.declare(keys, others.filter(isAlike)), () => declare(unlike, caller, tags))
 }

@@ -15,6 +15,7 @@ import * as Fibers from "../../runtime/Fibers.js"
 import { Lru } from "../../runtime/Lru.js"
 import * as Fill from "../flight/Fill.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
+import * as Unsent from "../removals/Unsent.js"
 import * as TagState from "./TagState.js"
 
 /** The states of tags, by the keys of their versions. */
@@ -58,10 +59,16 @@ const stateOf = (result: KeyResult<Read> | undefined): TagState.TagState => {
   return result.right._tag === "Miss" ? TagState.missing(result.right.fence) : TagState.fromJson(result.right.value)
 }
 
-/** The states in the results of a read, whose first tag is at the position `from`. */
-export const statesOf = (keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<Read>>, from = 0): States => {
+/** The states in the results of a read, whose first tag is at the position `from`. The `unsent` are unknown. */
+export const statesOf = (
+  keys: ReadonlyArray<string>,
+  results: ReadonlyArray<KeyResult<Read>>,
+  unsent?: ReadonlySet<string>,
+  from = 0
+): States => {
   const states = new Map<string, TagState.TagState>()
-  for (const [at, key] of keys.entries()) states.set(key, stateOf(results[from + at]))
+  for (const [at, key] of keys.entries())
+    states.set(key, unsent?.has(key) ? TagState.unknown : stateOf(results[from + at]))
   return states
 }
 
@@ -70,7 +77,10 @@ export const statesOf = (keys: ReadonlyArray<string>, results: ReadonlyArray<Key
  * because an outage must not pass for a missing version.
  */
 export const read = (backend: Backend, keys: ReadonlyArray<string>, fresh: boolean): Effect.Effect<States> =>
-  Effect.map(backend.getMany(keys, { fresh, strict: true }), (results) => statesOf(keys, results))
+  readAll(backend, keys, fresh, Unsent.of(backend.context).among(keys))
+
+const readAll = (backend: Backend, keys: ReadonlyArray<string>, fresh: boolean, unsent?: ReadonlySet<string>) =>
+  Effect.map(backend.getMany(keys, { fresh, strict: true }), (results) => statesOf(keys, results, unsent))
 
 /**
  * Makes versions for the tags that have none, and gives their states. Of several that are made at once, one wins. Each
@@ -140,7 +150,7 @@ export const replaceForever = (backend: Backend, key: string): Effect.Effect<voi
 
 /** Reads the versions that an expiry replaces. If that uses up the deadline, its error is the one to report. */
 const readBefore = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>, expiry: Expiry) {
-  const states = yield* read(backend, keys, true)
+  const states = yield* readAll(backend, keys, true)
   const isLate = Fibers.now(yield* Effect.clock) >= expiry.startedAt + backend.context.deadline
   if (isLate && (expiry.strict || !backend.failsOpen)) {
     for (const state of states.values()) if (state._tag === "Unknown" && state.error) yield* Effect.fail(state.error)

@@ -1,13 +1,9 @@
 /** The rule for transactions: it gives a store other operations while its caller is in one. */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
-import * as Option from "effect/Option"
 import type { Backend, CommandError } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import { fromEither } from "../../model/fromEither.js"
-import type { KeyError } from "../../model/GhostDBError.js"
-import { keyError } from "../../model/keyError.js"
 import * as misuse from "../../model/misuse.js"
 import type { Operations } from "../store/Operations.js"
 import type * as Writes from "../store/Writes.js"
@@ -38,11 +34,10 @@ const tracked = <A, R>(
   { name, prefix, transactional }: Options
 ): Operations<A, R> => {
   const store = `${name} ${prefix}`
-  const get = (_: Backend, key: string) => fromEither(answer(key, Option.none()))
   const remove = (backend: Backend, keys: ReadonlyArray<string>) =>
     Effect.as(
       transaction.defer(backend, "entries", keys, store),
-      keys.map((key) => answer(key, "NOT_FOUND" as const))
+      keys.map((key) => Unshared.answer(key, "NOT_FOUND" as const))
     )
   const write: typeof Writes.put = (backend, entries, values) =>
     Effect.gen(function* () {
@@ -53,18 +48,13 @@ const tracked = <A, R>(
       if (transactional !== true && values.length > 0) yield* Warnings.notStored(backend, entries.name.text)
       // A value that could not be stored is an error in a transaction too.
       return yield* Effect.forEach(values, ({ key, value }) =>
-        Effect.either(Effect.tap(fromEither(answer(key, "NOT_STORED" as const)), () => entries.encode(key, value)))
+        Effect.either(
+          Effect.tap(fromEither(Unshared.answer(key, "NOT_STORED" as const)), () => entries.encode(key, value))
+        )
       )
     })
   return {
-    get,
-    request: get,
-    getMany: (_, keys) => Effect.succeed(keys.map((key) => answer(key, Option.none()))),
-    ...Unshared.operations((caller, keys) =>
-      Effect.flatMap(fromEither(Either.all(keys.map((key) => answer(key, { key })))), (missing) =>
-        Unshared.load(caller, missing)
-      )
-    ),
+    ...Unshared.withoutCache<A, R>(),
     put: write,
     add: write,
     refresh: (backend, _entries, key, _id, effect) =>
@@ -73,12 +63,6 @@ const tracked = <A, R>(
     delete: remove,
     expire: (backend, keys) => transaction.defer(backend, "tags", keys, store)
   }
-}
-
-/** Answers without asking a server, but refuses a key that every server would refuse. */
-const answer = <A>(key: string, value: A): Either.Either<A, KeyError> => {
-  const error = keyError(key)
-  return error === undefined ? Either.right(value) : Either.left(error)
 }
 
 /** Only loads change, because a write cannot wait for an end that this package will not see. */

@@ -1,19 +1,24 @@
 /**
  * Loads inside a transaction. Their rows may never be committed, so they are neither stored nor shared. They join no
  * other load, which may be waiting for the transaction's connection. Nothing of them runs in the background, where it
- * would keep that connection after the transaction has returned it to the pool.
+ * would keep that connection after the transaction has returned it to the pool. Other reads that cannot use the cache
+ * load in the same way.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Batch from "../../backend/Batch.js"
 import * as Outage from "../../backend/Outage.js"
+import { fromEither } from "../../model/fromEither.js"
+import type { KeyError } from "../../model/GhostDBError.js"
+import { keyError } from "../../model/keyError.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
 import * as Serve from "../entry/Serve.js"
 import { LoadTimeout } from "../load/LoadTimeout.js"
 import type { LookupError, Missing } from "../load/Lookup.js"
 import type { Caller } from "../load/Read.js"
+import type { Reading } from "../store/Operations.js"
 
 /** Finds the values of distinct keys. It leaves out those that have none. */
 export type Find = <A, E, R>(
@@ -29,7 +34,11 @@ export const load = <A, E, R>(
   const { hard } = caller.settings
   const [first] = missing
   if (first === undefined) return Effect.succeed(new Map())
-  const values = caller.pending === undefined ? caller.source.load(missing) : handingTagsOn(caller, missing)
+  const loaded = caller.pending === undefined ? caller.source.load(missing) : handingTagsOn(caller, missing)
+  const values = Effect.flatMap(loaded, (values) => {
+    const delivered = Effect.forEach(values.values(), (value) => Entries.delivered(caller.entries, value))
+    return Effect.map(delivered, (all) => Batch.zip(values.keys(), all))
+  })
   if (!Number.isFinite(hard)) return values
   return Effect.flatMap(Fibers.timeoutOption(values, hard), (loaded) =>
     Option.isSome(loaded)
@@ -82,6 +91,8 @@ export const lookUp = <A, E, R>(
       } else {
         caller.report(served._tag, key)
         values.set(key, served.value)
+        if (found.right._tag === "Found") caller.answeredBy = found.right
+        caller.isStale = served._tag === "Stale"
       }
     }
     return { values, missing }
@@ -98,3 +109,24 @@ export const operations = (find: Find) => ({
       return new Map(present.map(([id, key]) => [id, values.get(key) as A]))
     })
 })
+
+/** Answers without asking a server, but refuses a key that every server would refuse. */
+export const answer = <A>(key: string, value: A): Either.Either<A, KeyError> => {
+  const error = keyError(key)
+  return error === undefined ? Either.right(value) : Either.left(error)
+}
+
+/** The reads of a store that acts as if it were empty. */
+export const withoutCache = <A, R>(): Reading<A, R> => {
+  const get = (_: unknown, key: string) => fromEither(answer(key, Option.none()))
+  return {
+    get,
+    request: get,
+    getMany: (_, keys) => Effect.succeed(keys.map((key) => answer(key, Option.none()))),
+    ...operations((caller, keys) =>
+      Effect.flatMap(fromEither(Either.all(keys.map((key) => answer(key, { key })))), (missing) =>
+        load(caller, missing)
+      )
+    )
+  }
+}

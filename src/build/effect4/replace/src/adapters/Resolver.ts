@@ -12,6 +12,8 @@ import type * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
+import * as Entered from "../cache/namespaces/Entered.js"
+import * as Namespaces from "../cache/namespaces/Namespaces.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
@@ -76,22 +78,25 @@ export const cached: {
       const groupOf = (services: Context.Context<never>) =>
         ResolverBatch.groupOf(db, store, () => Callers.ofContext(services))
       const resolver = RequestResolver.makeGrouped<Req, string>({
-        // Each transaction has a group of its own, and so have the callers of a wrapper.
-        key: (entry) => `${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`,
+        // Each transaction and each namespace has a group of its own, and so have the callers of a wrapper.
+        key: (entry) =>
+          `${namespaceOf(entry).owner}:${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`,
         resolver: (entries) => {
           const own = Context.merge(entries[0].context as Context.Context<never>, context)
           const loadsOf = (entry: Request.Entry<Req>) => Effect.runSyncWith(entry.context)(Enclosing.current)
           const isInLoad = entries.some((entry) => loadsOf(entry).length > 0)
           // The requests of a transaction share no batch with others, and those of loads only with each other.
           const join = transactionOf(own) !== undefined ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
-          return join(
+          const namespace = namespaceOf(entries[0])
+          const joined = join(
             (ask) =>
               complete(entries, (entry) => {
                 const key = options.key(entry.request)
-                return ResolverBatch.received(db, store, key, ask(key, entry), loadsOf(entry))
+                return ResolverBatch.received(db, store, key, ask(key, entry), loadsOf(entry), namespaceOf(entry))
               }),
-            groupOf(own)
-          ).pipe(Effect.provideContext(own))
+            `${namespace.owner}:${groupOf(own)}`
+          )
+          return Effect.provideContext(Namespaces.within(namespace, joined), own)
         }
       })
       resolvers.set(context, resolver)
@@ -100,6 +105,12 @@ export const cached: {
     return Effect.map(Effect.context<GhostDB | R>(), (context) => resolvers.get(context) ?? make(context))
   }
 )
+
+/** The effect ends at once. `runSync` would give it a scheduler, and so hide that the caller is a resolver. */
+const namespaceOf = <Req extends Request.Any>({ context }: Request.Entry<Req>): Namespaces.Namespace => {
+  const exit = Effect.runForkWith(context)(Namespaces.current).pollUnsafe()
+  return exit?._tag === "Success" ? exit.value : Entered.ambiguous
+}
 
 type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>
 

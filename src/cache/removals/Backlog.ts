@@ -1,7 +1,8 @@
 /** The keys of one back end that wait for a retry, and the steps that wait for those keys. */
 import type { Kind, Removal } from "./Removals.js"
+import type { Holder, Unsent } from "./Unsent.js"
 
-/** At most this many distinct keys and tags wait for a retry, and about as many for those to be confirmed. */
+/** At most this many distinct keys and tags of a client wait for a retry, and about as many for those to be confirmed. */
 const capacity = 100_000
 
 /** Steps that are due once no key is left that comes before them. */
@@ -19,27 +20,52 @@ const sizeOf = (steps: ReadonlyArray<Removal>): number => steps.reduce((sum, { k
 /** A program repeats its small transactions all through an outage, and they must not fill the backlog. */
 const longestNamed = 100
 
-export class Backlog {
+export class Backlog implements Holder {
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /** A batch leaves `waiting` before it is sent, so that a later failure of one of its keys is not forgotten with it. */
   private inFlight: Keys = new Map()
   private readonly sequels = new Map<string, Sequel>()
   private keysInSequels = 0
 
+  constructor(
+    private readonly unsent: Unsent,
+    readonly place: string
+  ) {}
+
   get size(): number {
     return this.waiting.entries.size + this.waiting.tags.size + this.inFlight.size
   }
 
-  /** Returns how many keys have found no room. */
-  add(removal: Removal, later: ReadonlyArray<Removal>): number {
+  /** Returns the keys that have found no room. */
+  add(removal: Removal, later: ReadonlyArray<Removal>): ReadonlyArray<string> {
     const { keys, kind } = removal
     const sequel = this.sequelOf(removal, later)
-    let refused = 0
+    const refused: Array<string> = []
     for (const key of keys) {
-      if (this.size >= capacity && !this.waiting[kind].has(key)) refused++
-      else this.enqueue(kind, key, sequel === undefined ? [] : [sequel])
+      if (this.unsent.size >= capacity && !this.waiting[kind].has(key) && !this.inFlight.has(key)) refused.push(key)
+      else {
+        this.enqueue(kind, key, sequel === undefined ? [] : [sequel])
+        this.unsent.add(key, this)
+      }
     }
-    return sequel === undefined || sequel.keysBefore === 0 ? refused + sizeOf(later) : refused
+    return sequel === undefined || sequel.keysBefore === 0 ? refused.concat(later.flatMap(({ keys }) => keys)) : refused
+  }
+
+  /** A key that later steps wait for is still sent, since only that makes them due. */
+  cancel(key: string): void {
+    const all = [this.waiting.entries, this.waiting.tags, this.inFlight]
+    if (all.some((keys) => (keys.get(key)?.size ?? 0) > 0)) return
+    for (const keys of all) keys.delete(key)
+    this.unsent.delete(key, this)
+  }
+
+  /** Gives up all keys, and returns them. */
+  clear(): ReadonlyArray<string> {
+    const all = [this.waiting.entries, this.waiting.tags, this.inFlight]
+    const lost = [...new Set(all.flatMap((keys) => [...keys.keys()]))]
+    for (const keys of all) keys.clear()
+    for (const key of lost) this.unsent.delete(key, this)
+    return lost
   }
 
   /** Takes out the oldest keys of a kind. They count as waiting until {@link settle}. */
@@ -55,7 +81,8 @@ export class Backlog {
   /** Ends the batch that was taken, and returns the steps that have become due. */
   settle(kind: Kind, failed: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<Removal>> {
     // Failures go to the end of the queue, so that one dead server does not hold up the keys of the others.
-    for (const key of failed) this.enqueue(kind, key, this.inFlight.get(key) ?? [])
+    for (const key of failed) if (this.inFlight.has(key)) this.enqueue(kind, key, this.inFlight.get(key) ?? [])
+    for (const key of this.inFlight.keys()) if (!this.waiting[kind].has(key)) this.unsent.delete(key, this)
     const due = [...this.inFlight.values()].flatMap((sequels) => [...sequels].filter((one) => --one.keysBefore === 0))
     this.inFlight = new Map()
     for (const { name, steps } of due) {

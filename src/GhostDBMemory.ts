@@ -1,0 +1,75 @@
+/** The client over one node in this process. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
+import type { Line } from "./backend/Backend.js"
+import * as Client from "./client/Client.js"
+import { type GhostDB, tag } from "./GhostDB.js"
+import { unknownOptions } from "./model/GhostDBConfig.js"
+import type { GhostDBService } from "./model/GhostDBService.js"
+import { stringOf } from "./model/JsonCodec.js"
+import { logWarnings } from "./model/misuse.js"
+import { illegal, shown } from "./model/shown.js"
+import { textOf, withheld } from "./model/Wire.js"
+import * as CacheNode from "./server/CacheNode.js"
+import { type Connections, Transport } from "./transport/Transport.js"
+
+/**
+ * The options of {@link GhostDBMemory}.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface MemoryOptions {
+  /** The memory for keys and values. Beyond it, the least recently used entries are evicted. Default: 64 MiB. */
+  readonly maxBytes?: number | undefined
+}
+
+/** A `Map` can hold twice as many, but needs the room for its deleted entries. */
+const maxEntries = 2 ** 23
+
+const connectionsTo = (node: CacheNode.CacheNode): Connections & Line => ({
+  isInProcess: true,
+  handlesEarlier: true,
+  answersAtOnce: () => true,
+  post: (_, command, body) =>
+    Effect.clockWith((clock) => {
+      const text = textOf(body)
+      if (text === undefined) return Effect.succeed(withheld)
+      const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.unsafeCurrentTimeMillis()))
+      // A near cache asks what has been written, and gets its answer when there is something.
+      return command === "writes" ? Effect.zipRight(node.writes.news(stringOf(text)), reply) : reply
+    }),
+  interrupt: () => Effect.void,
+  release: () => Effect.void
+})
+
+/** @internal */
+export const make = (options: MemoryOptions): Effect.Effect<GhostDBService, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { maxBytes = 64 * 1024 * 1024 } = options
+    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1024) {
+      return yield* Effect.die(
+        illegal(`GhostDBMemory: maxBytes is a whole number, 1024 or more, not ${shown(maxBytes)}`)
+      )
+    }
+    yield* logWarnings(unknownOptions(options, (name) => name === "maxBytes", "maxBytes: 50_000_000"))
+    const connections = connectionsTo(yield* CacheNode.make({ keyspaceSize: maxEntries, maxMemory: maxBytes }))
+    // A larger value would evict most others.
+    const client = Client.make({ nodes: ["memory"], maxRequestBytes: Math.floor(maxBytes / 2) })
+    return yield* Effect.orDie(Effect.provideService(client, Transport, { connect: () => Effect.succeed(connections) }))
+  })
+
+/**
+ * A cache in this process, with no server and no socket: for development, and for installations with one process. Other
+ * processes do not see its entries, and cannot invalidate them. Invalid options are a defect.
+ *
+ * @example
+ * import { GhostDBMemory } from "effect-ghostdb"
+ *
+ * const Cache = GhostDBMemory({ maxBytes: 50_000_000 })
+ *
+ * @category layers
+ * @since 0.4.0
+ */
+export const GhostDBMemory = (options: MemoryOptions = {}): Layer.Layer<GhostDB> => Layer.scoped(tag, make(options))

@@ -1,0 +1,65 @@
+/** The client that keeps no entries. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import type { Backend, Entry, Read, Results } from "./backend/Backend.js"
+import * as Batch from "./backend/Batch.js"
+import { withMiddleware } from "./backend/Middleware.js"
+import * as Outage from "./backend/Outage.js"
+import * as ReservedKeys from "./backend/ReservedKeys.js"
+import * as Service from "./backend/Service.js"
+import { type GhostDB, tag } from "./GhostDB.js"
+import * as Memory from "./GhostDBMemory.js"
+import { miss, type Written } from "./model/Answer.js"
+import type { DeleteResult } from "./model/GhostDBService.js"
+import { keyError } from "./model/keyError.js"
+
+/** Only the counts of rate limits reach the node in memory, because a limit without them would let everything pass. */
+const switchedOff = (memory: Backend): Backend => {
+  const context = { ...memory.context, isOff: true }
+  const counting = <A, E>(command: Effect.Effect<A, E>) =>
+    Effect.zipRight(
+      Effect.suspend(() => Outage.recordLocalRateLimits(context)),
+      command
+    )
+  const answer = <A>(keys: ReadonlyArray<string>, nothing: A, inMemory: () => Results<A>): Results<A> => {
+    if (keys.some(ReservedKeys.isOfRateLimit)) return counting(inMemory())
+    return Effect.succeed(
+      keys.map(keyError).map((error) => (error === undefined ? Either.right(nothing) : Either.left(error)))
+    )
+  }
+  const store = (command: "put" | "add") => (entries: ReadonlyArray<Entry>) =>
+    answer<Written>(
+      entries.map(({ key }) => key),
+      "NOT_STORED",
+      () => memory[command](entries)
+    )
+  const getMany = (keys: ReadonlyArray<string>) => answer<Read>(keys, miss, () => memory.getMany(keys))
+  const { count } = memory
+  return withMiddleware(memory, {
+    context,
+    get: (key) => Batch.only(getMany([key])),
+    getMany,
+    put: store("put"),
+    add: store("add"),
+    delete: (keys) => answer<DeleteResult>(keys, "NOT_FOUND", () => memory.delete(keys)),
+    fences: (keys) => Effect.succeed(keys.map(() => undefined)),
+    holds: (fenced) => Effect.succeed(fenced.map(() => false)),
+    release: () => Effect.void,
+    count: count && ((key, request) => counting(count(key, request)))
+  })
+}
+
+/**
+ * No cache: every read of a store runs its load, and every write answers `NOT_STORED`. Rate limits still hold, but each
+ * process counts for itself, and the log says so once.
+ *
+ * @category layers
+ * @since 0.4.0
+ */
+export const GhostDBOff: Layer.Layer<GhostDB> = /* @__PURE__ */ Layer.scoped(
+  tag,
+  /* @__PURE__ */ Effect.map(/* @__PURE__ */ Memory.make({}), (memory) =>
+    Service.make(switchedOff(Service.backendOf(memory)))
+  )
+)

@@ -1,0 +1,22 @@
+/** The namespace that a fiber has entered or inherited. `Namespaces.ts` says whether that one counts. */
+import * as Fibers from "../../runtime/Fibers.js"
+import * as Owners from "./Owners.js"
+
+export interface Namespace {
+  /** This is a tenant, or else {@link outside} or {@link ambiguous} says what it means. */
+  readonly owner: Owners.Owner
+  /** These loads have entered the namespace themselves, so their values do not depend on their callers' namespaces. */
+  readonly loads: ReadonlyArray<unknown>
+}
+
+export const outside: Namespace = { owner: Owners.nobody, loads: [] }
+
+/** The fiber may work for several tenants. */
+export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
+
+/** On Effect 4, a fiber that is given a context from another namespace is in both. */
+export const local = /* @__PURE__ */ Fibers.inherited<Namespace | undefined>(
+  "effect-ghostdb/Namespace/1",
+  undefined,
+  (all) => (all.every(({ owner }) => owner === all[0]?.owner) ? all[0] : ambiguous)
+)

@@ -1,0 +1,34 @@
+/** Runs effects in a namespace, and tells a store for whom its caller works. */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Fibers from "../../runtime/Fibers.js"
+import * as Frames from "../flight/Frames.js"
+import * as Traversals from "../flight/Traversals.js"
+import type { Dependencies } from "../tags/Dependencies.js"
+import { ambiguous, local, type Namespace, outside } from "./Entered.js"
+import * as Owners from "./Owners.js"
+
+export type { Namespace } from "./Entered.js"
+
+export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace => {
+  const entered = local.of(fiber)
+  if (entered === undefined || entered.owner === Owners.nobody) return outside
+  return Traversals.mayServeOthers(fiber) ? ambiguous : entered
+}
+
+export const current: Effect.Effect<Namespace> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
+
+/** Runs an effect in a caller's namespace, whichever fiber runs it. */
+export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Traversals.apart(namespace.owner, (part) => local.locallyWith(part, () => namespace), effect)
+
+/** Runs an effect for a tenant, in place of any that its caller has. */
+export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Fibers.withCaller((fiber) => within({ owner, loads: Frames.innermost.of(fiber)?.loads ?? [] }, effect))
+
+/** These loads read a tenant's entry. Those that make a value for all tenants must keep it to their own caller. */
+export const readBy = (namespace: Namespace, loads: ReadonlyArray<Dependencies>): void => {
+  for (const load of loads) {
+    if (load.holder.owner === Owners.everybody && !namespace.loads.includes(load)) load.isPrivate = true
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * An entry belongs to one tenant, to all of them, or to nobody. This module says what follows for its key and its tags.
+ * A tag has a version for each owner, so that an `expireTags` ends all entries that its caller can have meant:
+ *
+ * | an entry of | records the versions of | and so ends by an `expireTags`       |
+ * | ----------- | ----------------------- | ------------------------------------ |
+ * | nobody      | nobody                  | outside any namespace                |
+ * | a tenant    | nobody and that tenant  | there, or in that tenant's namespace |
+ * | everybody   | nobody and everybody    | anywhere                             |
+ */
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { illegal, shown } from "../../model/shown.js"
+
+/** This is {@link nobody}, {@link everybody}, or the escaped name of a namespace. */
+export type Owner = string
+
+export const nobody: Owner = ""
+
+export const everybody: Owner = "*"
+
+/** Different names give different owners. It throws on what is no name, since `undefined` must not become a tenant. */
+export const named = (name: unknown): Owner => {
+  const isName = typeof name === "string" ? name !== "" : typeof name === "bigint" || Number.isFinite(name)
+  if (!isName) throw illegal(`a namespace is named by a text or a number, not by ${shown(name)}`)
+  const escape = (character: string) => `%${character.charCodeAt(0).toString(16).padStart(4, "0")}`
+  return String(name).replace(/[%:*{}\p{Cc}\p{Cs}]/gu, escape)
+}
+
+export const isTenant = (owner: Owner): boolean => owner !== nobody && owner !== everybody
+
+/** The key of an owner's entry. An invalid key of untyped code is left unchanged, so that the client rejects it. */
+export const keyOf = (owner: Owner, key: string): string =>
+  isTenant(owner) && typeof key === "string" ? ReservedKeys.inNamespace(owner, key) : key
+
+/** The tags that an owner's entry records for those that the user has given. */
+export const recorded = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
+  owner === nobody || tags.length === 0 ? tags : tags.concat(tags.map((tag) => ReservedKeys.inNamespace(owner, tag)))
+
+/** The keys of the versions that an owner's `expireTags` replaces. */
+export const expired = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
+  isTenant(owner)
+    ? [owner, everybody].flatMap((one) => tags.map((tag) => ReservedKeys.tag(ReservedKeys.inNamespace(one, tag))))
+    : tags.map(ReservedKeys.tag)

@@ -1,0 +1,22 @@
+/** The defaults of `GhostDB.store`. Those of `GhostDB.forSchema` are where each option is resolved. */
+import { illegal, shown } from "../../model/shown.js"
+
+/** Gives all options of a store with this name. It throws if untyped code has left out what has no default. */
+export const ofNamedStore = (name: unknown, options: object | undefined): object => {
+  if (typeof name !== "string" || name === "")
+    throw illegal(`its first argument is a name, as "user", not ${shown(name)}`)
+  const given = Object.fromEntries(Object.entries(options ?? {}).filter(([, option]) => option !== undefined))
+  if (given.ttl === undefined) throw illegal('ttl is required, as { ttl: "5 minutes" }')
+  if ((given.expiry ?? "exact") !== "exact") throw illegal("its expiry is exact; GhostDB.forSchema stores plain JSON")
+  return {
+    name,
+    // Otherwise the key "post:7" of the store "user" would be the key "7" of the store "user:post".
+    prefix: `${name.replaceAll("%", "%25").replaceAll(":", "%3A")}:`,
+    expiry: "exact",
+    version: "auto",
+    inheritTags: true,
+    onDecodeError: "miss",
+    readTimeout: "500 millis",
+    ...given
+  }
+}

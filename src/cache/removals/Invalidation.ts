@@ -1,0 +1,84 @@
+/** Runs a user's invalidation, and leaves the keys that no server has confirmed to the retry queue. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Exit from "effect/Exit"
+import type { Backend } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import { type AroundWrite, aroundWrites, withMiddleware } from "../../backend/Middleware.js"
+import * as Outage from "../../backend/Outage.js"
+import { keyError } from "../../model/keyError.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import type { Removal } from "./Removals.js"
+import * as RetryQueue from "./RetryQueue.js"
+import * as Unsent from "./Unsent.js"
+
+export interface Options {
+  /**
+   * A removal is owed for a key from the start of the `"call"`, or only once a `"write"` of it was attempted, or `"never"`.
+   * A call that may write nothing, such as a `refresh` whose effect fails, owes nothing before.
+   */
+  readonly owedFrom: "call" | "write" | "never"
+  /** True if the old values are still served afterwards, so that the call does not make up for an earlier removal. */
+  readonly keepsStale?: boolean
+}
+
+/** `send` gets a back end that notes the servers' answers. Its result reaches the caller unchanged. */
+export const run = <A, E, R>(
+  removal: Removal,
+  { keepsStale, owedFrom }: Options,
+  send: (backend: Backend) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Fibers.withCaller((caller) => {
+    const { backend, keys } = removal
+    const unsent = Unsent.of(backend.context)
+    if (owedFrom === "never" && unsent.size === 0) return send(backend)
+    const began = unsent.count
+    const answers = new Answers()
+    return Effect.onExit(send(answers.of(backend)), (exit) => {
+      if (unsent.size > 0 && keepsStale !== true) {
+        const place = RetryQueue.placeOf(backend, caller)
+        for (const key of keys) if (answers.confirmed.get(key) === true) unsent.overwritten(key, place, began)
+      }
+      const isCutShort = answers.hasOutage || (Exit.isFailure(exit) && isOutageOrInterruption(exit.cause))
+      if (!isCutShort || owedFrom === "never" || !ClientContext.willClose(backend.context)) return Effect.void
+      const isOwed = (key: string) =>
+        !(answers.confirmed.get(key) ?? owedFrom === "write") && keyError(key) === undefined
+      const owed = keys.filter(isOwed)
+      return owed.length === 0 ? Effect.void : RetryQueue.offer({ ...removal, keys: owed })
+    })
+  })
+
+const isOutageOrInterruption = (cause: Cause.Cause<unknown>): boolean =>
+  Cause.isInterruptedOnly(cause) || Fibers.errorsOf(cause).some(Outage.isOutage)
+
+/** What the servers have said to the writes of one call. */
+class Answers {
+  /** This has each key for which a write was attempted, and whether a server has carried one out. */
+  readonly confirmed = new Map<string, boolean>()
+  hasOutage = false
+
+  of(backend: Backend): Backend {
+    const { count, fences, get, getMany, holds, release, base = backend } = backend
+    const writes = aroundWrites(backend, this.#note)
+    return withMiddleware(backend, { ...writes, base, count, fences, get, getMany, holds, release })
+  }
+
+  readonly #note: AroundWrite = (targets, options, write) => {
+    for (const { key } of targets) this.confirmed.set(key, false)
+    let isDropped = false
+    const onDropped = () => {
+      isDropped = true
+    }
+    return Effect.map(write({ ...options, onDropped }), (results) => {
+      this.hasOutage ||= isDropped || results.some(Outage.isOutageResult)
+      for (const [at, { key }] of targets.entries()) {
+        const result = results[at]
+        const answer = result && Either.getOrUndefined(result)
+        // A `delete` that was dropped is answered as one that found nothing.
+        this.confirmed.set(key, answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped))
+      }
+      return results
+    })
+  }
+}

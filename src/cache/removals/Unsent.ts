@@ -1,0 +1,54 @@
+/**
+ * The keys of a client whose removals wait for a retry. The servers may still have their old entries or tag versions, so
+ * stores read neither. A read asks before it is sent, because its reply may be from before a retry that succeeds meanwhile.
+ */
+import type { ClientContext } from "../../backend/ClientContext.js"
+import { perOwner } from "../../model/perProcess.js"
+
+/** A holder retries the removals of some keys. */
+export interface Holder {
+  /** Equal keys stand for the same entry if their holders have the same place. */
+  readonly place: string
+  /** A later write has done what the retry would do. */
+  cancel(key: string): void
+}
+
+export class Unsent {
+  /** Failed removals are numbered, and this is the number of the last. */
+  count = 0
+  /** The keys that wait, once for each holder. */
+  size = 0
+  readonly #keys = new Map<string, Map<Holder, number>>()
+
+  has(key: string): boolean {
+    return this.size > 0 && this.#keys.has(key)
+  }
+
+  /** Those of the keys that wait, or undefined if none does. */
+  among(keys: ReadonlyArray<string>): ReadonlySet<string> | undefined {
+    if (this.size === 0) return undefined
+    const waiting = keys.filter((key) => this.#keys.has(key))
+    return waiting.length === 0 ? undefined : new Set(waiting)
+  }
+
+  add(key: string, holder: Holder): void {
+    const holders = this.#keys.get(key) ?? new Map<Holder, number>()
+    if (!holders.has(holder)) this.size++
+    this.#keys.set(key, holders.set(holder, ++this.count))
+  }
+
+  delete(key: string, holder: Holder): void {
+    const holders = this.#keys.get(key)
+    if (holders?.delete(holder) === true) this.size--
+    if (holders?.size === 0) this.#keys.delete(key)
+  }
+
+  /** A server has confirmed a write that began at this {@link count}, so a retry would only remove the new entry. */
+  overwritten(key: string, place: string, began: number): void {
+    for (const [holder, number] of this.#keys.get(key) ?? []) {
+      if (holder.place === place && number <= began) holder.cancel(key)
+    }
+  }
+}
+
+export const of: (context: ClientContext) => Unsent = /* @__PURE__ */ perOwner("Unsent/1", () => new Unsent())

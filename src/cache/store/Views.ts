@@ -1,0 +1,97 @@
+/** A view is a store as one owner has it, with that owner's keys and tags. Nothing beneath it knows of namespaces. */
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { illegal, shown } from "../../model/shown.js"
+import { Lru } from "../../runtime/Lru.js"
+import * as Entries from "../entry/Entries.js"
+import type { Fixed } from "../keys/StoreKeys.js"
+import * as Owners from "../namespaces/Owners.js"
+import * as Settings from "../options/Settings.js"
+import type { NamespaceRule } from "../options/StoreOptions.js"
+import * as Operations from "./Operations.js"
+
+export interface View<A, R, K> {
+  readonly entries: Entries.Entries<A, R>
+  /** These apply outside transactions. */
+  readonly operations: Operations.Operations<A, R>
+  readonly fix: (id: K) => Fixed<K>
+  /** `clear` replaces the version under this key. A store that cannot be cleared has none. */
+  readonly clearKey: string | undefined
+}
+
+interface Options {
+  readonly rule: NamespaceRule | undefined
+  /** See `Entries.make`. */
+  readonly clearable: ReadonlyArray<string>
+  /** See `Operations.make`. */
+  readonly hasSource: boolean
+}
+
+/** A store keeps the views of this many tenants. Making one again takes microseconds. */
+const keptViews = 1000
+
+export class Views<A, R, K> {
+  /** This is the view outside any namespace, and the only one of a common store. */
+  readonly root: View<A, R, K>
+  readonly rule: Options["rule"]
+  #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
+
+  constructor(
+    private readonly entries: Entries.Entries<A, R>,
+    private readonly fix: (id: K) => Fixed<K>,
+    private readonly options: Options
+  ) {
+    this.rule = options.rule
+    this.root = this.#make(options.rule === "common" ? Owners.everybody : Owners.nobody)
+  }
+
+  /** Whether tenants have used the store, and the user has not said that callers outside any namespace do so too. */
+  get expectsNamespace(): boolean {
+    return this.#ofTenants !== undefined && this.rule === undefined
+  }
+
+  /** The view of a caller who works for this owner. It throws if the store demands a namespace, and there is none. */
+  of(owner: Owners.Owner): View<A, R, K> {
+    if (owner === Owners.nobody && this.rule === "required") {
+      throw illegal(
+        `the store ${shown(this.entries.name.text)} demands a namespace: use it inside GhostDB.withNamespace`
+      )
+    }
+    if (owner === Owners.nobody || this.rule === "common") return this.root
+    this.#ofTenants ??= new Lru(keptViews)
+    const known = this.#ofTenants.use(owner)
+    if (known !== undefined) return known
+    const view = this.#make(owner)
+    this.#ofTenants.set(owner, view)
+    return view
+  }
+
+  /** Whether it is unknown which entries a caller of this owner means. Its view then only tells their tags. */
+  isAmbiguous(owner: Owners.Owner): boolean {
+    return owner === Owners.everybody && this.rule !== "common"
+  }
+
+  #make(owner: Owners.Owner): View<A, R, K> {
+    const { clearable, hasSource } = this.options
+    const isTenant = Owners.isTenant(owner)
+    const entries = {
+      ...this.entries,
+      owner,
+      settings: Settings.ofOwner(this.entries.settings, owner),
+      // A `clear` outside any namespace ends the entries of all tenants, as an `expireTags` does.
+      tagKeys: isTenant
+        ? Entries.tagKeysWith(this.entries.format, Owners.recorded(owner, clearable))
+        : this.entries.tagKeys
+    }
+    const fixOfTenant = (given: K) => {
+      const { id, key } = this.fix(given)
+      return { key: Owners.keyOf(owner, key), id }
+    }
+    const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
+    return {
+      entries,
+      operations: Operations.make(entries, hasSource),
+      fix: isTenant ? fixOfTenant : this.fix,
+      clearKey
+    }
+  }
+}

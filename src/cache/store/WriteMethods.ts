@@ -1,0 +1,125 @@
+/** The methods of a store that write. Each checks its arguments, and passes on keys as the servers know them. */
+import * as Effect from "effect/Effect"
+import * as Batch from "../../backend/Batch.js"
+import * as Service from "../../backend/Service.js"
+import * as misuse from "../../model/misuse.js"
+import { illegal } from "../../model/shown.js"
+import * as Entries from "../entry/Entries.js"
+import type { Fixed } from "../keys/StoreKeys.js"
+import * as Namespaces from "../namespaces/Namespaces.js"
+import * as Owners from "../namespaces/Owners.js"
+import { keepsStale, ofWrite } from "../options/checkOptions.js"
+import * as Settings from "../options/Settings.js"
+import type { ExpireOptions } from "../options/StoreOptions.js"
+import * as Enclosing from "../tags/Enclosing.js"
+import * as PendingRead from "../tags/PendingRead.js"
+import { operationsOf, type Parts, shownKey, type WriteAccess, withClient, withOptions, writing } from "./Access.js"
+import * as Writes from "./Writes.js"
+
+/**
+ * After a write, removes the entries that version 0.1.0 keeps for the same keys under other texts. The result is that
+ * of the write alone, because no process of this version reads those entries.
+ */
+const withFormerKeys = <A, R, K, B, F, S>(
+  { backend, operations }: WriteAccess<A, R, K>,
+  keys: ReadonlyArray<Fixed<unknown>>,
+  write: Effect.Effect<B, F, S>
+): Effect.Effect<B, F, S> => {
+  if (keys.every(({ formerKey }) => formerKey === undefined)) return write
+  const formerKeys = keys.flatMap(({ formerKey }) => formerKey ?? [])
+  return Effect.tap(write, () => operations.delete(backend, formerKeys))
+}
+
+/** The methods that store values. */
+export const puts = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
+  const { given, settings } = parts
+  type Command = "put" | "add"
+  type Write = (pairs: Iterable<readonly [K, A]>) => ReturnType<typeof Writes.put<A, R>>
+  const storing = <B, F>(
+    name: string,
+    command: Command,
+    id: K | undefined,
+    options: unknown,
+    run: (write: Write) => Effect.Effect<B, F, R>
+  ) =>
+    misuse.checked(name, shownKey(parts, id), () => {
+      const own = options === undefined ? settings : Settings.ofWrite(given, settings, ofWrite<A>(given, options, name))
+      return writing(parts, (access) =>
+        run((pairs) => {
+          const { backend, entries, fix, operations } = access
+          const values = Array.from(pairs, ([id, value]) => ({ ...fix(id), value }))
+          const written = operations[command](backend, entries, values, Settings.ofOwner(own, entries.owner))
+          return withFormerKeys(access, values, written)
+        })
+      )
+    })
+  const one = (command: Command) => (id: K, value: A, options?: unknown) =>
+    storing(command, command, id, options, (write) => Batch.only(write([[id, value]])))
+  const many = (command: Command) => (pairs: Iterable<readonly [K, A]>, options?: object) => {
+    const all = Batch.repeatable(pairs)
+    return storing(`${command}Many`, command, undefined, { ...options }, (write) => {
+      const distinct = Batch.distinctEntries(all)
+      return Effect.map(write(distinct), (results) => Batch.zip(distinct.keys(), results))
+    })
+  }
+  const refresh = (id: K, effect: Effect.Effect<A, E, R>, call?: Settings.AnyOptions<A, E, R>) =>
+    withOptions(parts, "refresh", id, call, (settings) =>
+      writing(parts, (access) => {
+        const { backend, entries, fiber, fix, operations } = access
+        const [fixed, own, loads] = [fix(id), Settings.ofOwner(settings, entries.owner), Enclosing.of(fiber)]
+        if (Owners.isTenant(entries.owner)) Namespaces.readBy(Namespaces.of(fiber), loads)
+        const pending = PendingRead.of(loads, backend, entries, own)
+        const refreshed = operations.refresh(backend, entries, fixed.key, fixed.id, effect, own)
+        const value = Effect.flatMap(withFormerKeys(access, [fixed], refreshed), (value) => {
+          pending?.loaded(() => Entries.tagKeysOf(entries, own, [value], fixed.id))
+          return Entries.delivered(entries, value)
+        })
+        return pending?.run([fixed], value, () => true) ?? value
+      })
+    )
+  return { put: one("put"), add: one("add"), putMany: many("put"), addMany: many("add"), refresh }
+}
+
+/** The methods that end entries. */
+export const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
+  const { views } = parts
+  const remove = (access: WriteAccess<A, R, K>, ids: ReadonlyArray<K>) => {
+    const fixed = ids.map(access.fix)
+    const keys = fixed.map(({ key }) => key)
+    return withFormerKeys(access, fixed, access.operations.delete(access.backend, keys))
+  }
+  /** A caller who is no single tenant reaches all of them by versions, so this needs no namespace. */
+  const expireVersions = (keysOf: (owner: Owners.Owner) => ReadonlyArray<string>, options: ExpireOptions | undefined) =>
+    withClient(parts, (service, fiber) => {
+      const keys = keysOf(Namespaces.of(fiber).owner)
+      return operationsOf(parts, views.root, fiber).expire(Service.backendOf(service), keys, keepsStale(options))
+    })
+  const expireAll = (options?: ExpireOptions) =>
+    expireVersions((owner) => {
+      const { clearKey } = Owners.isTenant(owner) ? views.of(owner) : views.root
+      if (clearKey === undefined) throw illegal("the store cannot be cleared: it is not made with clearable: true")
+      return [clearKey]
+    }, options)
+  return {
+    delete: (id: K) => writing(parts, (access) => Batch.only(remove(access, [id]))),
+    deleteMany: (given: Iterable<K>) => {
+      const all = Batch.repeatable(given)
+      return writing(parts, (access) => {
+        const ids = Batch.distinctKeys(all)
+        return Effect.map(remove(access, ids), (results) => Batch.zip(ids, results))
+      })
+    },
+    expire: (id: K, options?: ExpireOptions) =>
+      writing(parts, (access) => {
+        if (!keepsStale(options)) return Effect.asVoid(Batch.only(remove(access, [id])))
+        const fixed = access.fix(id)
+        return withFormerKeys(access, [fixed], access.operations.makeStale(access.backend, access.entries, fixed.key))
+      }),
+    expireTags: (given: Iterable<string>, options?: ExpireOptions) => {
+      const tags = Batch.repeatable(given)
+      return expireVersions((owner) => Owners.expired(owner, Writes.distinctTags(tags)), options)
+    },
+    expireAll,
+    clear: expireAll()
+  }
+}
