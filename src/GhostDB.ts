@@ -18,6 +18,7 @@ import * as Batch from "./backend/Batch.js"
 import * as ClientContext from "./backend/ClientContext.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
 import * as Service from "./backend/Service.js"
+import * as AuditAll from "./cache/audit/AuditAll.js"
 import * as KeyEncoding from "./cache/keys/KeyEncoding.js"
 import * as Namespaces from "./cache/namespaces/Namespaces.js"
 import * as Owners from "./cache/namespaces/Owners.js"
@@ -306,6 +307,14 @@ export const dependsOn: typeof GhostDB.dependsOn = (given) => {
   const tags = Batch.repeatable(given)
   return Effect.suspend(() => Enclosing.dependsOn(Writes.distinctTags(tags)))
 }
+
+/**
+ * {@link GhostDB.auditAll} as a function: within the effect, a hit that differs from its source is a defect.
+ *
+ * @category caching
+ * @since 0.4.0
+ */
+export const auditAll: typeof GhostDB.auditAll = (self) => AuditAll.run(self)
 
 /**
  * {@link GhostDB.cacheEvents} as a value of the module: the outcomes of lookups, from now on.
@@ -817,13 +826,17 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
   }
 
   /**
-   * The numbers of each store that this client was asked for: hits, misses, loads, time saved, and reloads that found
-   * the same value. They are also metrics: `ClientMetrics.store`.
+   * The numbers of each store that this client was asked for: hits, misses, loads, time saved, reloads that found
+   * the same value, and audits. They are also metrics: `ClientMetrics.store`.
    *
    * @category caching
    * @since 0.1.0
    */
-  static readonly storeStats: Effect.Effect<ReadonlyArray<StoreStats.StoreStats>, never, GhostDB> = storeStats
+  static readonly storeStats: Effect.Effect<
+    ReadonlyArray<StoreStats.StoreStats & StoreStats.AuditStats>,
+    never,
+    GhostDB
+  > = storeStats
 
   /**
    * {@link GhostDB.expireTags} with options: `{ keepStale: true }` lets stores with `staleFor` serve the old values
@@ -867,6 +880,29 @@ export class GhostDB extends /* @__PURE__ */ Context.Tag(id)<GhostDB, GhostDBSer
    */
   static dependsOn(tags: Iterable<string>): Effect.Effect<void> {
     return dependsOn(tags)
+  }
+
+  /**
+   * Finds forgotten invalidations in a test. For every hit within the effect, the caller's load runs again at once. If
+   * it gives something else, or fails where the entry has a value, the effect dies with a report that names the store, the
+   * key and the parts that differ. Stores with `audit: false` are left alone.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB, GhostDBTest } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const test = Effect.gen(function* () {
+   *   yield* prices.getOrElse("tea", Effect.succeed(100))
+   *   yield* prices.getOrElse("tea", Effect.succeed(120)) // dies, since nobody has deleted the old price
+   * }).pipe(Effect.provide(GhostDBTest), GhostDB.auditAll)
+   *
+   * @category caching
+   * @since 0.4.0
+   */
+  static auditAll<A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return auditAll(self)
   }
 
   /**

@@ -3,6 +3,7 @@
 export * as Resolver from "./adapters/Resolver.js"
 export * as Stats from "./adapters/Stats.js"
 export type { KeyResult } from "./backend/Backend.js"
+export type { AuditOptions } from "./cache/audit/AuditOptions.js"
 export type { LockOptions } from "./cache/flight/Lock.js"
 export { LoadTimeout } from "./cache/load/LoadTimeout.js"
 export type { LookupResult } from "./cache/load/LookupResult.js"
@@ -38,7 +39,7 @@ export type {
   Written,
   WrittenOf
 } from "./cache/options/StoreOptions.js"
-export type { StoreStats } from "./cache/stats/StoreStats.js"
+export type { AuditStats, StoreStats } from "./cache/stats/StoreStats.js"
 export type { CachedFunction } from "./cache/store/CachedFunction.js"
 export type { Loader, StoreOf, StoreWrite, StoreWriteMany } from "./cache/store/StoreOf.js"
 export type { ClientOptions } from "./client/Client.js"

@@ -24,6 +24,7 @@ export const slow: ReadonlyArray<string> = [
   // These wait for real sockets and files, or put them under load.
   "test/pressure/",
   "test/growth.",
+  "test/cache/first-program.",
   "test/cache/growth.",
   "test/cache/stampede.",
   "test/cache/uninterruptible.",

@@ -47,6 +47,11 @@ const refused = [
 
 const unknown = `GhostDB.put("k", {} as unknown)`
 
+const withoutTtl = [
+  `import { Schema } from "effect"; GhostDB.store("name", Schema.String, {})`,
+  `import { Schema } from "effect"; GhostDB.store("name", Schema.String, { staleFor: "1 hour" })`
+]
+
 const accepted = [
   `GhostDB.put("k", {} as Person)`,
   `GhostDB.put("k", [{} as Person])`,
@@ -57,7 +62,7 @@ const accepted = [
 const modulesOf = (statements: ReadonlyArray<string>): ReadonlyMap<string, string> =>
   new Map(statements.map((statement, at) => [`statement-${at}.ts`, prelude + statement]))
 
-const statements = [...refused.map(([statement]) => statement), unknown, ...accepted]
+const statements = [...refused.map(([statement]) => statement), unknown, ...accepted, ...withoutTtl]
 
 /** Everything that is compiled with the project's own options. */
 let compiled: Compiled
@@ -177,7 +182,7 @@ const optionalMembers = (file: string, text: string) => {
 const saysUndefined = (type: ts.TypeNode): boolean =>
   type.kind === ts.SyntaxKind.UndefinedKeyword || (ts.isUnionTypeNode(type) && type.types.some(saysUndefined))
 
-describe("compiler errors about Json", () => {
+describe("compiler errors", () => {
   /** The errors of each statement, with their details; empty if there are none. */
   const verdicts = ({ problems }: Compiled, statements: ReadonlyArray<string>): ReadonlyMap<string, string> =>
     new Map(
@@ -199,6 +204,14 @@ describe("compiler errors about Json", () => {
       assert.include(first, `NotJson<"${expected}">`)
       assert.isBelow(first.length, 220, statement)
       assert.isBelow(details.length, 12, statement)
+    }
+  })
+
+  it("a store without a ttl is refused by a short message that names it", () => {
+    for (const statement of withoutTtl) {
+      const said = verdicts(compiled, statements).get(statement) ?? ""
+      assert.include(said, "Property 'ttl' is missing")
+      assert.isBelow(said.length, 450)
     }
   })
 

@@ -111,7 +111,7 @@ export const cached: {
                 namespace
               )
             }),
-          `${namespace.owner}:${ResolverBatch.groupOf(db, store, () => Callers.ofFiber(fiber))}`
+          `${ResolverBatch.roleOf(fiber)} ${ResolverBatch.groupOf(db, store, () => Callers.ofFiber(fiber))}`
         )
       })
     )

@@ -4,6 +4,7 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import type { Backend } from "../backend/Backend.js"
@@ -12,7 +13,10 @@ import * as Outage from "../backend/Outage.js"
 import * as ReadTimeout from "../backend/ReadTimeout.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
+import * as Auditing from "../cache/audit/Auditing.js"
+import * as Sample from "../cache/audit/Sample.js"
 import * as Entries from "../cache/entry/Entries.js"
+import type { Found } from "../cache/entry/EntryFormat.js"
 import * as Prepare from "../cache/entry/Prepare.js"
 import * as Serve from "../cache/entry/Serve.js"
 import * as Versions from "../cache/entry/Versions.js"
@@ -31,6 +35,7 @@ import * as Warnings from "../cache/transactions/Warnings.js"
 import { GhostDB, type Store } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
+import * as Callers from "../runtime/Callers.js"
 import * as Fibers from "../runtime/Fibers.js"
 
 /** A batch whose requests succeed with `A` and fail with `F`. */
@@ -94,6 +99,7 @@ const used = <A, F>(loads: Enclosing.Loads, ingredient: Ingredient | undefined, 
 interface Looked<A> extends Omit<Fill.Target, "key"> {
   readonly value: Either.Either<Option.Option<A>, unknown>
   readonly ingredient?: Ingredient | undefined
+  readonly found?: Found | undefined
 }
 
 /** How a batch reads and writes its store. */
@@ -116,6 +122,10 @@ interface Access<A, R, K> {
 export const transactionOf = (context: Context.Context<never>, store: Parameters<typeof Internals.of>[0]) =>
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)
 
+/** A batch runs in one fiber, so its requesters must have the same namespace, and the same part in an audit. */
+export const roleOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): string =>
+  `${Namespaces.of(fiber).owner}:${Callers.nameOf(Auditing.local.of(fiber))}`
+
 /** What the callers of one batch have in common, if this is their client. `caller` names one of them. */
 export const groupOf = (db: GhostDBService, store: Parameters<typeof Internals.of>[0], caller: () => string): string =>
   Service.groupOf(Internals.of(store)?.client ?? db, caller)
@@ -137,7 +147,8 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const isAmbiguous = internals?.views?.isAmbiguous(owner) === true
     if (isAmbiguous) yield* Outage.recordAmbiguousNamespace(backend.context, internals.entries.name.text)
     const isEmpty = transaction?._tag === "Tracked" || isAmbiguous
-    const ttl = transaction === undefined && !isAmbiguous ? batch.ttl : 0
+    const auditing = yield* Auditing.local.get
+    const ttl = transaction === undefined && !isAmbiguous && auditing?.load === undefined ? batch.ttl : 0
     const access: Access<A, GhostDB | R, K> =
       internals === undefined || internals.isChanged
         ? byMethods(batch, backend, internals)
@@ -148,6 +159,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       Effect.suspend(() => (isEmpty ? Effect.succeed([]) : access.lookUp(requests))),
       (defect) => Effect.as(Outage.recordNotRead(backend.context, defect), [])
     )
+    if (internals?.views !== undefined) yield* audit(backend, internals.entries, ask, requests, lookups)
     const missing: Array<K> = []
     const targets = new Map<K, Fill.Target>()
     for (const [request, looked] of Batch.zip(requests, lookups)) {
@@ -201,6 +213,33 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     }
   })
 
+/** Audits the hits of a batch, if the store or a test asks for that. */
+const audit = <A, F, R, K>(
+  backend: Backend,
+  entries: Entries.Entries<A, R>,
+  ask: ResolverBatch<A, F, never, R, Expiry, never, K>["ask"],
+  requests: ReadonlyArray<K>,
+  lookups: ReadonlyArray<Looked<A> | undefined>
+): Effect.Effect<void, never, R> =>
+  Fibers.withCaller((fiber) => {
+    const sample = Sample.of(entries.settings.audit, Auditing.local.of(fiber), fiber)
+    if (sample === undefined) return Effect.void
+    const keys = new Map<K, string>()
+    for (const [request, looked] of Batch.zip(requests, lookups)) {
+      if (looked?.found === undefined || looked.value._tag === "Left" || Option.isNone(looked.value.right)) continue
+      sample.add(looked.found)
+      keys.set(request, looked.found.key)
+    }
+    const load = Effect.fnUntraced(function* (wanted: ReadonlyArray<{ readonly key: string }>) {
+      const texts = new Set(wanted.map(({ key }) => key))
+      const asked = requests.filter((request) => texts.has(keys.get(request) ?? ""))
+      const results = yield* ask(asked, yield* Enclosing.current)
+      return new Map(results.map(([request, exit]) => [keys.get(request) ?? "", exit]))
+    })
+    const settings = { ...entries.settings, failures: undefined }
+    return sample.audit<A, never, R>({ backend, entries, settings, clock: Fibers.clockOf(fiber), load })
+  })
+
 /** A store of this package is read and written as its own loads do it. */
 const direct = <A, R, K>(
   backend: Backend,
@@ -223,7 +262,7 @@ const direct = <A, R, K>(
       return values.map((value, at) => {
         const read = found[at]?._tag === "Right" ? found[at].right : undefined
         if (read?._tag !== "Found") return { value, origin: read?.origin, fence: read?.fence }
-        return { value, origin: read.origin, ingredient: Serve.ingredientOf(backend, read, Infinity) }
+        return { value, found: read, origin: read.origin, ingredient: Serve.ingredientOf(backend, read, Infinity) }
       })
     }),
     fixedTagKeys: entries.tagKeys(settings.fixedTags),

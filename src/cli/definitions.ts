@@ -216,7 +216,8 @@ const stores = define({
   summary: "Hits, misses, loads and time saved of each store in your programs, and what to conclude",
   details: [
     "Programs report them with Stats.layer(). They are summed over the processes, each since its start. RELOADS replaced",
-    'a value because of its age, and SAME found it unchanged: only stores with expiry: "exact" count these.'
+    'a value because of its age, and SAME found it unchanged: only stores with expiry: "exact" count these.',
+    "AUDITED hits were compared with a fresh load, by the option audit. An OUTDATED entry has missed an invalidation."
   ],
   examples: ["stores", "stores --prometheus > /var/lib/node_exporter/stores.prom"],
   table: {

@@ -1,8 +1,8 @@
 /** The numbers of each store over all processes, and what to conclude from them. Pure. */
 import type { Report } from "../cache/stats/Reports.js"
-import type { StoreStats } from "../cache/stats/StoreStats.js"
+import type { AuditStats, StoreStats } from "../cache/stats/StoreStats.js"
 
-export interface StoreSummary extends StoreStats {
+export interface StoreSummary extends StoreStats, AuditStats {
   /** The share of lookups that hit, from 0 to 1; null before the first lookup. */
   readonly hitRate: number | null
   readonly processes: number
@@ -16,8 +16,17 @@ const enough = 20
 const lookupMillis = 1
 
 /** The conclusion has no figures, since those stand beside it. */
-export const conclusionOf = ({ hits, loadMillis, loads, misses, reloads, unchanged }: StoreStats): string => {
+export const conclusionOf = ({
+  hits,
+  loadMillis,
+  loads,
+  misses,
+  outdated,
+  reloads,
+  unchanged
+}: StoreStats & AuditStats): string => {
   const lookups = hits + misses
+  if (outdated > 0) return 'An invalidation is missing: search the logs for "GhostDB audit"'
   if (reloads >= enough && unchanged >= 0.9 * reloads) {
     return "Reloads hardly ever found a new value: a longer TTL would do"
   }
@@ -36,8 +45,9 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
   const all = reports.flatMap(({ stores }) => stores)
   return [...new Set(all.map(({ store }) => store))].sort().map((store) => {
     const own = all.filter((one) => one.store === store)
-    const sum = (name: Exclude<keyof StoreStats, "store">) => own.reduce((sum, one) => sum + one[name], 0)
-    const sums: StoreStats = {
+    const sum = (name: Exclude<keyof StoreStats, "store"> | keyof AuditStats) =>
+      own.reduce((sum, one) => sum + one[name], 0)
+    const sums = {
       store,
       hits: sum("hits"),
       misses: sum("misses"),
@@ -45,7 +55,9 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
       loadMillis: sum("loadMillis"),
       savedMillis: sum("savedMillis"),
       reloads: sum("reloads"),
-      unchanged: sum("unchanged")
+      unchanged: sum("unchanged"),
+      audited: sum("audited"),
+      outdated: sum("outdated")
     }
     const hitRate = sums.hits + sums.misses === 0 ? null : sums.hits / (sums.hits + sums.misses)
     return { ...sums, hitRate, processes: own.length, conclusion: conclusionOf(sums) }

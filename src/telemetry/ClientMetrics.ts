@@ -142,7 +142,7 @@ export const cacheAsideShared = /* @__PURE__ */ counter(
  */
 export type StoreMetrics = Readonly<
   Record<
-    "hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged",
+    "hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged" | "audited" | "outdated",
     Metric.Metric.Counter<number>
   >
 >
@@ -163,7 +163,9 @@ export const store = (name: string): StoreMetrics => {
     loadTime: own("load_time", "Seconds that loads took", { unit: "s" }),
     timeSaved: own("time_saved", "Seconds of loading that hits have saved, by the mean time of a load", { unit: "s" }),
     reloads: own("reloads", "Loads that replaced a value because of its age"),
-    unchanged: own("unchanged", "Reloads that found the same value")
+    unchanged: own("unchanged", "Reloads that found the same value"),
+    audited: own("audited", "Hits that were compared with a fresh load"),
+    outdated: own("outdated", "Entries that an audit has found outdated")
   }
 }
 

@@ -27,7 +27,10 @@ const wrong: Record<Exclude<keyof StoreOptions<never, "fail", "exact">, "onOutag
   inheritTags: "yes",
   reloadBackoff: "5s",
   tags: "a",
-  extraTags: "a"
+  extraTags: "a",
+  namespace: "acme",
+  readTimeout: 500,
+  audit: true
 }
 
 it.each(Object.entries(wrong))("a wrong %s is refused by name", (name, value) => {

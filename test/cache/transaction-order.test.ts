@@ -8,6 +8,7 @@ import * as Order from "../../src/cache/removals/Order.js"
 import * as Removals from "../../src/cache/removals/Removals.js"
 import * as Random from "../lab/simulation/Random.js"
 import { settle } from "../support/cache.js"
+import { anotherProcess, inProcess } from "../support/clusters.js"
 import { recorder } from "../support/recorder.js"
 import { seeds } from "../support/seeds.js"
 
@@ -71,8 +72,9 @@ describe("a reader between the removals leaves no old value", () => {
         const writer = yield* writerWith((key) => (isDown(key) ? down : Effect.void))
         yield* Effect.provideService(Transactions.around(rename), GhostDB, writer)
         expect((yield* ofPages.get("page"))._tag).toBe("None")
+        const other = anotherProcess(yield* GhostDB)
         for (const store of ["names", "card"]) {
-          expect(yield* page).toBe("Ann")
+          expect(yield* inProcess(other)(page)).toBe("Ann")
           failing.delete(store)
           for (let step = 0; step < 4; step++) yield* Effect.all([settle, TestClock.adjust(250), settle])
         }

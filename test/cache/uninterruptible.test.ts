@@ -342,7 +342,8 @@ for (const [where, region] of Object.entries(regions)) {
 describe("an interruptible command stops waiting, and leaves no fiber or timer", () => {
   const locked = store.getOrElse("a", Effect.never, { lock: true })
   const waits: Readonly<Record<string, readonly [before: Situation["before"], Situation["before"]]>> = {
-    "for a value to be stored": [storing, store.delete("a")],
+    // An interrupted `delete` would leave the fiber that sends it again.
+    "for a value to be stored": [storing, store.put("a", "new")],
     "for a load with a hard timeout": [
       Effect.void,
       store.getOrElse("a", Effect.never, { timeout: { hard: "1 hour" } })

@@ -83,7 +83,9 @@ describe("metrics --prometheus", () => {
       loadMillis: 1,
       savedMillis: 1,
       reloads: 1,
-      unchanged: 1
+      unchanged: 1,
+      audited: 0,
+      outdated: 0
     }
     const families = lint(`${nodes}\n${storeExposition([{ process: "p", until: 0, stores: [store] }])}`)
     const used = new Set(dashboard.match(/ghostdb_[a-z_]+/g))

@@ -173,6 +173,7 @@ describe("get --explain", () => {
 it.each([
   [{ reloads: 50, unchanged: 49 }, "Reloads hardly ever found a new value: a longer TTL would do"],
   [{ reloads: 50, unchanged: 1 }, "Reloads hardly ever found the same value"],
+  [{ audited: 9, outdated: 1 }, "An invalidation is missing"],
   [{ reloads: 3, unchanged: 3 }, "Most lookups hit"],
   [{ hits: 25 }, "Most lookups missed"],
   [{ loadMillis: 10 }, "the cache saves little time"],
@@ -186,7 +187,9 @@ it.each([
     loadMillis: 900,
     savedMillis: 0,
     reloads: 0,
-    unchanged: 0
+    unchanged: 0,
+    audited: 0,
+    outdated: 0
   }
   assert.include(conclusionOf({ ...usual, ...numbers }), conclusion)
 })

@@ -189,7 +189,7 @@ describe("a snapshot", () => {
 it("the page leads with the hit rate of the stores, and gives that of the nodes only if no store reports", () => {
   const nodes = { entries: 5, hitRate: 0.98, live: 1, nodes: [{}], placement: "ring", requestsPerSecond: null }
   const line = (...stores: ReadonlyArray<readonly [store: string, hits: number, misses: number]>) => {
-    const rest = { loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+    const rest = { loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0, audited: 0, outdated: 0 }
     const numbers = stores.map(([store, hits, misses]) => ({ store, hits, misses, ...rest }))
     const summaries = summarize([{ process: "p", until: 0, stores: numbers }])
     return [summary(nodes as never, summaries), ...summaries.map(({ hitRate }) => hitRate)]

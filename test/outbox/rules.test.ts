@@ -1,6 +1,7 @@
 /** What the outbox refuses before it meets a database. */
 import { assert, describe, it } from "@effect/vitest"
 import { Schema } from "effect"
+import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { ofUsers, users } from "./support.js"
 
@@ -16,9 +17,15 @@ describe("Outbox.rule", () => {
     [{ columns: ["id"] }, /columns has a schema for each name/],
     [{ tags: undefined }, /a rule has keys, tags or both/],
     [{ tags: ["users"] }, /as functions of a row/],
-    [{ keys: () => [1] }, /keys need a store/]
+    [{ keys: () => [1] }, /keys need a store/],
+    [{ namespace: "acme" }, /namespace is a function of a row/]
   ])("refuses %j", (wrong, message) => {
     assert.throws(() => Outbox.rule({ ...valid, ...wrong } as never), message)
+  })
+
+  it("refuses keys without a namespace for a store that demands one", () => {
+    const store = GhostDB.store("name", Schema.String, { ttl: 60, namespace: "required" })
+    assert.throws(() => Outbox.rule({ ...valid, store, keys: () => ["1"] }), /demands a namespace/)
   })
 
   it("has the types of the columns and of the store's keys", () => {

@@ -14,6 +14,8 @@ export interface Link {
   readonly freeze: Effect.Effect<void>
   /** Forwards what was held back. */
   readonly thaw: Effect.Effect<void>
+  /** While the link is frozen, forwards so many bytes of the replies on each connection, and all requests. */
+  readonly trickle: (bytes: number) => Effect.Effect<void>
   /** Waits until `count` requests of this command are held back. */
   readonly holding: (command: string, count: number) => Effect.Effect<void>
 }
@@ -64,6 +66,13 @@ class Tunnel {
     if (this.ended) this.close()
   }
 
+  trickle(bytes: number): void {
+    for (const chunk of this.requests.splice(0)) this.up.write(chunk)
+    const held = Buffer.concat(this.replies)
+    this.down.write(held.subarray(0, bytes))
+    this.replies = [held.subarray(bytes)]
+  }
+
   close(): void {
     this.down.destroy()
     this.up.destroy()
@@ -100,6 +109,7 @@ export const make = Effect.fnUntraced(function* (
       frozen = false
       for (const tunnel of tunnels) tunnel.pass()
     }),
+    trickle: (bytes) => Effect.sync(() => tunnels.forEach((tunnel) => tunnel.trickle(bytes))),
     holding: (command, count) =>
       Effect.async<void>((resume) => {
         const ready = () => {

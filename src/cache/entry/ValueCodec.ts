@@ -30,6 +30,8 @@ export interface ValueCodec<A, R> {
    * stays as it is. `json` is the result of `encode`, if that is at hand.
    */
   readonly roundTrip: (value: A, json?: Json) => Effect.Effect<A, never, R>
+  /** Formats a path in the JSON, without the names that are part of a value, such as the keys of a record. */
+  readonly showPath: (path: ReadonlyArray<PropertyKey>) => string
 }
 
 /** The issues of Effect 4 do not name their schema, so that edition has no use for `_ast`. */
@@ -115,6 +117,7 @@ export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> 
   const asStored = (json: Json) => decode(JsonValue.copy(json))
   return {
     encode: toJson,
+    showPath: (path) => SchemaMessages.paths(schema.ast)(path),
     decode,
     roundTrip: (value, json) =>
       orElse(

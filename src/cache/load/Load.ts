@@ -31,7 +31,7 @@ import type { Loading, Lookup, LookupError, Missing, Outcome } from "./Lookup.js
 import * as ReloadPauses from "./ReloadPauses.js"
 
 /** Background work is interrupted after this many milliseconds. */
-const backgroundLimit = 60_000
+export const backgroundLimit = 60_000
 
 /**
  * Callers wait for a reload that has outlived the old value, but only until it has run for this many milliseconds: their
@@ -223,6 +223,7 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
 
   const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, dependencies, took })
   const stored = awaitsStore ? yield* storing(fill) : yield* Effect.as(fill.inBackground(storing), undefined)
+  stats.failedAt = Exit.isFailure(exit) && (stored?.writes.size ?? 0) === 0 ? Fibers.now(clock) : undefined
   const outcomes: Array<Outcome<A, E>> = []
   for (const one of led) {
     const outcome = outcomeOf(lookup, one, exit, dependencies, stored)

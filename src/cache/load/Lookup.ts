@@ -101,3 +101,8 @@ export interface Missing extends Located {
 export interface Loading extends Missing {
   readonly flight: Flight
 }
+
+/** This collects the entries that a call serves as fresh, if the call is audited. */
+export interface Hits {
+  add(found: Found): void
+}

@@ -30,7 +30,7 @@ import * as Enclosing from "../tags/Enclosing.js"
 import * as PendingRead from "../tags/PendingRead.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
-import type { Culprit, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
+import type { Culprit, Hits, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
 import type { Provenance } from "./LookupResult.js"
 import * as ReloadPauses from "./ReloadPauses.js"
 
@@ -61,6 +61,7 @@ export class Caller<A, E, R> implements Lookup<A, E, R>, Provenance {
     readonly settings: Settings<A, E, R>,
     readonly source: Source<A, E, R>,
     readonly fiber: Fiber.RuntimeFiber<unknown, unknown>,
+    readonly sample: Hits | undefined,
     readonly clock: Clock.Clock = Fibers.clockOf(fiber),
     readonly loads = Enclosing.of(fiber),
     readonly flights = SingleFlight.of(backend.context),
@@ -349,6 +350,7 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
       return toLoad({ key, origin, compared, found, previous: served._tag === "Miss" ? served.previous : undefined })
     }
     if (isOwn) caller.report(served._tag === "Failure" || served._tag === "Absence" ? "NegativeHit" : served._tag, key)
+    if (served._tag !== "Stale") caller.sample?.add(found)
     if (!("value" in served)) caller.pending?.meets(key, Serve.ingredientOf(backend, found, Infinity))
     if (served._tag === "Absence") return Fibers.succeed({ _tag: "Answer" })
     if (served._tag === "Failure") return answer(Exit.fail(served.error))

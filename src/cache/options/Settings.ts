@@ -10,6 +10,7 @@ import type { Json } from "../../model/Json.js"
 import { named } from "../../model/misuse.js"
 import { illegal, shown } from "../../model/shown.js"
 import { type DurationLike, durationMillis, parseDuration, type ShortText, Ttl } from "../../model/Ttl.js"
+import * as AuditOptions from "../audit/AuditOptions.js"
 import * as AsJson from "../entry/AsJson.js"
 import * as ValueCodec from "../entry/ValueCodec.js"
 import * as Lock from "../flight/Lock.js"
@@ -45,6 +46,7 @@ export interface Settings<A, F = unknown, R = unknown> {
   readonly onOutage: OnOutage
   /** A read gives up on a server that is silent for this long, which may be `Infinity`. */
   readonly readTimeout: number
+  readonly audit: AuditOptions.AuditSettings<A>
 }
 
 /** How failures of the effect are cached. */
@@ -174,7 +176,8 @@ export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R
     inheritsTags: options.inheritTags === true,
     onDecodeError: options.onDecodeError ?? "fail",
     onOutage: options.onOutage ?? "run",
-    readTimeout
+    readTimeout,
+    audit: AuditOptions.resolve(options.audit)
   }
 }
 

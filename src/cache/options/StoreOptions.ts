@@ -5,6 +5,7 @@ import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { NotJsonReason } from "../../model/Json.js"
 import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
+import type { AuditOptions } from "../audit/AuditOptions.js"
 import type { Accepted } from "../entry/AsJson.js"
 import type { LockOptions } from "../flight/Lock.js"
 import type { LoadTimeout } from "../load/LoadTimeout.js"
@@ -109,6 +110,14 @@ export interface FreshnessOptions<
    * Default `"run"`, because an application should work without its cache.
    */
   readonly onOutage?: O
+  /**
+   * For this share of hits, such as 0.01, the caller's load runs again in the background. An entry that still differs
+   * from it some seconds later has missed an invalidation, and is logged and removed. `false` says that the store is meant
+   * to lag until its TTL, so that `GhostDB.auditAll` leaves it alone too. Default 0, since a load may have effects.
+   *
+   * @since 0.4.0
+   */
+  readonly audit?: number | false | AuditOptions<Types.NoInfer<A>> | undefined
 }
 
 /**

@@ -25,6 +25,7 @@ const table: Readonly<Record<keyof StoreOptions<never, "fail", "exact">, { ofCal
   lock: { ofCall: true, isExact: false },
   onDecodeError: { ofCall: true, isExact: false },
   onOutage: { ofCall: true, isExact: false },
+  audit: { ofCall: true, isExact: false },
   staleFor: { ofCall: true, isExact: true },
   reloadBackoff: { ofCall: true, isExact: true },
   refreshAhead: { ofCall: true, isExact: true },

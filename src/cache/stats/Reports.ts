@@ -24,8 +24,11 @@ export interface Report {
   readonly process: string
   /** When the process counts as ended, in milliseconds since the epoch: published servers keep what is being read. */
   readonly until: number
-  readonly stores: ReadonlyArray<StoreStats.StoreStats>
+  readonly stores: ReadonlyArray<StoreStats.StoreStats & StoreStats.AuditStats>
 }
+
+/** The reports of release 0.3.0 and earlier have no audits. */
+const countOrNone = Schema.optionalWith(Schema.Finite, { nullable: true, default: () => 0 })
 
 const Numbers = Schema.Struct({
   store: Schema.String,
@@ -35,7 +38,9 @@ const Numbers = Schema.Struct({
   loadMillis: Schema.Finite,
   savedMillis: Schema.Finite,
   reloads: Schema.Finite,
-  unchanged: Schema.Finite
+  unchanged: Schema.Finite,
+  audited: countOrNone,
+  outdated: countOrNone
 })
 
 const decodeReport = Schema.decodeUnknownOption(

@@ -30,15 +30,32 @@ export interface StoreStats {
   readonly unchanged: number
 }
 
+/**
+ * The numbers of one store's audits, since the client was made.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export interface AuditStats {
+  /** Hits that were compared with a fresh load. */
+  readonly audited: number
+  /** Entries that were found outdated. Each stands for an invalidation that is missing, and the log names it. */
+  readonly outdated: number
+}
+
 /** Counts for one store of one client. Other copies of the package call it too, so members may only be added. */
 export class Recorder {
   readonly numbers = { hits: 0, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+  /** This is set by the first audit. */
+  audits: Record<keyof AuditStats, number> | undefined = undefined
+  /** If the store's last load has failed, and that is not cached, this is its end by the monotonic clock. */
+  failedAt: number | undefined = undefined
   readonly #metrics: ClientMetrics.StoreMetrics
   /** The mean time of a load, in milliseconds. */
   #saving = 0
 
   constructor(
-    private readonly store: string,
+    readonly store: string,
     private readonly context: ClientContext.ClientContext
   ) {
     this.#metrics = ClientMetrics.store(store)
@@ -126,6 +143,28 @@ export const of = (context: ClientContext.ClientContext, { isChosen, text }: Nam
   return recorder
 }
 
+/** This is no method, because the recorder may be one that release 0.3.0 has made. */
+export const countAudit = (
+  context: ClientContext.ClientContext,
+  name: Name,
+  what: keyof AuditStats,
+  count = 1
+): void => {
+  const recorder = of(context, name)
+  recorder.audits ??= { audited: 0, outdated: 0 }
+  recorder.audits[what] += count
+  // Both series begin together, so that a monitor sees the first outdated entry as an increase.
+  const metrics = ClientMetrics.store(recorder.store)
+  metrics.audited.unsafeUpdate(what === "audited" ? count : 0, context.registry)
+  metrics.outdated.unsafeUpdate(what === "outdated" ? count : 0, context.registry)
+}
+
 /** The numbers of each store that the client has been asked for, in the order of their first lookups. */
-export const all = (context: ClientContext.ClientContext): ReadonlyArray<StoreStats> =>
-  Array.from(recorders(context), ([store, { numbers }]) => ({ store, ...numbers }))
+export const all = (context: ClientContext.ClientContext): ReadonlyArray<StoreStats & AuditStats> =>
+  Array.from(recorders(context), ([store, { audits, numbers }]) => ({
+    store,
+    ...numbers,
+    audited: 0,
+    outdated: 0,
+    ...audits
+  }))

@@ -11,6 +11,8 @@ import type { GhostDBService } from "../../model/GhostDBService.js"
 import * as misuse from "../../model/misuse.js"
 import { escaped, illegal, shown } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as Auditing from "../audit/Auditing.js"
+import * as InnerStores from "../audit/InnerStores.js"
 import * as Difference from "../keys/Difference.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import * as Namespaces from "../namespaces/Namespaces.js"
@@ -52,11 +54,15 @@ export const withClient = <Self, A, E, R, K, B, F, S>(
   client === undefined ? Fibers.withService(tag, f) : Fibers.withCaller((fiber) => f(client, fiber))
 
 /** The operations of a view for this caller. */
-export const operationsOf = <Self, A, E, R, K>(
+const operationsOf = <Self, A, E, R, K>(
   { given }: Parts<Self, A, E, R, K>,
   view: View<A, R, K>,
-  fiber: Caller
-): Operations<A, R> => Rule.operationsIn(Fibers.contextOf(fiber), view.operations, given)
+  fiber: Caller,
+  auditing: Auditing.Auditing | undefined
+): Operations<A, R> => {
+  const operations = Rule.operationsIn(Fibers.contextOf(fiber), view.operations, given)
+  return auditing?.load === undefined ? operations : InnerStores.operations(operations, auditing.load)
+}
 
 /** One call that reads. It fixes its keys first, since they decide whether its operations use the cache. */
 export class ReadAccess<A, R, K> {
@@ -68,6 +74,7 @@ export class ReadAccess<A, R, K> {
     readonly backend: Backend,
     readonly view: View<A, R, K>,
     readonly fiber: Caller,
+    readonly auditing: Auditing.Auditing | undefined,
     public operations: Reading<A, R>
   ) {}
 
@@ -100,7 +107,8 @@ export const reading = <Self, A, E, R, K, B, F, S>(
     const namespace = Namespaces.of(fiber)
     const view = views.of(namespace.owner)
     const backend = ReadTimeout.within(Service.backendOf(service), settings.readTimeout)
-    const access = new ReadAccess(backend, view, fiber, operationsOf(parts, view, fiber))
+    const auditing = Auditing.local.of(fiber)
+    const access = new ReadAccess(backend, view, fiber, auditing, operationsOf(parts, view, fiber, auditing))
     if (view !== views.root) Namespaces.readBy(namespace, Enclosing.of(fiber))
     if (backend.context.isOff === true) access.bypass(undefined)
     if (views.isAmbiguous(namespace.owner))
@@ -129,7 +137,13 @@ export const writing = <Self, A, E, R, K, B, F, S>(
         `the store ${shown(entries.name.text)} is written by a caller that may work for several namespaces, as a resolver does: call GhostDB.withNamespace there`
       )
     }
-    const write = f({ backend, entries, fiber, fix, operations: operationsOf(parts, view, fiber) })
+    const write = f({
+      backend,
+      entries,
+      fiber,
+      fix,
+      operations: operationsOf(parts, view, fiber, Auditing.local.of(fiber))
+    })
     return owner === Owners.nobody && views.expectsNamespace
       ? Effect.zipRight(Outage.recordMissingNamespace(backend.context, entries.name.text), write)
       : write

@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Batch from "../../backend/Batch.js"
 import { fromEither } from "../../model/fromEither.js"
+import * as Sample from "../audit/Sample.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import { EffectSource } from "../load/EffectSource.js"
 import * as LookupResult from "../load/LookupResult.js"
@@ -79,8 +80,10 @@ export const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
           const { entries } = access.view
           const [fixed, own] = [access.fix(id), Settings.ofOwner(settings, entries.owner)]
           const source = new EffectSource(fixed.key, fixed.id, entries, own, effect)
-          const caller = new Read.Caller(access.backend, entries, own, source, access.fiber)
-          const read = access.operations.getOrElse(caller, fixed.key)
+          const sample = Sample.of(own.audit, access.auditing, access.fiber)
+          const caller = new Read.Caller(access.backend, entries, own, source, access.fiber, sample)
+          const found = access.operations.getOrElse(caller, fixed.key)
+          const read = sample?.after(caller, found) ?? found
           const value = caller.pending?.run([fixed], read, () => true) ?? read
           return name === "getOrElse" ? value : Effect.map(value, (value) => LookupResult.of(caller, value))
         })
@@ -102,8 +105,10 @@ export const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
           }
           const source = sourceOf(backend.context, copies, (id) => access.fix(id).key, loader)
           const own = Settings.ofOwner(settings, view.entries.owner)
-          const caller = new Read.Caller(backend, view.entries, own, source, fiber)
-          const values = access.operations.getOrElseMany(caller, keys)
+          const sample = Sample.of(own.audit, access.auditing, fiber)
+          const caller = new Read.Caller(backend, view.entries, own, source, fiber, sample)
+          const found = access.operations.getOrElseMany(caller, keys)
+          const values = sample?.after(caller, found) ?? found
           if (caller.pending === undefined) return values
           const asked = Array.from(keys, ([given, key]) => ({ given, key, id: copies.get(key) }))
           return caller.pending.run(asked, values, (found, { given }) => found.has(given))

@@ -4,6 +4,7 @@ import * as Batch from "../../backend/Batch.js"
 import * as Service from "../../backend/Service.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal } from "../../model/shown.js"
+import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import * as Namespaces from "../namespaces/Namespaces.js"
@@ -13,7 +14,8 @@ import * as Settings from "../options/Settings.js"
 import type { ExpireOptions } from "../options/StoreOptions.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import * as PendingRead from "../tags/PendingRead.js"
-import { operationsOf, type Parts, shownKey, type WriteAccess, withClient, withOptions, writing } from "./Access.js"
+import * as Rule from "../transactions/Rule.js"
+import { type Parts, shownKey, type WriteAccess, withClient, withOptions, writing } from "./Access.js"
 import * as Writes from "./Writes.js"
 
 /**
@@ -92,7 +94,8 @@ export const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const expireVersions = (keysOf: (owner: Owners.Owner) => ReadonlyArray<string>, options: ExpireOptions | undefined) =>
     withClient(parts, (service, fiber) => {
       const keys = keysOf(Namespaces.of(fiber).owner)
-      return operationsOf(parts, views.root, fiber).expire(Service.backendOf(service), keys, keepsStale(options))
+      const { expire } = Rule.operationsIn(Fibers.contextOf(fiber), views.root.operations, parts.given)
+      return expire(Service.backendOf(service), keys, keepsStale(options))
     })
   const expireAll = (options?: ExpireOptions) =>
     expireVersions((owner) => {

@@ -1,7 +1,7 @@
 /** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
 
 import type { Report } from "../../cache/stats/Reports.js"
-import type { StoreStats } from "../../cache/stats/StoreStats.js"
+import type { AuditStats, StoreStats } from "../../cache/stats/StoreStats.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import { requests } from "../../operator/Rates.js"
 
@@ -221,7 +221,9 @@ export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
     })
     .join("\n")
 
-const ofStores: ReadonlyArray<readonly [name: string, help: string, value: (store: StoreStats) => number]> = [
+const ofStores: ReadonlyArray<
+  readonly [name: string, help: string, value: (store: StoreStats & AuditStats) => number]
+> = [
   ["hits", "Keys that were answered from the cache.", (store) => store.hits],
   ["misses", "Keys whose caller waited for a load.", (store) => store.misses],
   ["loads", "Keys that were loaded.", (store) => store.loads],
@@ -231,7 +233,9 @@ const ofStores: ReadonlyArray<readonly [name: string, help: string, value: (stor
   ["load_time", "The same as load_time_seconds.", (store) => store.loadMillis / 1000],
   ["time_saved", "The same as time_saved_seconds.", (store) => store.savedMillis / 1000],
   ["reloads", "Loads that replaced a value because of its age.", (store) => store.reloads],
-  ["unchanged", "Reloads that found the same value.", (store) => store.unchanged]
+  ["unchanged", "Reloads that found the same value.", (store) => store.unchanged],
+  ["audited", "Hits that were compared with a fresh load.", (store) => store.audited],
+  ["outdated", "Entries that an audit has found outdated.", (store) => store.outdated]
 ]
 
 /**

@@ -10,7 +10,7 @@ import { storeExposition } from "./prometheus.js"
 
 const columns: ReadonlyArray<Column> = [
   { title: "STORE" },
-  ...["HIT RATE", "HITS", "MISSES", "LOADS", "RELOADS", "SAME", "SAVED"].map((title) => ({
+  ...["HIT RATE", "HITS", "MISSES", "LOADS", "RELOADS", "SAME", "SAVED", "AUDITED", "OUTDATED"].map((title) => ({
     title,
     align: "right" as const
   })),
@@ -30,11 +30,12 @@ export const stores = Effect.fnUntraced(function* (options: {
   if (json) return yield* print(toJson({ stores: summarize(reports) }))
   if (reports.length === 0) return yield* new NegativeAnswer({ message: noReports })
   const rows = summarize(reports).map(
-    ({ conclusion, hitRate, hits, loads, misses, reloads, savedMillis, store, unchanged }) => [
+    ({ audited, conclusion, hitRate, hits, loads, misses, outdated, reloads, savedMillis, store, unchanged }) => [
       store,
       percent(hitRate ?? Number.NaN),
       ...[hits, misses, loads, reloads, unchanged].map(count),
       milliseconds(savedMillis),
+      ...[audited, outdated].map(count),
       conclusion
     ]
   )

@@ -17,6 +17,8 @@ const rowOf = (store: StoreSummary): HTMLElement =>
     element("td", "number", store.savedMillis < 60_000 ? millis(store.savedMillis) : duration(store.savedMillis)),
     element("td", "number", count(store.reloads)),
     element("td", "number", store.reloads === 0 ? "–" : share(store.unchanged / store.reloads)),
+    element("td", "number", count(store.audited)),
+    element("td", "number", store.audited === 0 ? "–" : count(store.outdated)),
     element("td", "number", count(store.processes))
   )
 

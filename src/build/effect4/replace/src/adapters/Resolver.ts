@@ -7,12 +7,12 @@ import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
 import { dual } from "effect/Function"
 import type * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
-import * as Entered from "../cache/namespaces/Entered.js"
 import * as Namespaces from "../cache/namespaces/Namespaces.js"
 import type { Expiry, Written } from "../cache/options/StoreOptions.js"
 import * as Internals from "../cache/store/Internals.js"
@@ -80,21 +80,28 @@ export const cached: {
       const resolver = RequestResolver.makeGrouped<Req, string>({
         // Each transaction and each namespace has a group of its own, and so have the callers of a wrapper.
         key: (entry) =>
-          `${namespaceOf(entry).owner}:${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`,
+          `${ofRequester(entry, ResolverBatch.roleOf)} ${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`,
         resolver: (entries) => {
           const own = Context.merge(entries[0].context as Context.Context<never>, context)
-          const loadsOf = (entry: Request.Entry<Req>) => Effect.runSyncWith(entry.context)(Enclosing.current)
+          const loadsOf = (entry: Request.Entry<Req>) => ofRequester(entry, Enclosing.of)
           const isInLoad = entries.some((entry) => loadsOf(entry).length > 0)
           // The requests of a transaction share no batch with others, and those of loads only with each other.
           const join = transactionOf(own) !== undefined ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
-          const namespace = namespaceOf(entries[0])
+          const namespace = ofRequester(entries[0], Namespaces.of)
           const joined = join(
             (ask) =>
               complete(entries, (entry) => {
                 const key = options.key(entry.request)
-                return ResolverBatch.received(db, store, key, ask(key, entry), loadsOf(entry), namespaceOf(entry))
+                return ResolverBatch.received(
+                  db,
+                  store,
+                  key,
+                  ask(key, entry),
+                  loadsOf(entry),
+                  ofRequester(entry, Namespaces.of)
+                )
               }),
-            `${namespace.owner}:${groupOf(own)}`
+            `${ofRequester(entries[0], ResolverBatch.roleOf)} ${groupOf(own)}`
           )
           return Effect.provideContext(Namespaces.within(namespace, joined), own)
         }
@@ -106,10 +113,14 @@ export const cached: {
   }
 )
 
-/** The effect ends at once. `runSync` would give it a scheduler, and so hide that the caller is a resolver. */
-const namespaceOf = <Req extends Request.Any>({ context }: Request.Entry<Req>): Namespaces.Namespace => {
-  const exit = Effect.runForkWith(context)(Namespaces.current).pollUnsafe()
-  return exit?._tag === "Success" ? exit.value : Entered.ambiguous
+/** Reads from a fiber with the context of a request. `runSync` would add a scheduler, which hides a resolver. */
+const ofRequester = <Req extends Request.Any, A>(
+  { context }: Request.Entry<Req>,
+  read: (fiber: Fiber.Fiber<unknown, unknown>) => A
+): A => {
+  const exit = Effect.runForkWith(context)(Effect.withFiber((fiber) => Effect.succeed(read(fiber)))).pollUnsafe()
+  if (exit?._tag === "Success") return exit.value
+  throw new Error("the fork has not ended")
 }
 
 type Answer<Req extends Request.Any> = Effect.Effect<Request.Success<Req>, Request.Error<Req>>

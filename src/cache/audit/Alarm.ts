@@ -1,0 +1,60 @@
+/** What happens to an entry that an audit has found outdated: it is counted, described without its value, and removed. */
+import * as Effect from "effect/Effect"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { shown } from "../../model/shown.js"
+import * as Owners from "../namespaces/Owners.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import * as Operations from "../store/Operations.js"
+import { type Subject, storedAtOf } from "./Round.js"
+import type { Content, Suspect } from "./Suspect.js"
+
+/** A report names at most this many tags. */
+const namedTags = 20
+
+const holds = { Value: "a value", Failure: "a failure", Absence: "that there is no value" }
+
+const gives: Readonly<Record<Content["_tag"], string>> = {
+  Value: "gives a value",
+  Failure: "fails",
+  Error: "fails",
+  Absence: "leaves the key out"
+}
+
+/** Gives the reports, once the entries are removed. */
+export const raise = <A, E, R>(
+  subject: Subject<A, E, R>,
+  outdated: ReadonlyArray<Suspect>
+): Effect.Effect<ReadonlyArray<string>> => {
+  if (outdated.length === 0) return Effect.succeed([])
+  const { backend, entries } = subject
+  const keys = outdated.map(({ key }) => key)
+  return Effect.map(Operations.remove(backend.base ?? backend, keys), () => {
+    StoreStats.countAudit(backend.context, entries.name, "outdated", outdated.length)
+    return outdated.map((suspect) => describe(subject, suspect))
+  })
+}
+
+const describe = <A, E, R>(
+  { clock, entries, settings }: Subject<A, E, R>,
+  { entry, key, loads, paths }: Suspect
+): string => {
+  const kind = loads[0]?._tag ?? entry._tag
+  const difference =
+    kind === entry._tag
+      ? `It differs from a fresh load at ${[...new Set(paths.map(entries.showPath))].join(", ")}`
+      : `It holds ${holds[entry._tag]}, and a fresh load ${gives[kind]}`
+  const millis = clock.unsafeCurrentTimeMillis() - storedAtOf(entry, settings.longest)
+  const age = Number.isFinite(millis)
+    ? `is ${Math.round(Math.max(millis, 0) / 100) / 10} s old`
+    : "does not record its age"
+  const tags = [...new Set(entry.tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))]
+  const more = tags.length > namedTags ? ` and ${tags.length - namedTags} more` : ""
+  const named = tags.length === 0 ? "no tags" : `the tags ${tags.slice(0, namedTags).map(shown).join(", ")}${more}`
+  const where = Owners.isTenant(entries.owner) ? " in that namespace" : ""
+  return (
+    `GhostDB audit: the store ${shown(entries.name.text)} has served an outdated entry for ${ReservedKeys.describe(key)}. ` +
+    `${difference}. The entry ${age}, and has ${named}. ` +
+    `Whatever changes this data must delete the key or expire one of the entry's tags${where}, by a call or by a rule of ` +
+    "the outbox. If no tag stands for the data, add one with GhostDB.dependsOn. If the store may lag, give it audit: false."
+  )
+}

@@ -1,0 +1,50 @@
+/** The option `audit` of a store, and the settings that it stands for. */
+import type * as Equivalence from "effect/Equivalence"
+import { illegal, shown } from "../../model/shown.js"
+import { type DurationLike, durationMillis, type ShortText } from "../../model/Ttl.js"
+
+/**
+ * How hits are compared with their source.
+ *
+ * @category options
+ * @since 0.4.0
+ */
+export interface AuditOptions<A> {
+  /** The share of hits, from 0 to 1, whose load runs again in the background. Default 0, which leaves only `auditAll`. */
+  readonly share?: number | undefined
+  /** Values for which this holds do not count as different. Default: their encoded forms are compared. */
+  readonly equivalence?: Equivalence.Equivalence<A> | undefined
+  /** A difference must last this long, which is the time that an invalidation may take. Default 6 seconds. */
+  readonly grace?: DurationLike | ShortText | undefined
+}
+
+export interface AuditSettings<A> {
+  readonly share: number
+  readonly equivalence: Equivalence.Equivalence<A> | undefined
+  /** This is in milliseconds. */
+  readonly grace: number
+  /** True if the store is meant to lag until its TTL, so that not even a test audits it. */
+  readonly mayLag: boolean
+}
+
+/** An invalidation that succeeds takes at most a client's deadline, which is five seconds by default. */
+const defaultGrace = 6000
+
+/** Throws on an invalid option. */
+export const resolve = <A>(audit: number | false | AuditOptions<A> = 0): AuditSettings<A> => {
+  const options: AuditOptions<A> =
+    typeof audit === "object" && audit !== null ? audit : { share: audit === false ? 0 : audit }
+  const { equivalence, grace, share = 0, ...others } = options
+  if (typeof share !== "number" || !(share >= 0 && share <= 1))
+    throw illegal(`audit is a share from 0 to 1, as 0.01, or false: not ${shown(share)}`)
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) throw illegal(`audit has share, equivalence and grace: not ${shown(unknown)}`)
+  if (equivalence !== undefined && typeof equivalence !== "function")
+    throw illegal(`audit.equivalence is a function of two values, not ${shown(equivalence)}`)
+  return {
+    share,
+    equivalence,
+    grace: grace === undefined ? defaultGrace : durationMillis("audit.grace", grace),
+    mayLag: audit === false
+  }
+}

@@ -1,0 +1,169 @@
+/** Audits in production. They run in the background, a few at a time, and give an invalidation time to arrive. */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import * as ClientContext from "../../backend/ClientContext.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import { Lru } from "../../runtime/Lru.js"
+import * as Withheld from "../../telemetry/Withheld.js"
+import { backgroundLimit } from "../load/Load.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import * as Alarm from "./Alarm.js"
+import * as Round from "./Round.js"
+import type { Suspect } from "./Suspect.js"
+
+/** A client runs this many loads of audits at a time, and has this many audits in all, with those that pause. */
+const most = { loads: 4, audits: 256 }
+
+/** These times are in milliseconds. */
+const pauses = {
+  /** The second round comes late enough for a time stamp in seconds to have changed. */
+  beforeSecondRound: 1100,
+  /** A store's audits stop for this long after one of its loads has failed, or one of an audit. */
+  afterFailedLoad: 1000,
+  afterFailedAudit: 5000,
+  /** A popular key whose row is gone would otherwise keep the audits of its store stopped. */
+  ofFailedKey: 60_000
+}
+
+/** The audits of one client. Its times are those of the monotonic clock. */
+class Audits {
+  count = 0
+  /** This counts the rounds that run, or wait for their turn. */
+  rounds = 0
+  readonly inTurn = Effect.unsafeMakeSemaphore(most.loads).withPermits(1)
+  readonly keys = new Set<string>()
+  readonly keysStoppedUntil = new Lru<string, number>(1000)
+  readonly storesStoppedUntil = new WeakMap<StoreStats.Recorder, number>()
+}
+
+const auditsOf = /* @__PURE__ */ ClientContext.slot(() => new Audits())
+
+/** Behind a wrapper, one key may stand for several entries. */
+const placeOf = ({ found, key }: Suspect): string => `${found.origin?.name ?? ""}${key}`
+
+const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {
+  const store = StoreStats.of(context, entries.name)
+  const ofLoads = (store.failedAt ?? -Infinity) + pauses.afterFailedLoad
+  return Fibers.now(clock) < Math.max(ofLoads, auditsOf(context).storesStoppedUntil.get(store) ?? -Infinity)
+}
+
+/** Starts an audit of these hits, unless the client has no room for it. */
+export const start = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  hits: ReadonlyArray<Suspect>,
+  visited: Set<string>
+): Effect.Effect<void, never, R> =>
+  Effect.suspend(() => {
+    const {
+      backend: { context },
+      clock
+    } = subject
+    const audits = auditsOf(context)
+    if (audits.rounds >= most.loads || audits.count >= most.audits || areLoadsFailing(subject)) return Effect.void
+    const now = Fibers.now(clock)
+    const suspects = hits.filter(
+      (hit) => !audits.keys.has(placeOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
+    )
+    return suspects.length === 0 ? Effect.void : new Audit(subject, audits, suspects, visited).start()
+  }).pipe(Effect.uninterruptible)
+
+/** One audit. Its rounds are tasks of the client, which `awaitIdle` waits for, and its pauses are not. */
+class Audit<A, E, R> {
+  /** The rounds that are left are due at these times, which the first one sets. */
+  #due: Array<number> | undefined
+
+  constructor(
+    private readonly subject: Round.Subject<A, E, R>,
+    private readonly audits: Audits,
+    private suspects: ReadonlyArray<Suspect>,
+    private readonly visited: Set<string>
+  ) {}
+
+  start(): Effect.Effect<void, never, R> {
+    const { audits, subject } = this
+    const { scope } = subject.backend.context
+    audits.count++
+    for (const suspect of this.suspects) audits.keys.add(placeOf(suspect))
+    return Effect.flatMap(this.#forkRounds(), (first) => {
+      const rest = Effect.interruptible(this.#goOnAfter(first))
+      return Effect.map(scope === undefined ? Effect.forkDaemon(rest) : Effect.forkIn(rest, scope), (fiber) => {
+        fiber.addObserver(() => {
+          this.#keep([])
+          audits.count--
+        })
+      })
+    })
+  }
+
+  #goOnAfter(task: Fiber.RuntimeFiber<void>): Effect.Effect<void, never, R> {
+    return Effect.flatMap(Fibers.stay(Fiber.await(task)), (exit) => {
+      const due = this.#due?.[0]
+      if (exit._tag === "Failure" || due === undefined || this.suspects.length === 0) return Effect.void
+      const next = Effect.flatMap(Fibers.stay(Fibers.sleepUntil(this.subject.clock, due)), () => this.#forkRounds())
+      return Effect.flatMap(next, (task) => this.#goOnAfter(task))
+    })
+  }
+
+  /** Runs the next round, and then all that are due. An audit that fails or takes too long ends without a verdict. */
+  #forkRounds(): Effect.Effect<Fiber.RuntimeFiber<void>, never, R> {
+    const { audits, subject } = this
+    const rounds = Effect.gen(this, function* () {
+      do this.#keep(yield* this.#round())
+      while (this.suspects.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
+    })
+    const limited = Effect.map(Effect.exit(Effect.timeout(Effect.disconnect(rounds), backgroundLimit)), (exit) => {
+      if (exit._tag === "Failure") this.#keep([])
+    })
+    audits.rounds++
+    return ClientContext.fork(subject.backend.context, Fibers.stay(audits.inTurn(limited)), () => audits.rounds--)
+  }
+
+  #round(): Effect.Effect<ReadonlyArray<Suspect>, never, R> {
+    return Effect.gen(this, function* () {
+      const { subject, visited } = this
+      this.#due?.shift()
+      const isLast = this.#due?.length === 0
+      if (areLoadsFailing(subject) || (yield* hasDeadServer(subject))) return []
+      const suspects = isLast ? yield* Round.afterOutboxes(subject, this.suspects) : this.suspects
+      const onFailure = (key: string) => this.#stopAfterFailure(key)
+      const left = yield* Round.run(subject, suspects, {
+        findings: undefined,
+        reloadsNewer: isLast,
+        visited,
+        onFailure
+      })
+      const { grace } = subject.settings.audit
+      this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
+      if (!isLast) return left
+      for (const report of yield* Alarm.raise(subject, left)) yield* Withheld.fromSpans(Effect.logWarning(report))
+      return []
+    })
+  }
+
+  /** In production, a load that fails says that the source is in trouble, and nothing about the entry. */
+  #stopAfterFailure(key: string): false {
+    const {
+      audits,
+      subject: { backend, clock, entries }
+    } = this
+    const now = Fibers.now(clock)
+    audits.storesStoppedUntil.set(StoreStats.of(backend.context, entries.name), now + pauses.afterFailedAudit)
+    audits.keysStoppedUntil.set(key, now + pauses.ofFailedKey)
+    return false
+  }
+
+  #keep(left: ReadonlyArray<Suspect>): void {
+    const kept = new Set(left)
+    for (const suspect of this.suspects) if (!kept.has(suspect)) this.audits.keys.delete(placeOf(suspect))
+    this.suspects = this.suspects.filter((suspect) => kept.has(suspect))
+  }
+}
+
+/** While a server is away, invalidations may wait for it, or reach another node than this client reads. */
+const hasDeadServer = <A, E, R>({ backend }: Round.Subject<A, E, R>): Effect.Effect<boolean> =>
+  Effect.map(
+    Effect.exit(Stream.runHead(backend.admin.topology)),
+    (exit) => exit._tag === "Success" && Option.exists(exit.value, ({ dead }) => dead.length > 0)
+  )

@@ -1,0 +1,48 @@
+/** Finds the parts in which an entry differs from fresh loads that agree with each other. It is pure. */
+import * as JsonValue from "../../model/JsonValue.js"
+import * as KeyText from "../keys/KeyText.js"
+
+export type Path = ReadonlyArray<string | number>
+
+/** The search ends after this many paths, which are enough to find the cause. */
+const mostPaths = 10
+
+const kindOf = (json: unknown) => (Array.isArray(json) ? "array" : json === null ? "null" : typeof json)
+
+const memberOf = (json: unknown, name: string | number): unknown =>
+  typeof json === "object" && json !== null && Object.hasOwn(json, name) ? Reflect.get(json, name) : undefined
+
+/** A text that is equal for lists with the same items in any order. */
+const asBag = (list: ReadonlyArray<unknown>): string => list.map(KeyText.json).sort().join()
+
+/** All arguments are parsed JSON. A part in which the loads differ among themselves, such as a time stamp, is left out. */
+export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): ReadonlyArray<Path> => {
+  const paths: Array<Path> = []
+  const visit = (cached: unknown, loads: ReadonlyArray<unknown>, path: Path): void => {
+    const [first] = loads
+    const kind = kindOf(first)
+    if (paths.length === mostPaths || loads.some((load) => kindOf(load) !== kind || JsonValue.isSame(cached, load)))
+      return
+    const isSteady = loads.every((load) => JsonValue.isSame(first, load))
+    const visitAll = (names: Iterable<string | number>) => {
+      for (const name of names)
+        visit(
+          memberOf(cached, name),
+          loads.map((load) => memberOf(load, name)),
+          [...path, name]
+        )
+    }
+    if (kind !== kindOf(cached)) paths.push(path)
+    else if (kind === "object") visitAll(new Set([cached, first].flatMap((json) => Object.keys(Object(json)))))
+    else if (Array.isArray(cached) && Array.isArray(first)) {
+      const lists = loads.filter(Array.isArray)
+      if (lists.some(({ length }) => length !== first.length)) return
+      // A query without an order may give the same rows in another one each time.
+      const isShuffled = !isSteady && lists.every((list) => asBag(list) === asBag(first))
+      if (isShuffled ? asBag(cached) !== asBag(first) : cached.length !== first.length) paths.push(path)
+      else if (!isShuffled) visitAll(cached.keys())
+    } else if (isSteady) paths.push(path)
+  }
+  visit(cached, loads, [])
+  return paths
+}

@@ -1,0 +1,129 @@
+/**
+ * One round of an audit loads the keys again, and keeps the suspects whose entries differ and are still on the server.
+ * An entry is outdated if it is left after three rounds. `Background.ts` and `AuditAll.ts` say when those run.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
+import * as Batch from "../../backend/Batch.js"
+import * as JsonValue from "../../model/JsonValue.js"
+import * as Entries from "../entry/Entries.js"
+import type { StoredEntry } from "../entry/EntryFormat.js"
+import * as Freshness from "../entry/Freshness.js"
+import type { Reader } from "../entry/Serve.js"
+import type { Missing } from "../load/Lookup.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import { Dependencies } from "../tags/Dependencies.js"
+import * as Enclosing from "../tags/Enclosing.js"
+import * as Outboxes from "../transactions/Outboxes.js"
+import * as Auditing from "./Auditing.js"
+import { differsAfter, type Suspect } from "./Suspect.js"
+
+/** The call whose hits are audited. */
+export interface Subject<A, E, R> extends Omit<Reader<A, E, R>, "loads"> {
+  /** Runs the caller's own load, and gives the results by key. It leaves out the keys that have no value. */
+  readonly load: (keys: ReadonlyArray<Missing>) => Effect.Effect<ReadonlyMap<string, Exit.Exit<A, unknown>>, never, R>
+}
+
+export interface Options
+  extends Pick<Auditing.Auditing, "findings">,
+    Pick<Auditing.AuditLoad, "reloadsNewer" | "visited"> {
+  /** This hears of each load that fails where no failure is cached, and says whether that counts as a difference. */
+  readonly onFailure: (key: string) => boolean
+}
+
+export const run = <A, E, R>(
+  subject: Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>,
+  options: Options
+): Effect.Effect<ReadonlyArray<Suspect>, never, R> =>
+  Effect.gen(function* () {
+    const { backend, entries } = subject
+    const isFirst = suspects[0]?.loads.length === 0
+    // Asking first saves the load if the entry has been invalidated since, or the cache is away.
+    const valid = isFirst && !backend.isNear ? suspects : yield* stillValid(subject, suspects)
+    // A loader fails as a whole, so the keys of cached failures are loaded one by one.
+    const failures = valid.filter(({ entry }) => entry._tag === "Failure")
+    const groups = [valid.filter(({ entry }) => entry._tag !== "Failure"), ...failures.map((one) => [one])]
+    const differing: Array<Suspect> = []
+    for (const group of groups) {
+      const exits = group.length === 0 ? undefined : yield* load(subject, group, options)
+      if (exits === undefined) continue
+      for (const suspect of group) {
+        const exit = exits.get(suspect.key)
+        if (exit?._tag === "Failure" && Cause.isInterruptedOnly(exit.cause)) continue
+        const differs = yield* differsAfter(subject, suspect, exit)
+        const isExpected = suspect.entry._tag === "Failure" && suspect.loads.at(-1)?._tag === "Failure"
+        if (exit?._tag === "Failure" && !isExpected && !options.onFailure(suspect.key)) continue
+        if (isFirst) StoreStats.countAudit(backend.context, entries.name, "audited")
+        if (differs) differing.push(suspect)
+      }
+    }
+    return yield* stillValid(subject, differing)
+  })
+
+/** Runs the load as one that gets no entry, so that its tags reach no other. It gives undefined if that proves nothing. */
+const load = <A, E, R>(
+  subject: Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>,
+  { findings, reloadsNewer, visited }: Options
+) => {
+  const { backend, entries, settings } = subject
+  const storedAt = suspects.reduce((time, { entry }) => Math.min(time, storedAtOf(entry, settings.longest)), Infinity)
+  const own: Auditing.AuditLoad = { storedAt, reloadsNewer, visited, isInconclusive: false }
+  const holder = { ...Entries.holderOf(entries, settings), holdsTags: true, inheritsTags: false }
+  const dependencies = new Dependencies(backend, holder, undefined, false)
+  const loaded = Effect.scopedWith((scope) =>
+    Effect.provideService(Enclosing.run(dependencies, subject.load(suspects.map(toMissing))), Scope.Scope, scope)
+  )
+  return Effect.map(
+    Auditing.local.locallyWith(loaded, () => ({ findings, load: own })),
+    (exits) => (own.isInconclusive || dependencies.isPrivate ? undefined : exits)
+  )
+}
+
+/** The earliest time at which an entry can have been stored, if its store has this TTL. */
+export const storedAtOf = ({ expiresAt, loadedAt }: StoredEntry, ttl: number): number =>
+  Number.isFinite(expiresAt) ? Math.max(loadedAt, expiresAt - ttl) : loadedAt
+
+/** Each load gets the one before as its previous value, so that a value which builds on that shows as unsteady. */
+const toMissing = ({ entry, key, loads }: Suspect): Missing => {
+  const { _tag, json } = loads.at(-1) ?? entry
+  return { key, previous: _tag === "Value" ? { ...entry, _tag, json } : undefined }
+}
+
+/** Keeps the suspects whose very entries the server still has, and would still be served as fresh. */
+const stillValid = <A, E, R>(
+  { backend, clock, entries, settings }: Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>
+): Effect.Effect<ReadonlyArray<Suspect>> => {
+  if (suspects.length === 0) return Effect.succeed(suspects)
+  const keys = suspects.map(({ key }) => key)
+  const options = { ...entries.readOptions, fresh: true }
+  return Effect.map(Entries.findMany(backend, entries, keys, settings.fixedTags, options), (results) => {
+    const found = Batch.zip(suspects, results)
+    return suspects.filter((suspect) => {
+      const result = found.get(suspect)
+      if (result?._tag !== "Right" || result.right._tag !== "Found") return false
+      const now = Freshness.of(result.right, clock.unsafeCurrentTimeMillis(), { refreshAhead: 0, staleFor: 0 })
+      return (
+        (now._tag === "Fresh" || now._tag === "Failure" || now._tag === "Absence") && isSame(now.entry, suspect.entry)
+      )
+    })
+  })
+}
+
+const isSame = (one: StoredEntry, other: StoredEntry): boolean =>
+  one.expiresAt === other.expiresAt &&
+  one.loadedAt === other.loadedAt &&
+  JsonValue.isSame([one._tag, one.seen, one.json], [other._tag, other.seen, other.json])
+
+/** Lets this process's outboxes apply what is committed. If they cannot, an invalidation may still come, and none is left. */
+export const afterOutboxes = <A, E, R>(
+  { backend }: Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>
+): Effect.Effect<ReadonlyArray<Suspect>> =>
+  suspects.length === 0
+    ? Effect.succeed(suspects)
+    : Effect.map(Outboxes.catchUp(backend.context), (isApplied) => (isApplied ? suspects : []))

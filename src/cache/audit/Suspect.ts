@@ -1,0 +1,91 @@
+/** An entry that is being audited, with what the loads of its audit have given so far. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as JsonValue from "../../model/JsonValue.js"
+import type { Found, StoredEntry } from "../entry/EntryFormat.js"
+import type { Reader } from "../entry/Serve.js"
+import * as ValueCodec from "../entry/ValueCodec.js"
+import * as Compare from "./Compare.js"
+
+/** What a load has given for a key. A `"Failure"` is one that the store would cache, and any other is an `"Error"`. */
+export interface Content {
+  readonly _tag: StoredEntry["_tag"] | "Error"
+  readonly json: unknown
+}
+
+export interface Suspect {
+  readonly key: string
+  readonly found: Found
+  readonly entry: StoredEntry
+  readonly loads: Array<Content>
+  /** The entry differs from all loads in these parts. */
+  paths: ReadonlyArray<Compare.Path>
+}
+
+type Store<A, E, R> = Pick<Reader<A, E, R>, "entries" | "settings">
+
+/** Adds the result of a load, which is undefined for a key that was left out. It says whether the entry still differs. */
+export const differsAfter = <A, E, R>(
+  store: Store<A, E, R>,
+  suspect: Suspect,
+  exit: Exit.Exit<A, unknown> | undefined
+): Effect.Effect<boolean, never, R> => {
+  const differs = Effect.gen(function* () {
+    suspect.loads.push(yield* contentOf(store, suspect.key, exit))
+    suspect.paths = yield* pathsOf(store, suspect)
+    return suspect.paths.length > 0
+  })
+  // A value that cannot be encoded cannot be compared.
+  return ValueCodec.orElse(
+    () => differs,
+    () => Effect.succeed(false)
+  )
+}
+
+const contentOf = <A, E, R>(
+  { entries, settings }: Store<A, E, R>,
+  key: string,
+  exit: Exit.Exit<A, unknown> | undefined
+): Effect.Effect<Content, unknown, R> => {
+  if (exit === undefined) return Effect.succeed({ _tag: "Absence", json: null })
+  if (Exit.isSuccess(exit))
+    return Effect.map(entries.encode(key, exit.value), (json) => ({ _tag: "Value", json: JsonValue.copy(json) }))
+  const error = Cause.failureOption(exit.cause)
+  const cached = Option.isSome(error) ? settings.failures?.encode(key, error.value) : undefined
+  if (cached === undefined) return Effect.succeed({ _tag: "Error", json: null })
+  return Effect.map(cached, (json) =>
+    Option.isSome(json) ? { _tag: "Failure", json: JsonValue.copy(json.value) } : { _tag: "Error", json: null }
+  )
+}
+
+const whole: ReadonlyArray<Compare.Path> = [[]]
+
+const pathsOf = <A, E, R>(
+  { entries, settings }: Store<A, E, R>,
+  { entry, key, loads }: Suspect
+): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> =>
+  Effect.gen(function* () {
+    const kind = loads[0]?._tag
+    if (loads.some(({ _tag }) => _tag !== kind)) return []
+    // A failure and an absence both say that there is no value.
+    if (kind !== entry._tag) return kind === "Value" || entry._tag === "Value" ? whole : []
+    const paths = Compare.differences(
+      entry.json,
+      loads.map(({ json }) => json)
+    )
+    const { equivalence } = settings.audit
+    if (kind !== "Value" || (paths.length === 0 && equivalence === undefined)) return paths
+    const cached = yield* entries.decode(entry.json)
+    const fresh = yield* Effect.forEach(loads, ({ json }) => entries.decode(json))
+    if (equivalence !== undefined && fresh.some((value) => equivalence(cached, value))) return []
+    // Another program may have stored members that no caller gets, so what callers get is compared.
+    const [own, ...others] = yield* Effect.forEach([cached, ...fresh], (value) =>
+      Effect.map(entries.encode(key, value), JsonValue.copy)
+    )
+    const seen = Compare.differences(own, others)
+    // An encoding that differs each time, as encryption does, hides where the values differ.
+    const isSteady = equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
+    return seen.length === 0 && isSteady ? whole : seen
+  })
