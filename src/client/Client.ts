@@ -20,6 +20,7 @@ import * as GhostDBConfig from "../model/GhostDBConfig.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { logWarnings } from "../model/misuse.js"
+import * as NodeList from "../model/NodeList.js"
 import { escaped, illegal, kindOf } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
@@ -31,6 +32,7 @@ import type { Environment } from "./Command.js"
 import { counter } from "./Count.js"
 import { commands } from "./Keys.js"
 import * as ReadTimeouts from "./ReadTimeouts.js"
+import * as RingWarnings from "./RingWarnings.js"
 
 /**
  * {@link GhostDBConfig.GhostDBOptions} and the nodes.
@@ -39,13 +41,13 @@ import * as ReadTimeouts from "./ReadTimeouts.js"
  * @since 0.1.0
  */
 export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
-  /** Addresses as in a nodes file. The ring hashes them exactly as written. */
-  readonly nodes: ReadonlyArray<string>
+  /** Addresses as in a nodes file. The ring hashes them exactly as written. Lists from `NodesFile` have its `replicas`. */
+  readonly nodes: NodeList.NodeList
   /**
    * Later lists of all nodes. Each is one atomic step of the ring, and nodes that stay keep their health. Default:
    * none.
    */
-  readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined
+  readonly changes?: Stream.Stream<NodeList.NodeList> | undefined
 }
 
 /**
@@ -71,7 +73,7 @@ const start = Effect.fnUntraced(function* (
   }
   // A program that fails open may start before its nodes are known.
   const isEarly = options.nodes.length === 0 && options.changes !== undefined && settings.failOpen
-  const nodes = isEarly ? [] : yield* validate(options.nodes, settings.port)
+  const nodes = isEarly ? [] : yield* validate(options.nodes, settings.port, options.replicas)
   yield* logWarnings(GhostDBConfig.warnings(options))
   const transport = yield* Transport
   const attemptTimeout = Math.min(settings.attemptTimeout, settings.deadline)
@@ -83,9 +85,13 @@ const start = Effect.fnUntraced(function* (
       if (cluster !== undefined) Runtime.runSync(runtime)(isIdle ? cluster.unwatched(node) : cluster.disconnected(node))
     })
   )
-  const cluster = yield* Cluster.make(nodes, connections, settings)
+  const cluster = yield* Cluster.make(nodes, connections, {
+    ...settings,
+    replicas: NodeList.replicasOf(nodes, options.replicas)
+  })
   built.cluster = cluster
-  if (options.changes !== undefined) yield* Fibers.forkScoped(follow(options.changes, cluster, settings.port))
+  if (options.changes !== undefined)
+    yield* Fibers.forkScoped(follow(options.changes, cluster, settings.port, options.replicas))
   const clock = yield* Effect.clock
   const { metrics, spans } = settings
   const registry = yield* Registry.current
@@ -128,23 +134,36 @@ const postInPassing =
   (...request) =>
     Effect.zipRight(Effect.zipRight(probeInPassing, cleanInPassing), post(...request))
 
-/** Checks a list of nodes like a nodes file, and logs what is dropped, and which addresses are one server. */
-const validate = Effect.fnUntraced(function* (addresses: ReadonlyArray<string>, port: number) {
+/** Checks a list of nodes like a nodes file, and logs what is dropped or overridden, and which addresses are one server. */
+const validate = Effect.fnUntraced(function* (
+  addresses: NodeList.NodeList,
+  port: number,
+  replicas: number | undefined
+) {
   const { nodes, warnings } = yield* fromEither(Parse.validate(addresses))
   const dropped = Lines.summary(warnings)
   if (dropped !== undefined) yield* Effect.logWarning(`GhostDB nodes:${dropped}`)
   const same = Lines.sameServer(nodes, port)
   if (same !== undefined) yield* Effect.logWarning(`GhostDB nodes: ${same}`)
+  yield* RingWarnings.ofOption(nodes, replicas)
   return nodes
 })
 
 /** Applies each valid list. An invalid one, or a failure of the stream, is logged and leaves the ring as it is. */
-const follow = (changes: Stream.Stream<ReadonlyArray<string>>, { reload }: Cluster.Cluster, port: number) => {
+const follow = (
+  changes: Stream.Stream<NodeList.NodeList>,
+  { reload }: Cluster.Cluster,
+  port: number,
+  replicas: number | undefined
+) => {
   const warn = (reason: string) => Effect.logWarning(`GhostDB ${reason}; the nodes stay as they are`)
   // Not `Stream.mapEffect`, which brings Effect's queues and concurrent channels into every bundle.
   return Stream.runForEach(changes, (nodes) =>
-    Effect.suspend(() => validate(nodes, port)).pipe(
-      Effect.matchEffect({ onFailure: (error) => warn(error.message), onSuccess: reload }),
+    Effect.suspend(() => validate(nodes, port, replicas)).pipe(
+      Effect.matchEffect({
+        onFailure: (error) => warn(error.message),
+        onSuccess: (nodes) => reload(nodes, NodeList.replicasOf(nodes, replicas))
+      }),
       // Not even a list of strings, from untyped code.
       Effect.catchAllDefect((defect) => warn(`nodes: ${escaped(String(defect))}`))
     )

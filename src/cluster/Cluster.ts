@@ -36,7 +36,7 @@ export interface Cluster
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to those that are not in it. */
-  readonly reload: (nodes: ReadonlyArray<string>) => Effect.Effect<void>
+  readonly reload: (nodes: ReadonlyArray<string>, replicas: number) => Effect.Effect<void>
   /** The current topology, then its changes. A slow consumer gets only the latest. */
   readonly topology: Stream.Stream<Topology>
 }
@@ -72,8 +72,10 @@ export const make = Effect.fnUntraced(function* (
     disconnected: (node) =>
       ref.update((self) => ClusterState.disconnected(ClusterState.mayBeUpgraded(self, node), node)),
     unwatched: (node) => ref.update((self) => ClusterState.leaderLost(ClusterState.mayBeUpgraded(self, node), node)),
-    reload: Effect.fnUntraced(function* (nodes) {
-      const { after, before } = yield* ref.update((self, now) => ClusterState.reloaded(self, nodes, { dialect, now }))
+    reload: Effect.fnUntraced(function* (nodes, replicas) {
+      const { after, before } = yield* ref.update((self, now) =>
+        ClusterState.reloaded(self, nodes, { replicas, dialect, now })
+      )
       for (const node of after.nodes.removedSince(before.nodes)) yield* connections.release(node)
     }),
     topology: ref.changes.pipe(

@@ -335,16 +335,16 @@ export const leaseRenewed = (self: ClusterState, node: string, until: number): C
 export const leaderLost = (self: ClusterState, node: string): ClusterState =>
   self.leader === node ? viewed({ ...self, leader: undefined }) : self
 
-/** The list of nodes has changed. Remaining nodes keep their state. */
+/** The list of nodes or `replicas` has changed. Remaining nodes keep their state. */
 export const reloaded = (
   self: ClusterState,
   nodes: ReadonlyArray<string>,
-  options: { readonly dialect: Dialect | undefined; readonly now: number }
+  options: { readonly replicas?: number; readonly dialect: Dialect | undefined; readonly now: number }
 ): ClusterState => {
-  const ring = Ring.make(nodes, { replicas: self.ring.replicas })
+  const ring = Ring.make(nodes, { replicas: options.replicas ?? self.ring.replicas })
   const states = Ring.nodes(ring).map((node) => self.nodes.get(node) ?? newNode(node, options.dialect, options.now))
   const before = self.nodes.states
-  if (sameNodes(states, before)) return self
+  if (sameNodes(states, before) && ring.replicas === self.ring.replicas) return self
   const table = NodeTable.make(states)
   const leader = self.leader !== undefined && table.has(self.leader) ? self.leader : undefined
   const counts = states.reduce((counts, state) => counted(counts, state, 1), none)

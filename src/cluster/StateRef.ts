@@ -25,10 +25,17 @@ export const make = (initial: ClusterState.ClusterState): Effect.Effect<StateRef
     })
   })
 
-/** Logs what an update changed: nodes added and removed, deaths and revivals, the leader, the placement. */
+/** Logs what an update changed: nodes added and removed, deaths and revivals, the leader, the placement, `replicas`. */
 const logChanges = (before: ClusterState.ClusterState, after: ClusterState.ClusterState): Effect.Effect<void> => {
-  if (before.view === after.view) return Effect.void
+  if (before.view === after.view && before.ring === after.ring) return Effect.void
   const logs: Array<Effect.Effect<void>> = []
+  if (before.ring.replicas !== after.ring.replicas && before.nodes.states.length > 1) {
+    logs.push(
+      Effect.logWarning(
+        `GhostDB replicas changed from ${before.ring.replicas} to ${after.ring.replicas}: most keys move, and may find old values. Flush when all clients have the new number`
+      )
+    )
+  }
   for (const { death, dialect, node } of after.nodes.since(before.nodes)) {
     const previous = before.nodes.get(node)
     if (previous === undefined) logs.push(Effect.logInfo("GhostDB node added").pipe(Effect.annotateLogs({ node })))

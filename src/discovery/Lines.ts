@@ -1,5 +1,6 @@
 /** The lines of a nodes file and their problems; free of Effect. */
 import { addressProblem, serverOf } from "../model/NodeAddress.js"
+import * as NodeList from "../model/NodeList.js"
 import { shorten } from "../model/shown.js"
 
 /**
@@ -22,7 +23,7 @@ export interface Warning {
  * @since 0.1.0
  */
 export interface Parsed {
-  readonly nodes: ReadonlyArray<string>
+  readonly nodes: NodeList.NodeList
   readonly warnings: ReadonlyArray<Warning>
 }
 
@@ -48,34 +49,61 @@ const withoutSecrets = (text: string): string =>
   // Both patterns are anchored, since a search from each colon would take quadratic time.
   text.replace(/^([^:]*:(?:\/\/)?).*@/s, "$1…@").replace(/^([^?]*\?).*=.*/s, "$1…")
 
-const collect = (entries: ReadonlyArray<NodeLine>): Result => {
+const refused = (line: number, text: string, reason: string): Result => ({
+  ok: false,
+  problem: { line, text: shorten(withoutSecrets(text)), reason }
+})
+
+const replicasForm = `replicas must be a whole number between 1 and ${NodeList.maxReplicas}, in a line such as "${NodeList.replicasLine(40)}"`
+
+const collect = (entries: ReadonlyArray<NodeLine>, replicas: number | undefined): Result => {
   const lines = new Map<string, number>()
   const warnings: Array<Warning> = []
   for (const { address, line, text } of entries) {
     const reason = addressProblem(address)
-    if (reason !== undefined) return { ok: false, problem: { line, text: shorten(withoutSecrets(text)), reason } }
+    if (reason !== undefined) return refused(line, text, /\breplicas[\s=:]/i.test(address) ? replicasForm : reason)
     const first = lines.get(address)
     if (first === undefined) lines.set(address, line)
     else warnings.push({ line, text, reason: `line ${first} has this address: dropped` })
   }
   return lines.size === 0
     ? { ok: false, problem: { reason: "no node in it" } }
-    : { ok: true, parsed: { nodes: Array.from(lines.keys()), warnings } }
+    : { ok: true, parsed: { nodes: NodeList.make(lines.keys(), replicas), warnings } }
 }
 
-/** The addresses of a file's content, one a line. */
-export const ofContent = (content: string): Result =>
-  collect(
-    content
-      .replace(/^\ufeff/, "")
-      .split(/\r\n|\n|\r/)
-      .map((text, i) => ({ line: i + 1, text, address: text.replace(/#.*$/s, "").trim() }))
-      .filter(({ address }) => address !== "")
+/** A comment that sets `replicas`, and its value. It must name GhostDB, so that a mere remark moves no keys. */
+const replicasComment = /^[^#]*#\s*ghostdb\s*:\s*replicas\s*(?:[=:]|(?=\d|$))([^#]*)/i
+
+/** The addresses of a file's content, one a line, and its `replicas`. */
+export const ofContent = (content: string): Result => {
+  const entries = content
+    .replace(/^\ufeff/, "")
+    .split(/\r\n|\n|\r/)
+    .map((text, i) => ({ line: i + 1, text, address: text.replace(/#.*$/s, "").trim() }))
+  let first: { readonly line: number; readonly replicas: number } | undefined
+  for (const { line, text } of entries) {
+    const value = replicasComment.exec(text)?.[1]?.trim()
+    if (value === undefined) continue
+    const replicas = Number(value)
+    if (!/^\d+$/.test(value) || !NodeList.isReplicas(replicas)) return refused(line, text, replicasForm)
+    first ??= { line, replicas }
+    if (first.replicas !== replicas)
+      return refused(line, text, `line ${first.line} sets replicas to ${first.replicas}: keep one of the two`)
+  }
+  return collect(
+    entries.filter(({ address }) => address !== ""),
+    first?.replicas
   )
+}
 
 /** The addresses of a list. Comments and empty entries are not accepted. */
-export const ofList = (addresses: Iterable<string>): Result =>
-  collect(Array.from(addresses, (text, i) => ({ line: i + 1, text, address: text.trim() })))
+export const ofList = (addresses: Iterable<string> & Pick<NodeList.NodeList, "replicas">): Result =>
+  addresses.replicas === undefined || NodeList.isReplicas(addresses.replicas)
+    ? collect(
+        Array.from(addresses, (text, i) => ({ line: i + 1, text, address: text.trim() })),
+        addresses.replicas
+      )
+    : { ok: false, problem: { reason: replicasForm } }
 
 /** All warnings in one line: a file that a script appends to repeats its addresses thousands of times. */
 export const summary = (warnings: ReadonlyArray<Warning>): string | undefined => {

@@ -4,7 +4,10 @@
  * An address is an IPv4 address, a host name or an IPv6 address in brackets, each with an optional `:port`. It is kept
  * exactly as written, because the ring hashes it: `10.0.0.1` and `10.0.0.1:7991` are two nodes to the ring.
  *
- * GhostDB's Python SDK takes each line for a node: a file that it shares has no comments and no blank lines.
+ * The comment `# ghostdb: replicas=40` sets the number of points that each node has on the ring.
+ *
+ * GhostDB's Python and JavaScript SDKs take each line for a node: a file that they share has no comments and no blank
+ * lines.
  */
 import type * as FileSystem from "@effect/platform/FileSystem"
 import type * as HttpClient from "@effect/platform/HttpClient"
@@ -17,6 +20,7 @@ import type { Watched } from "./Watched.js"
 import type { WatchUrlOptions } from "./WatchUrl.js"
 
 export { type Endpoint, parseAddress } from "../model/NodeAddress.js"
+export type { NodeList } from "../model/NodeList.js"
 export type { WatchFileOptions } from "./FileWatch.js"
 export { type Parsed, parse, validate, type Warning } from "./Parse.js"
 export { isUrl, redact } from "./Source.js"

@@ -1,4 +1,3 @@
-import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -9,6 +8,7 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import * as NodeList from "../model/NodeList.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import { summary } from "./Lines.js"
 import { nodesFileError, type Parsed, parse } from "./Parse.js"
@@ -22,7 +22,7 @@ import * as Removals from "./Removals.js"
  */
 export interface Watched {
   /** The addresses at the time of the call, in the order of the file. */
-  readonly nodes: ReadonlyArray<string>
+  readonly nodes: NodeList.NodeList
   /**
    * Each new list of addresses, complete, whenever it differs from the one before, the first time from `nodes`. No
    * change between the call and the start of the stream is lost. The source is watched while the stream runs. It does
@@ -30,9 +30,10 @@ export interface Watched {
    *
    * An added node is in the list at once, unless it may be the beginning of a longer address in a file that is being
    * written. A removed node stays, after the others, until the source has not changed for `confirmRemovals` and was
-   * read again; if the source keeps changing, until no reading has listed it for 30 seconds.
+   * read again; if the source keeps changing, until no reading has listed it for 30 seconds. A change of `replicas`
+   * also gives a new list, once the source has not changed for `confirmRemovals`.
    */
-  readonly changes: Stream.Stream<ReadonlyArray<string>>
+  readonly changes: Stream.Stream<NodeList.NodeList>
 }
 
 /**
@@ -67,8 +68,6 @@ const sameReading = Either.getEquivalence({
   left: Equivalence.mapInput(Equivalence.string, (error: NodesFileError) => error.message),
   right: Equivalence.string
 })
-
-const sameNodes = Arr.getEquivalence(Equivalence.string)
 
 const endsOpen = (reading: Reading): boolean => Either.isRight(reading) && !/[\r\n]$/.test(reading.right)
 
@@ -114,7 +113,7 @@ const makeAlarm = Effect.map(Effect.makeLatch(false), (isSet) => {
 interface WatchState {
   readonly reading: Reading
   /** The nodes that the reading lists, if it can be used. */
-  readonly listed: Option.Option<ReadonlyArray<string>>
+  readonly listed: Option.Option<NodeList.NodeList>
   readonly removals: Removals.Removals
 }
 
@@ -162,7 +161,7 @@ export const watched = Effect.fnUntraced(function* (
           const confirmAt = Removals.confirmAt(state.removals, confirmAfter)
           if (confirmAt !== undefined) yield* alarm.set(confirmAt)
           const nodes = Removals.nodes(state.removals)
-          const isChanged = !sameNodes(nodes, Removals.nodes(last.removals))
+          const isChanged = !NodeList.equals(nodes, Removals.nodes(last.removals))
           return [state, isChanged ? Option.some(nodes) : Option.none()] as const
         })
       ),

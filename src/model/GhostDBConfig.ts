@@ -9,6 +9,7 @@ import * as Schedule from "effect/Schedule"
 import { Dialect } from "./Dialect.js"
 import { fromEither } from "./fromEither.js"
 import type { NodeFailure } from "./GhostDBError.js"
+import { maxReplicas } from "./NodeList.js"
 import * as RequestHeaders from "./RequestHeaders.js"
 import { escaped, illegal, kindOf, shown } from "./shown.js"
 import { type DurationLike, parseDuration, type ShortText } from "./Ttl.js"
@@ -47,7 +48,8 @@ export interface GhostDBOptions {
   /** Default `"http"`. */
   readonly protocol?: "http" | "https" | undefined
   /**
-   * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster. Default 1.
+   * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster, so it
+   * is best set in the nodes file, by a line such as `# ghostdb: replicas=40`. The option overrides that line. Default 1.
    */
   readonly replicas?: number | undefined
   /**
@@ -271,8 +273,7 @@ const oneOf = (name: keyof Settings & keyof GhostDBOptions, ...known: ReadonlyAr
 const rules: ReadonlyArray<Rule> = [
   ["an object of PEM texts, with a Redacted key", isTls, ["tls"]],
   ["a whole number between 1 and 65535", whole(1, 65535), ["port"]],
-  // More would block the process for seconds.
-  ["a whole number between 1 and 65536", whole(1, 65536), ["replicas"]],
+  [`a whole number between 1 and ${maxReplicas}`, whole(1, maxReplicas), ["replicas"]],
   [
     "a whole number, 1 or more",
     whole(1),

@@ -1,0 +1,25 @@
+/** What a client's log says when the client places keys differently from others. */
+import * as Effect from "effect/Effect"
+import * as NodeList from "../model/NodeList.js"
+import { perOwner } from "../model/perProcess.js"
+
+/** The latest warnings, by clock: a process has one clock, and each test with a test clock has its own. */
+const loggedBy = /* @__PURE__ */ perOwner("ringWarnings", (): Array<string> => [])
+
+const remembered = 16
+
+/** Warns once for all clients of a process, because some programs make a client for each request. */
+const once = (id: string, warning: Effect.Effect<void>): Effect.Effect<void> =>
+  Effect.clockWith((clock) => {
+    const logged = loggedBy(clock)
+    if (logged.includes(id)) return Effect.void
+    if (logged.push(id) > remembered) logged.shift()
+    return warning
+  })
+
+/** Warns if the option `replicas` contradicts the nodes file. */
+export const ofOption = (nodes: NodeList.NodeList, option: number | undefined): Effect.Effect<void> => {
+  if (!NodeList.isOverridden(nodes, option)) return Effect.void
+  const text = `GhostDB uses the option replicas: ${option}, but the nodes file has ${nodes.replicas}. Clients that go by the file have most keys on other nodes: remove the option`
+  return once(`${nodes[0]} ${text}`, Effect.logWarning(text))
+}

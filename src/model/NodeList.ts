@@ -1,0 +1,31 @@
+/** The list of nodes with its number of points, which together make a ring. */
+
+/**
+ * The addresses of nodes. If their file has a line such as `# ghostdb: replicas=40`, the array also has that number,
+ * so that a client gets both in one step. A copy of the array lacks it.
+ *
+ * @category models
+ * @since 0.4.0
+ */
+export type NodeList = ReadonlyArray<string> & { readonly replicas?: number | undefined }
+
+export const make = (nodes: Iterable<string>, replicas: number | undefined): NodeList =>
+  replicas === undefined ? [...nodes] : Object.assign([...nodes], { replicas })
+
+export const equals = (self: NodeList, that: NodeList): boolean =>
+  self.replicas === that.replicas && self.length === that.length && self.every((node, at) => node === that[at])
+
+/** The most points that a node may have. More would block the process for seconds. */
+export const maxReplicas = 65536
+
+export const isReplicas = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= maxReplicas
+
+/** The number of points of each node: that of the option, else that of the list, else 1 as in GhostDB's other SDKs. */
+export const replicasOf = (self: NodeList, option: number | undefined): number => option ?? self.replicas ?? 1
+
+/** Whether an option gives the nodes another ring than their file does. A single node has all keys in any ring. */
+export const isOverridden = (self: NodeList, option: number | undefined): boolean =>
+  self.length > 1 && self.replicas !== undefined && replicasOf(self, option) !== self.replicas
+
+/** The line of a nodes file that sets the number. It is a comment, so that releases before 0.4.0 can read the file. */
+export const replicasLine = (replicas: number): string => `# ghostdb: replicas=${replicas}`
