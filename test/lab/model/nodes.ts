@@ -24,7 +24,7 @@ const copying = (entries: Keyspace.Keyspace): Keyspace.Keyspace => {
 const replicas = 20
 
 export const nodes = (
-  { seed, server }: Program,
+  { clients, seed, server }: Program,
   loop: Loop,
   code: Code,
   trace: ((line: string) => void) | undefined
@@ -73,13 +73,20 @@ export const nodes = (
     from.filter((_, at) => node === undefined || at === node % from.length)
 
   return {
-    client: ({ Client, SocketTransport }, { failOpen, failover }) =>
-      Effect.flatMap(Layer.build(SocketTransport.layer), (transport) =>
-        Effect.provide(
-          Client.make({ nodes: addresses, replicas, metrics: false, failOpen, failover, maxRequestBytes }),
-          transport
+    client: ({ Client, NodesFile, SocketTransport }, plan) =>
+      Effect.gen(function* () {
+        const { failOpen, failover, isReleased } = plan
+        const { nodes } = yield* NodesFile.parse(
+          "gdb.conf",
+          [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n")
         )
-      ),
+        // Every other process takes the ring from the file. A release ignores that line, and needs the option.
+        const ring = isReleased || clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
+        return yield* Effect.provide(
+          Client.make({ ...ring, metrics: false, failOpen, failover, maxRequestBytes }),
+          yield* Layer.build(SocketTransport.layer)
+        )
+      }),
     invalidations: ({ Invalidations }) => Invalidations.throughNodes,
     // No request evicts a chosen key, so this does to the keyspace what a lack of memory does.
     evict: (matches, node) => {
