@@ -241,7 +241,8 @@ const connect = (
           const text = textOf(body)
           if (text === undefined) return Effect.succeed(withheld)
           const request = Effect.suspend(() => found.node.handle(command, stringOf(text)))
-          const encounter = faults.meet(address, command)
+          // A reminder of the ring comes at a time that a test does not choose, so it must not use up a fault.
+          const encounter = command === "ring" ? undefined : faults.meet(address, command)
           if (encounter === undefined) return command === "writes" ? writesOf(found, stringOf(text)) : request
           const reply = Effect.timeoutFail(postThrough(encounter, found, request, cluster), {
             duration: attemptTimeout,

@@ -21,6 +21,7 @@ import type { NodesFileError } from "../model/GhostDBError.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { logWarnings } from "../model/misuse.js"
 import * as NodeList from "../model/NodeList.js"
+import type { Role } from "../model/RingId.js"
 import { escaped, illegal, kindOf } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
@@ -58,13 +59,22 @@ export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
  * @since 0.1.0
  */
 export const make = (options: ClientOptions): Effect.Effect<GhostDBService, NodesFileError, Transport | Scope.Scope> =>
+  makeAs({ claims: true, onDifference: RingWarnings.ofOthers }, options)
+
+/**
+ * {@link make} with a role in the comparison of rings. The `ghostdb` command has another one than programs.
+ *
+ * @internal
+ */
+export const makeAs = (role: Role, options: ClientOptions): ReturnType<typeof make> =>
   Effect.flatMap(GhostDBConfig.resolveOrDie(options), (settings) =>
-    ClientContext.open((background) => start(options, settings, background))
+    ClientContext.open((background) => start(options, settings, role, background))
   )
 
 const start = Effect.fnUntraced(function* (
   options: ClientOptions,
   settings: GhostDBConfig.Settings,
+  role: Role,
   background: ClientContext.Background
 ) {
   if (!isList(options.nodes)) {
@@ -85,10 +95,15 @@ const start = Effect.fnUntraced(function* (
       if (cluster !== undefined) Runtime.runSync(runtime)(isIdle ? cluster.unwatched(node) : cluster.disconnected(node))
     })
   )
-  const cluster = yield* Cluster.make(nodes, connections, {
-    ...settings,
-    replicas: NodeList.replicasOf(nodes, options.replicas)
-  })
+  const cluster = yield* Cluster.make(
+    nodes,
+    connections,
+    {
+      ...settings,
+      replicas: NodeList.replicasOf(nodes, options.replicas)
+    },
+    role
+  )
   built.cluster = cluster
   if (options.changes !== undefined)
     yield* Fibers.forkScoped(follow(options.changes, cluster, settings.port, options.replicas))

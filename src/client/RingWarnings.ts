@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as NodeList from "../model/NodeList.js"
 import { perOwner } from "../model/perProcess.js"
+import * as RingId from "../model/RingId.js"
 
 /** The latest warnings, by clock: a process has one clock, and each test with a test clock has its own. */
 const loggedBy = /* @__PURE__ */ perOwner("ringWarnings", (): Array<string> => [])
@@ -23,3 +24,12 @@ export const ofOption = (nodes: NodeList.NodeList, option: number | undefined): 
   const text = `GhostDB uses the option replicas: ${option}, but the nodes file has ${nodes.replicas}. Clients that go by the file have most keys on other nodes: remove the option`
   return once(`${nodes[0]} ${text}`, Effect.logWarning(text))
 }
+
+/** Warns that the other clients of a node have another ring. */
+export const ofOthers = (node: string, own: string, others: string): Effect.Effect<void> =>
+  once(
+    `${own} ${others}`,
+    Effect.logWarning(
+      `GhostDB has another ring than other clients of its nodes: ${RingId.difference(own, others)}. They miss each other's writes and deletes: give all the same nodes file, and set replicas there`
+    ).pipe(Effect.annotateLogs({ node }))
+  )

@@ -2,6 +2,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Settings } from "../model/GhostDBConfig.js"
+import type { Role } from "../model/RingId.js"
 import type { Topology } from "../model/Topology.js"
 import type { Connections } from "../transport/Transport.js"
 import * as Absences from "./Absences.js"
@@ -12,6 +13,7 @@ import * as Handoff from "./Handoff.js"
 import * as Handshake from "./Handshake.js"
 import * as LeaderSearch from "./LeaderSearch.js"
 import * as Revival from "./Revival.js"
+import * as RingCheck from "./RingCheck.js"
 import * as StateRef from "./StateRef.js"
 import * as Suspicion from "./Suspicion.js"
 
@@ -45,7 +47,8 @@ export interface Cluster
 export const make = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   transport: Connections,
-  settings: Settings
+  settings: Settings,
+  role: Role
 ): Effect.fn.Return<Cluster, never, Scope.Scope> {
   const clock = yield* Effect.clock
   const dialect = settings.dialect === "auto" ? undefined : settings.dialect
@@ -53,7 +56,8 @@ export const make = Effect.fnUntraced(function* (
     ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.unsafeCurrentTimeMillis() })
   )
   const { connections, delay } = yield* Delays.make(transport)
-  const handshake = yield* Handshake.make(ref, connections, settings)
+  const rings = yield* RingCheck.make(ref, connections, role)
+  const handshake = yield* Handshake.make(ref, rings, connections, settings)
   const absences = Absences.make(ref, settings, clock)
   const handoff = Handoff.make(ref, absences, handshake, connections, settings, clock)
   const revival = yield* Revival.make(ref, handshake, absences, handoff, connections, settings)
@@ -62,7 +66,10 @@ export const make = Effect.fnUntraced(function* (
   return {
     state: ref,
     ...handshake,
-    answered: absences.answered,
+    answered: (node, startedAt) => {
+      absences.answered(node, startedAt)
+      rings.used(startedAt)
+    },
     protocolFor: absences.protocolFor,
     ...revival,
     ...leaderSearch,
@@ -76,6 +83,7 @@ export const make = Effect.fnUntraced(function* (
       const { after, before } = yield* ref.update((self, now) =>
         ClusterState.reloaded(self, nodes, { replicas, dialect, now })
       )
+      rings.reloaded()
       for (const node of after.nodes.removedSince(before.nodes)) yield* connections.release(node)
     }),
     topology: ref.changes.pipe(

@@ -11,6 +11,7 @@ import * as SharedWork from "../runtime/SharedWork.js"
 import { closed } from "../transport/Faults.js"
 import type { Connections } from "../transport/Transport.js"
 import * as ClusterState from "./ClusterState.js"
+import type { RingCheck } from "./RingCheck.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
 
@@ -33,6 +34,7 @@ export interface Handshake {
 /** Pings over `connections`. A configured dialect applies to all nodes, whatever they answer. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
+  rings: RingCheck,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Handshake, never, Scope.Scope> {
@@ -63,7 +65,12 @@ export const make = Effect.fnUntraced(function* (
       Effect.suspend(() => {
         const count = replies(node)
         before.set(node, count)
-        return Effect.matchEffect(request(connections, node, Dialects.greet, endsAt - grace, { urgent: true }), {
+        const greeted = rings.exchange(
+          node,
+          (claim) => request(connections, node, Dialects.greetWith(claim), endsAt - grace, { urgent: true }),
+          ({ ring }) => ring
+        )
+        return Effect.matchEffect(greeted, {
           onFailure: (fault) => Effect.fail(pingFault(node, count, fault)),
           onSuccess: (greeting) =>
             Effect.as(

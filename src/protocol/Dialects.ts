@@ -2,6 +2,7 @@
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../model/Dialect.js"
 import { isRecord, parse } from "../model/JsonCodec.js"
+import { type Claim, isIdOrEmpty } from "../model/RingId.js"
 import { bad, notOk, ok } from "./Decode.js"
 import { envelopes, gobj } from "./Gobj.js"
 import type { Protocol, Request } from "./Protocol.js"
@@ -35,6 +36,8 @@ export interface Greeting {
   readonly replaces: boolean
   /** A fence, which only nodes of this package have. */
   readonly fence: string | undefined
+  /** The id of its clients' ring, if it was asked and compares rings. It is empty while the node knows none. */
+  readonly ring: string | undefined
 }
 
 /**
@@ -48,15 +51,26 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   decode: (reply) => {
     if (reply.status !== 200) return notOk(reply)
     const parsed = parse(reply.body)
-    const { Fence, Gobj, Replaces } = isRecord(parsed) ? parsed : {}
+    const { Fence, Gobj, Replaces, Ring } = isRecord(parsed) ? parsed : {}
     const replaces = Replaces === true
     const isV1 = reply.body === "" || (replaces && Gobj === undefined)
     const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
     return dialect === undefined
       ? bad("the body is not an answer to a ping")
-      : ok({ dialect, replaces, fence: typeof Fence === "string" ? Fence : undefined })
+      : ok({
+          dialect,
+          replaces,
+          fence: typeof Fence === "string" ? Fence : undefined,
+          ring: isIdOrEmpty(Ring) ? Ring : undefined
+        })
   }
 }
+
+/** A handshake that also compares rings. */
+export const greetWith = (claim: Claim): typeof greet => ({
+  ...greet,
+  encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
+})
 
 /** A ping that asks for nothing but the dialect. */
 export const ping: Omit<Request<Dialect>, "whenTooLarge"> = {

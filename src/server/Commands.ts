@@ -10,7 +10,8 @@ import { count, countRequestOf, malformedCount } from "./node/Count.js"
 import * as Keyspace from "./node/Keyspace.js"
 import type { NodeMetrics } from "./node/NodeMetrics.js"
 import type { RecentWrites } from "./node/RecentWrites.js"
-import { membersOf, messageOf, replyWith } from "./node/Requests.js"
+import { membersOf, messageOf, refusal, replyWith } from "./node/Requests.js"
+import type { RingInUse } from "./node/RingInUse.js"
 import {
   type Answer,
   document,
@@ -36,13 +37,15 @@ export interface NodeParts {
   readonly membership: Membership
   readonly handoff: Handoff
   readonly writes: RecentWrites
+  /** A raft member has none, since it holds all keys. */
+  readonly ring: RingInUse | undefined
   readonly metrics: NodeMetrics
   /** Whether the node imitates GhostDB's published servers, which know nothing that this package adds to requests. */
   readonly isImitation: boolean
 }
 
 export type Commands = {
-  readonly [Command in NodeCommand | keyof DataCommands | "count" | "locate" | "handover"]: (
+  readonly [Command in NodeCommand | keyof DataCommands | "count" | "locate" | "handover" | "ring"]: (
     body: JsonText,
     now: number
   ) => Answer
@@ -54,15 +57,15 @@ type OnKey = (request: NodeRequest, now: number, key: string, place?: Place) => 
 const redirect = (to: Redirect): Answer => replyWith({ Returned: encodeRedirect(to) })
 
 export const make = (parts: NodeParts): Commands => {
-  const { dialect, entries, handoff, isImitation, kept, membership, metrics, wire, writes } = parts
+  const { dialect, entries, handoff, isImitation, kept, membership, metrics, ring, wire, writes } = parts
   const { fences } = membership
 
   const onKey =
     (needsValue: boolean, run: OnKey) =>
     (body: JsonText, now: number): Answer => {
       const request = wire.decode(body, needsValue)
-      const refusal = wire.validate(request, needsValue)
-      if (refusal !== undefined) return refusal
+      const invalid = wire.validate(request, needsValue)
+      if (invalid !== undefined) return invalid
       const { absent, fence, key, seen } = request
       if (isImitation) return run({ key, value: request.value, ttl: request.ttl, problem: request.problem }, now, key)
       // Other SDKs send no fence. They cannot bring a node up to date, so they are served in every state.
@@ -171,9 +174,13 @@ export const make = (parts: NodeParts): Commands => {
       return done ? wire.flushed : wire.notFlushed
     },
     // This package's clients ask what the node can do, by members that others do not send.
-    ping: (body) => {
+    ping: (body, now) => {
       if (isImitation || problemOf(body) !== undefined || document.member(0, names.replaces) === 0) return wire.pong
-      return wire.replacing(ownMembers().fence === undefined ? undefined : fences.next())
+      return wire.replacing(ownMembers().fence === undefined ? undefined : fences.next(), ring?.answer(now))
+    },
+    ring: (body, now) => {
+      const Ring = problemOf(body) === undefined ? ring?.answer(now) : undefined
+      return Ring === undefined ? refusal(400, '"Ring" is not the id of a ring') : replyWith({ Ring })
     },
     locate: (body, now) => {
       const { Key } = membersOf(body)

@@ -1,0 +1,38 @@
+/** The short text by which clients and nodes compare rings, such as `40 3 9f0c11aa`. */
+import type * as Effect from "effect/Effect"
+
+/** How a client takes part in the comparison. */
+export interface Role {
+  /** Whether nodes may take its ring for the one in use. Otherwise the client only asks. */
+  readonly claims: boolean
+  /** Gets the ids of both rings whenever a node shows that they differ. */
+  readonly onDifference: (node: string, own: string, others: string) => Effect.Effect<void>
+}
+
+/** What a client tells a node. */
+export interface Claim {
+  /** The client's ring. It is empty if the client only asks for that of the others. */
+  readonly Ring: string
+  /** The ring on which the client and the node last agreed, if the client has changed it since. */
+  readonly Was?: string | undefined
+}
+
+/** All rings of a single node have the same id, because that node has all keys whatever it is called. */
+export const make = (replicas: number, nodes: number, hashOfAddresses: number): string =>
+  nodes === 1 ? "1 1 0" : `${replicas} ${nodes} ${(hashOfAddresses >>> 0).toString(16)}`
+
+/** Whether the value is an id, or the empty text that stands for none. */
+export const isIdOrEmpty = (value: unknown): value is string =>
+  typeof value === "string" && /^(?:\d{1,5} \d{1,7} [\da-f]{1,8})?$/.test(value)
+
+/** Says how a client's own ring differs from that of the others. */
+export const difference = (own: string, others: string): string => {
+  const [replicas, nodes, hash] = own.split(" ")
+  const [theirReplicas, theirNodes, theirHash] = others.split(" ")
+  const parts: Array<string> = []
+  if (replicas !== theirReplicas && nodes !== "1" && theirNodes !== "1")
+    parts.push(`replicas is ${replicas} here, and ${theirReplicas} there`)
+  if (nodes !== theirNodes) parts.push(`the number of nodes is ${nodes} here, and ${theirNodes} there`)
+  else if (hash !== theirHash) parts.push("the addresses of the nodes differ, or their spelling does")
+  return parts.join("; ")
+}
