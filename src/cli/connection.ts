@@ -7,6 +7,7 @@ import * as Config from "effect/Config"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Order from "effect/Order"
 import * as Redacted from "effect/Redacted"
@@ -16,21 +17,26 @@ import * as Client from "../client/Client.js"
 import type * as NodesFile from "../discovery/NodesFile.js"
 import { GhostDB } from "../GhostDB.js"
 import { defaults, type GhostDBOptions, resolve, resolveOrDie } from "../model/GhostDBConfig.js"
+import * as NodeList from "../model/NodeList.js"
 import type { Topology } from "../model/Topology.js"
+import { compareRing } from "../operator/compareRing.js"
 import * as Monitor from "../operator/Monitor.js"
 import * as Probe from "../operator/Probe.js"
+import * as Ring from "../ring/Ring.js"
 import * as SocketTransport from "../transport/SocketTransport.js"
 import type { Connections } from "../transport/Transport.js"
 import { NegativeAnswer, UsageError } from "./exit.js"
 import { headersVariable } from "./line/values.js"
 import { watchNodes } from "./nodes.js"
+import { indifferent, noteOverride, noting } from "./ringNotes.js"
 
 /** The options that all commands on a cluster share. */
 export interface ConnectionOptions {
   /** A path, a URL, `-` for standard input, or addresses separated by commas. */
   readonly nodes: string
   readonly port: number
-  readonly replicas: number
+  /** It overrides the number of the nodes file. */
+  readonly replicas: Option.Option<number>
   /** For one command, all retries and failovers included. */
   readonly timeout: Duration.Duration
   /** Whether to speak HTTPS. The certificates and `insecure` imply it. */
@@ -44,6 +50,14 @@ export interface ConnectionOptions {
   /** A `Name: value` on each line, or `@` and the name of a file with such lines. */
   readonly header: Option.Option<string>
 }
+
+/** The points of each node, by the command line and the nodes file. */
+export const replicasOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): number =>
+  NodeList.replicasOf(nodes, Option.getOrUndefined(connection.replicas))
+
+/** The ring of all these nodes. */
+export const ringOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): Ring.Ring =>
+  Ring.make(nodes, { replicas: replicasOf(connection, nodes) })
 
 const readText = (option: string, path: string) =>
   Effect.flatMap(FileSystem.FileSystem, (fs) => fs.readFileString(path)).pipe(
@@ -140,10 +154,25 @@ const clientOptions = (connection: ConnectionOptions) =>
   Effect.map(prepare(connection), ({ left, settings, watched }) => ({
     ...settings,
     ...watched,
-    replicas: connection.replicas,
     deadline: Duration.millis(left),
     attemptTimeout: Duration.millis(Math.min(left, defaults.attemptTimeout))
   }))
+
+/** A client that places keys, and says so if programs or the nodes file place them differently. */
+const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions) =>
+  Layer.scoped(
+    GhostDB,
+    Effect.zipRight(
+      noteOverride(options.nodes, replicas),
+      Client.makeAs(noting(), { ...options, replicas: Option.getOrUndefined(replicas) })
+    )
+  )
+
+/** {@link withClient} for a command that names no key, and so may be given any of the nodes. */
+export const withKeylessClient = <A, E, R>(connection: ConnectionOptions, self: Effect.Effect<A, E, R | GhostDB>) =>
+  Effect.flatMap(clientOptions(connection), (options) =>
+    Effect.provide(self, Layer.scoped(GhostDB, Client.makeAs(indifferent, options)))
+  ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
 /** Runs an effect with a client of the cluster. The timeout covers reading the nodes and the first command together. */
 export const withClient = <A, E, R>(
@@ -151,28 +180,30 @@ export const withClient = <A, E, R>(
   self: Effect.Effect<A, E, R | GhostDB>,
   options?: Pick<GhostDBOptions, "revive" | "connections">
 ) =>
-  Effect.flatMap(clientOptions(connection), (own) => Effect.provide(self, Client.layer({ ...options, ...own }))).pipe(
-    Effect.provide(SocketTransport.layer),
-    orUnusable
-  )
+  Effect.flatMap(clientOptions(connection), (own) =>
+    Effect.provide(self, placing(connection, { ...options, ...own }))
+  ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
 /** {@link withClient}, and connections for requests that are not commands. */
 export const withConnections = <A, E, R>(
   connection: ConnectionOptions,
-  use: (connections: Connections) => Effect.Effect<A, E, R | GhostDB>
+  use: (connections: Connections, nodes: NodeList.NodeList) => Effect.Effect<A, E, R | GhostDB>
 ) =>
   Effect.gen(function* () {
     const options = yield* clientOptions(connection)
     const connections = yield* SocketTransport.connect(
       yield* resolveOrDie({ ...options, attemptTimeout: options.deadline })
     )
-    return yield* Effect.provide(use(connections), Client.layer(options))
+    return yield* Effect.provide(use(connections, options.nodes), placing(connection, options))
   }).pipe(Effect.scoped, Effect.provide(SocketTransport.layer), orUnusable)
+
+/** Asks some of the nodes whether their programs have the command's ring, and notes a difference. */
+type CompareRing = (asked: ReadonlyArray<string>) => Effect.Effect<void>
 
 /** Runs an effect with a probe and the nodes; each request may take the rest of the timeout. */
 export const withProbe = <A, E, R>(
   connection: ConnectionOptions,
-  use: (probe: Probe.Probe, watched: NodesFile.Watched) => Effect.Effect<A, E, R>
+  use: (probe: Probe.Probe, watched: NodesFile.Watched, compare: CompareRing) => Effect.Effect<A, E, R>
 ) =>
   Effect.scoped(
     Effect.gen(function* () {
@@ -181,7 +212,15 @@ export const withProbe = <A, E, R>(
         Probe.make({ ...settings, timeout: Duration.millis(left) }),
         SocketTransport.layer
       )
-      return yield* use(probe, watched)
+      const compare: CompareRing = (asked) =>
+        resolveOrDie(settings).pipe(
+          Effect.flatMap((resolved) => SocketTransport.connect(resolved)),
+          Effect.flatMap((connections) =>
+            compareRing(connections, ringOf(connection, watched.nodes), asked, noting().onDifference)
+          ),
+          Effect.scoped
+        )
+      return yield* use(probe, watched, compare)
     })
   ).pipe(orUnusable)
 
@@ -200,20 +239,29 @@ export const withMonitor = <A, E, R>(
     })
   ).pipe(orUnusable)
 
-/** Runs an effect with all three: a client, a monitor and a probe of the cluster. */
+/** Runs an effect with all three: a client, a monitor and a probe of the cluster. `replicas` follows the nodes file. */
 export const withCluster = <A, E, R>(
   connection: ConnectionOptions,
   options: Pick<Monitor.MonitorOptions, "interval" | "metrics">,
-  use: (monitor: Monitor.Monitor, probe: Probe.Probe) => Effect.Effect<A, E, R | GhostDB>
+  use: (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: () => number) => Effect.Effect<A, E, R | GhostDB>
 ) =>
   Effect.scoped(
     Effect.gen(function* () {
       const { settings, watched } = yield* prepare(connection)
-      const { replicas, timeout } = connection
+      const { timeout } = connection
+      let latest = watched.nodes
+      const changes = Stream.tap(watched.changes, (nodes) =>
+        Effect.sync(() => {
+          latest = nodes
+        })
+      )
       const monitor = yield* Monitor.make({ ...options, ...settings, ...watched, timeout })
       const probe = yield* Probe.make({ ...settings, timeout })
-      const client = Client.layer({ ...settings, ...watched, replicas, revive: Schedule.spaced("1 second") })
-      return yield* Effect.provide(use(monitor, probe), client)
+      const client = placing(connection, { ...settings, ...watched, changes, revive: Schedule.spaced("1 second") })
+      return yield* Effect.provide(
+        use(monitor, probe, () => replicasOf(connection, latest)),
+        client
+      )
     })
   ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 

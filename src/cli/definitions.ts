@@ -2,6 +2,7 @@
 import * as Duration from "effect/Duration"
 import { Dialect } from "../model/Dialect.js"
 import { defaults } from "../model/GhostDBConfig.js"
+import { maxReplicas } from "../model/NodeList.js"
 import { define } from "./define.js"
 import { argument, flag, optional, setting } from "./line/parameters.js"
 import { size as byteCount, duration, headersVariable, memory, mix, oneOf, text, ttl, whole } from "./line/values.js"
@@ -10,11 +11,10 @@ import { size as byteCount, duration, headersVariable, memory, mix, oneOf, text,
 const maxPort = 65535
 
 const replicas = {
-  ...setting(
+  ...optional(
     "replicas N",
-    `points of each node on the ring, the same for all clients of the cluster (default $GHOSTDB_REPLICAS, then ${defaults.replicas})`,
-    whole(1, 65536),
-    defaults.replicas
+    `points of each node on the ring, the same for all clients of the cluster (default $GHOSTDB_REPLICAS, then what the nodes file says, then ${defaults.replicas})`,
+    whole(1, maxReplicas)
   ),
   variable: "GHOSTDB_REPLICAS"
 }
@@ -325,6 +325,7 @@ const serve = define({
   ],
   examples: [
     "serve",
+    "serve --replicas 40",
     "serve --nodes 5 --port 0 --dialect v1 --file nodes.conf",
     "serve --nodes 4 --host 0.0.0.0 --memory 4g --data /var/lib/ghostdb --token @/etc/ghostdb/token",
     "serve --store redis://localhost:6379 --prefix shop:"
@@ -340,6 +341,11 @@ const serve = define({
     ),
     host: setting("host HOST", "the interface to listen on (default 127.0.0.1)", text, "127.0.0.1"),
     file: optional("file FILE", "the nodes file to write (default ./gdb.conf; none for production)", text),
+    replicas: optional(
+      "replicas N",
+      "points of each node on the ring, which clients read from that file; 40 spreads the keys evenly (default: the file has no number, which means 1)",
+      whole(1, maxReplicas)
+    ),
     force: flag("force", "overwrite the file, even if something else wrote it"),
     emulateQuirks: flag("emulate-quirks", "copy the published servers' mistakes, to test a program against them"),
     metricsInterval: setting(

@@ -1,4 +1,5 @@
 /** Finds the nodes that a ring gives hardly any keys, for `ghostdb ring` and `ghostdb ui`. */
+import { replicasLine } from "../model/NodeList.js"
 import * as Ring from "../ring/Ring.js"
 
 /** The number of points for each node that the guide advises. */
@@ -25,7 +26,7 @@ export const starved = (ring: Ring.Ring, percent: (share: number) => string): St
     small.length === 1 ? "" : small.length === 2 ? " So is one other." : ` So are ${small.length - 1} others.`
   const remedy =
     ring.replicas < advised
-      ? `Set replicas: ${advised} in all programs and GHOSTDB_REPLICAS=${advised} for this command, unless other GhostDB SDKs share the cluster.`
+      ? `Set replicas: ${advised} by the line "${replicasLine(advised)}" in the nodes file, or by ghostdb serve --replicas ${advised}, unless other GhostDB SDKs share the cluster.`
       : "A higher number of replicas evens the shares out."
   return {
     nodes: small.map(([node]) => node),

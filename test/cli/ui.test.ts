@@ -1,4 +1,5 @@
 /** What the server of `ghostdb ui` answers; its page is tested in a browser, by `npm run test:ui`. */
+import { appendFileSync } from "node:fs"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { summed, timeLines } from "../../src/cli/commands/ui/page/series.js"
@@ -51,6 +52,19 @@ const row = (second: number, gets: number, misses: number) =>
   new WatchdogMetrics({ Timestamp: at(second).toISOString(), GetRequests: gets, CacheMiss: misses })
 
 describe("a request of the page", () => {
+  live("goes by the replicas of the nodes file", () =>
+    Effect.gen(function* () {
+      const { file } = yield* cluster({ nodes: 3 })
+      appendFileSync(file, "\n# ghostdb: replicas=40\n")
+      const { post } = yield* ui(file, "--write")
+      assert.deepStrictEqual(yield* post("ring", {}), yield* post("ring", { replicas: "40" }))
+      for (const key of "abcdefghij") {
+        yield* post("put", { key, value: "1", ttl: "" })
+        assert.strictEqual((yield* post("lookup", { key })).document.value, "1")
+      }
+    })
+  )
+
   live("is about the key as it was typed, and needs one", () =>
     Effect.gen(function* () {
       const { file, ghostdb } = yield* cluster({ nodes: 1 })

@@ -13,7 +13,7 @@ import {
   configuredNodes,
   topologyNow,
   totalEntries,
-  withClient,
+  withKeylessClient,
   withProbe
 } from "../connection.js"
 import { NegativeAnswer, NoAnswer, UsageError } from "../exit.js"
@@ -54,7 +54,7 @@ export const flush = ({
       )
       if (!sure) return yield* new NegativeAnswer({ message: "nothing was flushed" })
     }
-    const result = yield* withClient(connection, GhostDB.flush)
+    const result = yield* withKeylessClient(connection, GhostDB.flush)
     const failures = result === "FLUSHED" ? [] : yield* notFlushing(connection)
     yield* print(json ? toJson(result === "FLUSHED" ? { result } : { result, failures }) : result)
     if (result === "ERR_FLUSH") {
@@ -129,7 +129,7 @@ export const size = ({ connection, json, node }: OnCluster & { readonly node: Op
         )
     yield* noteSameServer(asked, connection.port)
     yield* allAnswered([...failures.keys()], asked.length)
-  }).pipe((self) => withClient(connection, self))
+  }).pipe((self) => withKeylessClient(connection, self))
 
 /** `ghostdb leader` */
 export const leader = ({ connection, json }: OnCluster) =>
@@ -141,4 +141,4 @@ export const leader = ({ connection, json }: OnCluster) =>
     if (json) yield* print(toJson({ leader: Option.getOrNull(found) }))
     else if (Option.isSome(found)) yield* print(found.value)
     if (Option.isNone(found)) return yield* new NegativeAnswer({ message: json ? "" : "no leader" })
-  }).pipe((self) => withClient(connection, self))
+  }).pipe((self) => withKeylessClient(connection, self))

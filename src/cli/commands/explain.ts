@@ -7,7 +7,7 @@ import { GhostDB } from "../../GhostDB.js"
 import { shorten } from "../../model/shown.js"
 import { type Located, locate } from "../../operator/Locate.js"
 import * as Ring from "../../ring/Ring.js"
-import { type ConnectionOptions, topologyNow, withConnections } from "../connection.js"
+import { type ConnectionOptions, replicasOf, topologyNow, withConnections } from "../connection.js"
 import * as Explain from "../Explain.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { escapeControls, print, span, toJson } from "../terminal/output.js"
@@ -81,12 +81,12 @@ const block = (lines: ReadonlyArray<Line>): string =>
 export const explain = (connection: ConnectionOptions, key: string, prefix: string | undefined, json: boolean) =>
   withConnections(
     connection,
-    Effect.fnUntraced(function* (connections) {
+    Effect.fnUntraced(function* (connections, nodes) {
       if (!key.startsWith(prefix ?? ""))
         return yield* new UsageError({ message: "KEY is the whole key, with --prefix" })
       const stored = yield* GhostDB.get(key)
       const found = Option.isSome(stored)
-      const place = yield* placeOf(ReservedKeys.ofUser(key), connection.replicas)
+      const place = yield* placeOf(ReservedKeys.ofUser(key), replicasOf(connection, nodes))
       const located = yield* locate(connections, place.node, ReservedKeys.ofUser(key))
       const explained = found ? yield* Explain.explain(yield* GhostDB, key, stored.value, prefix) : []
       const now = yield* Clock.currentTimeMillis

@@ -6,12 +6,14 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as NodesFile from "../../discovery/NodesFile.js"
 import type { Dialect } from "../../model/Dialect.js"
+import * as NodeList from "../../model/NodeList.js"
 import type * as Probe from "../../operator/Probe.js"
 import * as RingPlan from "../../operator/RingPlan.js"
 import * as Ring from "../../ring/Ring.js"
-import { type ConnectionOptions, withProbe } from "../connection.js"
+import { type ConnectionOptions, ringOf, withProbe } from "../connection.js"
 import { NoAnswer, UsageError } from "../exit.js"
 import { noteSameServer, readNodes } from "../nodes.js"
+import { noteOverride } from "../ringNotes.js"
 import { replicasTried, starved } from "../starved.js"
 import {
   bar,
@@ -49,7 +51,7 @@ interface AnsweringGroup {
 
 /** The nodes whose ring is shown. */
 interface ShownNodes {
-  readonly nodes: ReadonlyArray<string>
+  readonly nodes: NodeList.NodeList
   /** Present if raft members hold the key. */
   readonly raft?: AnsweringGroup | undefined
   /** For standard error. */
@@ -95,12 +97,16 @@ const groupOf = ({ nodeSize }: Ask, pongs: ReadonlyArray<AnsweredPing>): Effect.
 
 /** Only the nodes that answer, for `--live`. */
 const liveNodes = ({ connection, key }: RingOptions) =>
-  withProbe(connection, (probe, { nodes }) =>
+  withProbe(connection, (probe, { nodes }, compare) =>
     Effect.gen(function* () {
       const pongs = yield* pingAll(asking(probe), nodes)
-      const answering = pongs.map(([node]) => node)
+      const answering = NodeList.make(
+        pongs.map(([node]) => node),
+        nodes.replicas
+      )
       if (answering.length === 0) return yield* new NoAnswer({ message: "no node answers" })
-      const ring = Ring.make(answering, { replicas: connection.replicas })
+      yield* compare(answering)
+      const ring = ringOf(connection, answering)
       const owner = Option.getOrUndefined(Option.flatMap(key, (key) => Ring.lookup(ring, key)))
       const raft = pongs.filter(([, dialect]) => dialect === "raft").map(([node]) => node)
       const known: ShownNodes =
@@ -119,11 +125,13 @@ const ownersAsked = 3
 
 /** All nodes. Pings the first owners of the key to find out whether they are raft members. */
 const nodesWithKey = ({ connection }: RingOptions, key: string) =>
-  withProbe(connection, (probe, { nodes }) =>
+  withProbe(connection, (probe, { nodes }, compare) =>
     Effect.gen(function* () {
       const ask = brief(asking(probe))
-      const owners = Ring.owners(Ring.make(nodes, { replicas: connection.replicas }), key).slice(0, ownersAsked)
-      const [first] = yield* pingAll(ask, owners)
+      const owners = Ring.owners(ringOf(connection, nodes), key).slice(0, ownersAsked)
+      const pongs = yield* pingAll(ask, owners)
+      yield* compare(pongs.map(([node]) => node))
+      const [first] = pongs
       const known: ShownNodes =
         first === undefined
           ? { nodes, note: silentNote }
@@ -166,7 +174,7 @@ export const ring = (options: RingOptions) =>
     const { nodes, note, raft } = yield* options.live
       ? liveNodes(options)
       : Option.match(options.key, { onNone: () => allNodes(options), onSome: (key) => nodesWithKey(options, key) })
-    const ring = Ring.make(nodes, { replicas: options.connection.replicas })
+    const ring = ringOf(options.connection, nodes)
     const after = yield* changed(ring, options)
     if (Option.isSome(options.key) && raft !== undefined)
       yield* showReplicatedKey(raft, options.key.value, options.json)
@@ -175,6 +183,7 @@ export const ring = (options: RingOptions) =>
     else yield* showShares(ring, options.json)
     if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
     if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
+    yield* noteOverride(nodes, options.connection.replicas)
     yield* noteSameServer(nodes, options.connection.port)
   })
 

@@ -3,11 +3,13 @@
 import { randomUUID } from "node:crypto"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
+import { type NodeList, replicasLine } from "../../../model/NodeList.js"
 import { UsageError } from "../../exit.js"
 
 const mark = (process: number) => `# Written by ghostdb serve (process ${process}), and removed when it ends.`
 
-const contentOf = (process: number, addresses: ReadonlyArray<string>) => [mark(process), ...addresses, ""].join("\n")
+const contentOf = (process: number, addresses: ReadonlyArray<string>, replicas?: number) =>
+  [mark(process), ...(replicas === undefined ? [] : [replicasLine(replicas)]), ...addresses, ""].join("\n")
 
 /**
  * The id of the `ghostdb serve` process that wrote the file; undefined if something else did, or if a comment was
@@ -31,13 +33,15 @@ const isAlive = (id: number): boolean => {
  * Whether a process that has ended left the file behind. Its id may be in use again, as after the restart of a
  * container; but only this process listens on these addresses.
  */
-const isLeftOver = (content: string, addresses: ReadonlyArray<string>): boolean => {
+const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean => {
+  // That process may have had any `--replicas`.
+  const content = found.replace(/^(.*\n)# ghostdb: replicas=\d+\n/, "$1")
   const id = writer(content)
   return id !== undefined && (!isAlive(id) || content === contentOf(id, addresses))
 }
 
 /** Writes the nodes file, and removes it when the scope closes. Does not touch a file that someone else wrote. */
-export const nodesFile = (file: string, addresses: ReadonlyArray<string>, force: boolean) =>
+export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
   Effect.gen(function* () {
     const fs = yield* FileSystem.FileSystem
     // A named pipe would be waited for.
@@ -46,7 +50,7 @@ export const nodesFile = (file: string, addresses: ReadonlyArray<string>, force:
     if (!force && (yield* fs.exists(file)) && !((yield* isFile) && (yield* isOurs))) {
       return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
     }
-    const content = contentOf(process.pid, addresses)
+    const content = contentOf(process.pid, addresses, addresses.replicas)
     const whole = `${file}.${randomUUID()}.tmp`
     yield* Effect.acquireRelease(
       // Renamed into place, so that clients that watch the file never read half of it. It is a new file: nothing that

@@ -6,6 +6,7 @@ import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as Option from "effect/Option"
 import { format } from "../../../model/NodeAddress.js"
+import * as NodeList from "../../../model/NodeList.js"
 import * as NodeServer from "../../../server/NodeServer.js"
 import * as StandaloneNode from "../../../server/StandaloneNode.js"
 import { signal, UsageError } from "../../exit.js"
@@ -57,11 +58,13 @@ export const serve = ({
   file,
   force,
   json,
+  replicas,
   ...options
 }: ServeOptions & {
   readonly file: Option.Option<string>
   readonly force: boolean
   readonly json: boolean
+  readonly replicas: Option.Option<number>
 }) =>
   Effect.gen(function* () {
     const { dialect, port } = options
@@ -79,6 +82,11 @@ export const serve = ({
     if (isForProduction && isSimulation) {
       return yield* new UsageError({
         message: `${dialect === "raft" ? "--dialect raft" : "--emulate-quirks"} is a simulation for development: it takes no options for production`
+      })
+    }
+    if (isForProduction && Option.isNone(file) && Option.isSome(replicas)) {
+      return yield* new UsageError({
+        message: `--replicas goes into the nodes file, and for production only --file writes one: put the line "${NodeList.replicasLine(replicas.value)}" into the file that your programs read`
       })
     }
     const isEmbedded = isSimulation || (!isForProduction && (Option.isNone(options.nodes) || nodes > maxProcesses))
@@ -101,7 +109,8 @@ export const serve = ({
           : standalone(options, nodes, isLogJson, signals.reload)
       // For production, the operator has a nodes file of all machines.
       const written = Option.orElse(file, () => (isForProduction ? Option.none() : Option.some("./gdb.conf")))
-      if (Option.isSome(written)) yield* nodesFile(written.value, addresses, force)
+      const listed = NodeList.make(addresses, Option.getOrUndefined(replicas))
+      if (Option.isSome(written)) yield* nodesFile(written.value, listed, force)
       yield* json
         ? print(toJson({ ...(Option.isSome(written) ? { file: written.value } : {}), dialect, nodes: addresses }))
         : print(addresses.map((address) => `${address}  ${dialect}`).join("\n"))

@@ -85,7 +85,7 @@ const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
 const mostMoves = 20
 
 const planHandler =
-  (monitor: Monitor.Monitor, connection: ConnectionOptions): Server.PageHandler =>
+  (monitor: Monitor.Monitor, replicasInUse: () => number): Server.PageHandler =>
   (body) =>
     Effect.gen(function* () {
       const state = yield* monitor.state
@@ -95,19 +95,19 @@ const planHandler =
       const stranger = [...removed].find((node) => !state.nodes.has(node))
       if (stranger !== undefined) return yield* new UsageError({ message: `${stranger} is not among the nodes` })
       const text = textIn(body, "replicas")
-      const replicas = text === "" ? connection.replicas : Number(text)
+      const replicas = text === "" ? replicasInUse() : Number(text)
       if (!Number.isInteger(replicas) || replicas < 1 || replicas > 65536) {
         return yield* new UsageError({ message: "replicas is a whole number from 1 to 65536" })
       }
       const left = [...new Set([...nodes, ...added])].filter((node) => !removed.has(node))
       if (left.length === 0) return yield* new UsageError({ message: "no node would be left" })
-      const most = Math.max(mostPoints, 2 * costOf(nodes.length, connection.replicas))
+      const most = Math.max(mostPoints, 2 * costOf(nodes.length, replicasInUse()))
       if (costOf(left.length, replicas) > most) {
         return yield* new UsageError({
           message: `too many to try: ${left.length} nodes with ${replicas} replicas each`
         })
       }
-      const before = Ring.make(nodes, { replicas: connection.replicas })
+      const before = Ring.make(nodes, { replicas: replicasInUse() })
       const after = Ring.make(left, { replicas })
       const change = RingPlan.compare(before, after)
       const placement = Monitor.placement(state)
@@ -141,11 +141,11 @@ const placeOf = (state: Monitor.MonitorState, key: string, replicas: number) => 
 }
 
 const lookupHandler =
-  (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: number): Server.PageHandler =>
+  (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: () => number): Server.PageHandler =>
   (body) =>
     Effect.gen(function* () {
       const key = yield* keyIn(body)
-      const { asked, ...place } = placeOf(yield* monitor.state, key, replicas)
+      const { asked, ...place } = placeOf(yield* monitor.state, key, replicas())
       if (asked === undefined) return yield* new UsageError({ message: "no node answers" })
       const found = yield* Effect.flatMap(probe.ping(asked), ({ dialect }) => probe.get(asked, dialect, key)).pipe(
         Effect.mapError(({ detail, reason }) => new UsageError({ message: `${asked}: ${reason} ${detail}`.trimEnd() }))
@@ -194,7 +194,7 @@ const broadcastEvery = "250 millis"
 
 /** `ghostdb ui` */
 export const ui = (options: UiOptions) =>
-  withCluster(options.connection, { interval: options.interval }, (monitor, probe) =>
+  withCluster(options.connection, { interval: options.interval }, (monitor, probe, replicas) =>
     Effect.gen(function* () {
       const { connection } = options
       const started: StreamStart = { nodes: NodesFile.redact(connection.nodes), writes: options.write }
@@ -208,8 +208,8 @@ export const ui = (options: UiOptions) =>
         handlers: {
           ...write,
           stores: () => stores,
-          ring: planHandler(monitor, connection),
-          lookup: lookupHandler(monitor, probe, connection.replicas)
+          ring: planHandler(monitor, replicas),
+          lookup: lookupHandler(monitor, probe, replicas)
         },
         greeting: () => Server.event("started", started) + latest
       })

@@ -1,0 +1,33 @@
+/** What the command says if it places keys differently from programs. Scripts parse standard output, so it is a note. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as NodeList from "../model/NodeList.js"
+import * as RingId from "../model/RingId.js"
+import { printNote } from "./terminal/output.js"
+
+/** Notes that `--replicas` contradicts the nodes file. */
+export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<number>): Effect.Effect<void> =>
+  Option.isSome(replicas) && NodeList.isOverridden(nodes, replicas.value)
+    ? printNote(
+        `ghostdb: --replicas or $GHOSTDB_REPLICAS is ${replicas.value}, and overrides the ${nodes.replicas} of the nodes file`
+      )
+    : Effect.void
+
+/** The role of a command that places no keys. No command claims a ring, so that a slip at the prompt alarms no program. */
+export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
+
+/** The role of a command that places keys. It notes each difference once. */
+export const noting = (): RingId.Role => {
+  const noted = new Set<string>()
+  return {
+    claims: false,
+    onDifference: (node, own, others) => {
+      const difference = RingId.difference(own, others)
+      if (noted.has(difference)) return Effect.void
+      noted.add(difference)
+      return printNote(
+        `ghostdb: the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
+      )
+    }
+  }
+}

@@ -1,0 +1,79 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Option } from "effect"
+import { GhostDB, GhostDBLive, NodesFile, Ring } from "effect-ghostdb"
+import { recorder } from "../support/recorder.js"
+import { runHere, startHere, until } from "./support.js"
+
+/** Runs `serve`, which may find a file of an earlier run. The key is on different nodes with 1 and with 40 points. */
+const serving = Effect.fnUntraced(function* (options: ReadonlyArray<string>, found?: string) {
+  const folder = yield* Effect.acquireRelease(
+    Effect.sync(() => mkdtempSync(join(tmpdir(), "ghostdb-"))),
+    (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
+  )
+  const file = join(folder, "gdb.conf")
+  if (found !== undefined) writeFileSync(file, found)
+  const { stderr } = yield* startHere(["serve", "--port", "0", "--file", file, ...options])
+  yield* until("serve has started or failed", () => stderr() !== "")
+  expect(stderr()).toContain("Ctrl-C ends them")
+  const text = readFileSync(file, "utf8")
+  const { nodes } = yield* NodesFile.parse(file, text)
+  const ownerOf = (key: string, replicas: number) => Ring.owner(Ring.make(nodes, { replicas }), key)
+  const key = Array.from({ length: 1000 }, (_, id) => `user:${id}`).find((key) => ownerOf(key, 1) !== ownerOf(key, 40))!
+  const run = (line: string) => runHere(line.split(" "), { nodes: file, input: text })
+  return { file, key, nodes, owner: ownerOf(key, 40), run }
+})
+
+describe("ghostdb serve --replicas", () => {
+  it.scopedLive("gives programs and commands the same ring", () =>
+    Effect.gen(function* () {
+      const { file, key, owner, run } = yield* serving(["--replicas", "40"])
+      expect(yield* run(`put ${key} 1`)).toEqual({ code: 0, stdout: "STORED\n", stderr: "" })
+      expect(yield* Effect.provide(GhostDB.get(key), GhostDBLive(file))).toEqual(Option.some(1))
+      for (const line of ["get --explain", "get --explain --nodes -", "ring", "ring --live"]) {
+        const { stderr, stdout } = yield* run(`${line} ${key} --json`)
+        const answer = JSON.parse(stdout)
+        expect([answer.node ?? answer.owner, stderr]).toEqual([owner, ""])
+      }
+      expect((yield* run("ring --json")).stdout).toMatch(/^\{"replicas":40,/)
+      const overridden = yield* run("ring --json --replicas 7")
+      expect(overridden.stdout).toMatch(/^\{"replicas":7,/)
+      expect(overridden.stderr).toContain("is 7, and overrides the 40 of the nodes file")
+    })
+  )
+
+  it.scopedLive("does not outlast its run in a file that was left behind", () =>
+    Effect.gen(function* () {
+      const left =
+        "# Written by ghostdb serve (process 99999999), and removed when it ends.\n# ghostdb: replicas=40\na\n"
+      expect((yield* serving([], left)).nodes.replicas).toBeUndefined()
+    })
+  )
+
+  it.live("names the line to write if it writes no file", () =>
+    Effect.gen(function* () {
+      const { code, stderr } = yield* runHere(["serve", "--port", "0", "--entries", "9", "--replicas", "40"])
+      expect([code, stderr]).toEqual([2, expect.stringContaining("# ghostdb: replicas=40")])
+    })
+  )
+})
+
+it.scopedLive("a command with another ring than the programs says so on standard error, and alarms none of them", () =>
+  Effect.gen(function* () {
+    const { file, key, nodes, run } = yield* serving([])
+    const { layer, lines } = recorder()
+    yield* run(`put ${key} 1`)
+    yield* Effect.provide(Effect.provide(GhostDB.ping, GhostDBLive(file, { replicas: 40 })), layer)
+    expect(lines).toEqual([])
+    for (const line of ["get", "get --explain", "ring", "ring --live", "delete"]) {
+      const { code, stderr, stdout } = yield* run(`${line} ${key} --json`)
+      expect([code, JSON.parse(stdout).key]).toEqual([0, key])
+      expect(stderr).toMatch(/^ghostdb: .*replicas is 1 here, and 40 there.*\n$/)
+    }
+    for (const line of [`put ${key} 1 --replicas 40`, `size --nodes ${nodes[0]}`, "ping"]) {
+      expect((yield* run(line)).stderr).toBe("")
+    }
+  })
+)
