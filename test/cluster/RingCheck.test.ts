@@ -69,6 +69,14 @@ describe("a script that leaves out replicas and makes one delete", () => {
         yield* Effect.provide(GhostDB.ping, clientOf(servers, { ...patient, replicas: 40 }))
         yield* Effect.provide(Effect.provide(GhostDB.delete("user:1"), clientOf(servers, patient)), layer)
         expect(told()).toEqual([expect.stringContaining("replicas is 1 here, and 40 there")])
+        const reply = yield* Effect.promise(() =>
+          fetch(`http://${servers[0]?.address}/ring`, {
+            method: "POST",
+            headers: { "content-type": "application/json" },
+            body: '{"Ring":""}'
+          })
+        )
+        expect(yield* Effect.promise(() => reply.text())).toMatch(/^\{"Ring":"40 3 /)
       })
     )
   }

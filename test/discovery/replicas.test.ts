@@ -6,6 +6,7 @@ import { Config, Effect, Layer } from "effect"
 import { Client, GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, SocketTransport } from "effect-ghostdb"
 import * as Lines from "../../src/discovery/Lines.js"
 import * as Removals from "../../src/discovery/Removals.js"
+import { fromEither } from "../../src/model/fromEither.js"
 import { host } from "../support/host.js"
 import { recorder } from "../support/recorder.js"
 import { listen } from "./listen.js"
@@ -93,7 +94,7 @@ describe("a program", () => {
       const { file, placesBy, text, write } = yield* scene
       write()
       const url = `http://${yield* listen((_, response) => response.end(text()))}`
-      const { nodes } = yield* NodesFile.parse(file, text())
+      const { nodes } = yield* fromEither(NodesFile.parse(file, text()))
       const configured = Client.layerConfig(Config.succeed({ ...patient, nodes }))
       yield* Effect.provide(placesBy(40), GhostDBLive(file, { ...patient, replicas: undefined }))
       yield* Effect.provide(placesBy(40), GhostDBLive(url, patient))

@@ -1,6 +1,7 @@
 /** The nodes of a program: those of the simulation, behind its network and the package's own transport. */
 import { Effect, Layer } from "effect"
 import { type CacheNode, RaftGroup, Ring } from "effect-ghostdb"
+import { fromEither } from "../../../src/model/fromEither.js"
 import { jsonText, stringOf } from "../../../src/model/JsonCodec.js"
 import * as Keyspace from "../../../src/server/node/Keyspace.js"
 import { OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.js"
@@ -76,9 +77,8 @@ export const nodes = (
     client: ({ Client, NodesFile, SocketTransport }, plan) =>
       Effect.gen(function* () {
         const { failOpen, failover, isReleased } = plan
-        const { nodes } = yield* NodesFile.parse(
-          "gdb.conf",
-          [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n")
+        const { nodes } = yield* fromEither(
+          NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n"))
         )
         // Every other process takes the ring from the file. A release ignores that line, and needs the option.
         const ring = isReleased || clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
