@@ -70,7 +70,7 @@ const program = Effect.gen(function* () {
 program.pipe(
   Effect.scoped,
   Effect.provide(NodeHttpServer.layer(createServer, { port: 0, host: "127.0.0.1" })),
-  // In production: GhostDBLive("gdb.conf", { replicas: 40 }).
+  // In production: GhostDBLive("gdb.conf").
   Effect.provide(GhostDBTest),
   NodeRuntime.runMain
 )

@@ -4,16 +4,13 @@
  * stops nothing.
  */
 import { parseArgs } from "node:util"
-import { FileSystem, Path } from "@effect/platform"
+import { FetchHttpClient, FileSystem, Path } from "@effect/platform"
 import * as NodeContext from "@effect/platform-node/NodeContext"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Array as Arr, Console, Deferred, Effect, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, type Topology } from "effect-ghostdb"
 
 const { values: args } = parseArgs({ options: { nodes: { type: "string" } } })
-
-/** More points on the ring spread the keys evenly. On your own cluster, the tour keeps the default. */
-const replicas = args.nodes === undefined ? 40 : 1
 
 const paint = (code: number) => (text: string) => (process.stdout.isTTY ? `\u001b[${code}m${text}\u001b[0m` : text)
 const bold = paint(1)
@@ -42,19 +39,25 @@ const isHit = (symbol: string) =>
     return !isFetched
   })
 
-const liveRing = Effect.map(Stream.runHead(GhostDB.topology), (topology) =>
-  Ring.make(
-    Option.getOrThrow(topology).live.map(({ node }) => node),
-    { replicas }
-  )
-)
+/** The ring of the live nodes, with the points that the nodes file gives each. */
+const liveRing = (file: string) =>
+  Effect.gen(function* () {
+    const { nodes } = NodesFile.isUrl(file)
+      ? yield* Effect.provide(NodesFile.watchUrl(file), FetchHttpClient.layer)
+      : yield* NodesFile.readFile(file)
+    const { live } = Option.getOrThrow(yield* Stream.runHead(GhostDB.topology))
+    return Ring.make(
+      live.map(({ node }) => node),
+      { replicas: nodes.replicas }
+    )
+  })
 
 /** Looks up all quotes at once, and prints for each a line with hit or miss, and the node that holds it. */
-const round = (name: string) =>
+const round = (file: string, name: string) =>
   Effect.gen(function* () {
     yield* title(name)
     const hits = yield* Effect.forEach(symbols, isHit, { concurrency: 5 })
-    const ring = yield* liveRing
+    const ring = yield* liveRing(file)
     for (const [symbol, hit] of Arr.zip(symbols, hits)) {
       const node = Ring.owner(ring, prefix + symbol) ?? ""
       yield* Console.log(`  ${symbol.padEnd(6)} ${hit ? green("hit ") : yellow("miss")}  ${dim(`on ${node}`)}`)
@@ -102,7 +105,7 @@ const race = (file: string) =>
       yield* prices.delete("AMZN")
       yield* say("B", `changes the price to ${inDatabase}, and deletes the entry`)
       yield* Deferred.succeed(hasWritten, undefined)
-    }).pipe(Effect.provide(GhostDBLive(file, { replicas })))
+    }).pipe(Effect.provide(GhostDBLive(file)))
 
     // An earlier tour on the same cluster has left an entry.
     yield* prices.delete("AMZN")
@@ -137,7 +140,7 @@ const embedded = Effect.gen(function* () {
   const path = yield* Path.Path
   const servers = yield* NodeServer.cluster({ nodes: 3, metricsInterval: "500 millis" })
   const file = path.join(yield* fs.makeTempDirectoryScoped({ prefix: "ghostdb-" }), "gdb.conf")
-  yield* fs.writeFileString(file, servers.map(({ address }) => `${address}\n`).join(""))
+  yield* fs.writeFileString(file, ["# ghostdb: replicas=40", ...servers.map(({ address }) => address), ""].join("\n"))
   return { servers, file }
 })
 
@@ -147,25 +150,25 @@ const onEmbeddedNodes = Effect.gen(function* () {
   for (const { address } of servers) yield* Console.log(`  ${address}`)
   yield* Effect.gen(function* () {
     yield* Effect.fork(announce)
-    yield* round("A cold cache")
-    yield* round("A warm cache")
+    yield* round(file, "A cold cache")
+    yield* round(file, "A warm cache")
 
-    const ring = yield* liveRing
+    const ring = yield* liveRing(file)
     const [victim] = Arr.sort(servers, byKeysIn(ring))
     if (victim === undefined) return
     yield* title(`Stopping ${victim.address}`)
     yield* victim.stop
-    yield* round("The program goes on: the keys of that node move to the next one")
-    yield* round("and are cached there")
+    yield* round(file, "The program goes on: the keys of that node move to the next one")
+    yield* round(file, "and are cached there")
 
     yield* title(`Starting ${victim.address} again`)
     yield* victim.start()
     yield* until(({ dead }) => dead.length === 0)
-    yield* round("Its keys are at home again")
+    yield* round(file, "Its keys are at home again")
     yield* Effect.sleep("600 millis")
     yield* metrics
     yield* race(file)
-  }).pipe(Effect.provide(GhostDBLive(file, { replicas, revive: Schedule.spaced("500 millis") })))
+  }).pipe(Effect.provide(GhostDBLive(file, { revive: Schedule.spaced("500 millis") })))
 })
 
 /** The servers, sorted by how many of the symbols they hold, most first. */
@@ -183,8 +186,8 @@ const onCluster = (file: string) =>
     yield* title(`The nodes that ${NodesFile.isUrl(file) ? "the URL" : file} names`)
     const answering = yield* GhostDB.ping
     yield* Console.log(`  ${answering.length === 0 ? red("none answers") : `${answering.join(", ")} answer`}`)
-    yield* round("First round")
-    yield* round("Second round")
+    yield* round(file, "First round")
+    yield* round(file, "Second round")
     yield* metrics
     yield* race(file)
   }).pipe(Effect.provide(GhostDBLive(file)))

@@ -37,8 +37,6 @@ const config = Config.all({
 
 const Cache = Effect.map(config, ({ attemptTimeout, nodesFile, token }) =>
   GhostDBLive(nodesFile, {
-    // Spreads the keys evenly. All clients of the cluster must have the same number.
-    replicas: 40,
     attemptTimeout,
     deadline: "1 second",
     // During an outage, every read is a miss.
@@ -83,7 +81,7 @@ const program = Effect.gen(function* () {
 const withEmbeddedNodes = Effect.gen(function* () {
   const servers = yield* NodeServer.cluster({ nodes: 3 })
   const nodesFile = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "gdb.conf")
-  writeFileSync(nodesFile, servers.map(({ address }) => `${address}\n`).join(""))
+  writeFileSync(nodesFile, ["# ghostdb: replicas=40", ...servers.map(({ address }) => address), ""].join("\n"))
   const environment = ConfigProvider.fromMap(new Map([["GHOSTDB_NODES_FILE", nodesFile]]))
   const stopOne = Effect.delay(
     Effect.forEach(servers.slice(0, 1), ({ stop }) => stop),

@@ -26,7 +26,7 @@ const program = Effect.gen(function* () {
   yield* Console.log("second:", yield* quote("AMZN"))
 })
 
-// With your own cluster, this is just `GhostDBLive("gdb.conf", { replicas: 40 })`.
+// With your own cluster, this is just `GhostDBLive("gdb.conf")`.
 const Cache = Layer.unwrapScoped(
   Effect.gen(function* () {
     const servers = yield* NodeServer.cluster({ nodes: 3 })

@@ -1,5 +1,6 @@
 # Three nodes that keep their entries, for programs in the same network. Their nodes file is
 #
+#   # ghostdb: replicas=40
 #   node1
 #   node2
 #   node3

@@ -14,7 +14,9 @@ metadata:
   namespace: NAMESPACE
 data:
   # Programs mount it, and name it in GhostDBLive. Those of other namespaces need a copy there, with the same names.
+  # Its first line spreads the keys evenly, and has nothing to do with the number of pods. Changing it moves most keys.
   gdb.conf: |
+    # ghostdb: replicas=40
     ghostdb-0.ghostdb.NAMESPACE
     ghostdb-1.ghostdb.NAMESPACE
     ghostdb-2.ghostdb.NAMESPACE

@@ -1,6 +1,6 @@
 /**
  * Serves until Ctrl-C: `curl 127.0.0.1:3000/products/1`. It needs no server. With `DATABASE_URL` it uses PostgreSQL, and
- * with a `gdb.conf`, as `npx ghostdb serve` writes it, those nodes. Set both to run several processes, each with its `PORT`.
+ * with a `gdb.conf`, as `npx ghostdb serve --replicas 40` writes it, those nodes. Set both to run several processes, each with its `PORT`.
  *
  * In your own project: `npm install @effect/sql-pg @electric-sql/pglite @electric-sql/pglite-socket`.
  */
@@ -21,10 +21,7 @@ Server.pipe(
   Layer.tap(() => Effect.log(`try: curl 127.0.0.1:${port}/products/1`)),
   Layer.provide([Products.Default, ProductsOutbox]),
   Layer.provide(Database.Default),
-  Layer.provide([
-    Sql.FromEnvironment,
-    existsSync("gdb.conf") ? GhostDBLive("gdb.conf", { replicas: 40 }) : GhostDBTest
-  ]),
+  Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),
   Layer.launch,
   NodeRuntime.runMain

@@ -38,9 +38,10 @@ describe("the files in examples/deploy", () => {
 
   it.effect("spell the nodes as the page does", () =>
     Effect.gen(function* () {
-      const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S+\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
+      const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S.*\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
       const { nodes } = yield* NodesFile.parse("gdb.conf", text)
-      expect(nodes).toEqual([0, 1, 2].map((i) => `ghostdb-${i}.ghostdb.NAMESPACE`))
+      expect(nodes.replicas).toBe(40)
+      expect([...nodes]).toEqual([0, 1, 2].map((i) => `ghostdb-${i}.ghostdb.NAMESPACE`))
       expect(read("examples/guide/running-nodes.md")).toContain(`\`${nodes[0]}\``)
     })
   )

@@ -86,12 +86,7 @@ const follow = (edition: Edition, install: string, programs: ReadonlyArray<strin
     await support.compile(folder, ["--noEmit", ...files.map(({ file }) => file)])
     ok(session.some(([, , output = ""]) => support.firstOutput.test(output)))
     await serving(folder, env, async () => {
-      // Each command has a shell of its own, which must know what the session has exported.
-      let exported = ""
-      for (const [, command = "", output = ""] of session) {
-        if (command.startsWith("export ")) exported += `${command}\n`
-        else deepStrictEqual(await shell(exported + command), output, command)
-      }
+      for (const [, command = "", output = ""] of session) deepStrictEqual(await shell(command), output, command)
     })
     const seconds = ((performance.now() - started) / 1000).toFixed(0)
     console.log(`README's first steps beside Effect ${effect}, by ${install}: ok (${seconds} s)`)
