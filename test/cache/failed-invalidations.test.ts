@@ -65,7 +65,7 @@ test("a delete that its caller interrupts is made up for", () =>
     const cluster = yield* TestCluster
     yield* plain.put("1", "old")
     for (const node of cluster.nodes) yield* cluster.inject(node, "hang", { command: "delete", times: 1 })
-    yield* Effect.flatMap(Effect.zipLeft(Effect.fork(plain.delete("1")), settle), Fiber.interrupt)
+    yield* Effect.flatMap(Effect.zipLeft(Effect.fork(plain.delete("1")), settle), (fiber) => Fiber.interrupt(fiber))
     yield* pass(100)
     expect(yield* GhostDB.get("plain:1")).toEqual(Option.none())
   }))
