@@ -13,7 +13,7 @@ const query = (requests: ReadonlyArray<UserById>) => {
 
 const database = RequestResolver.fromFunctionBatched<UserById>(query)
 
-const names = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 300 })
+const names = GhostDB.store("name", Schema.String, { ttl: 300 })
 
 const cached = Resolver.cached(database, { store: names, key: ({ id }) => String(id) })
 

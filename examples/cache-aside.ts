@@ -20,7 +20,7 @@ const fetchQuote = (symbol: string) =>
     )
   )
 
-const quotes = GhostDB.forSchema(Quote, { prefix: "quote:", ttl: Duration.millis(200), expiry: "exact" })
+const quotes = GhostDB.store("quote", Quote, { ttl: Duration.millis(200) })
 
 const quote = (symbol: string) =>
   quotes.getOrElse(symbol, fetchQuote(symbol), {
@@ -30,10 +30,8 @@ const quote = (symbol: string) =>
   })
 
 /** Refreshed before it expires, so that no caller waits. Expiring the tag ends these values for all processes. */
-const rates = GhostDB.forSchema(Schema.Number, {
-  prefix: "rate:",
+const rates = GhostDB.store("rate", Schema.Number, {
   ttl: "1 minute",
-  expiry: "exact",
   refreshAhead: true,
   tags: ["rates"]
 })

@@ -12,7 +12,7 @@ import { GhostDB, GhostDBTest } from "effect-ghostdb"
 class Quote extends Schema.Class<Quote>("Quote")({ symbol: Schema.String, price: Schema.Number }) {}
 class NotListed extends Schema.TaggedError<NotListed>()("NotListed", { symbol: Schema.String }) {}
 
-const quotes = GhostDB.forSchema(Quote, { prefix: "quote:", ttl: 60, expiry: "exact", onDecodeError: "miss" })
+const quotes = GhostDB.store("quote", Quote, { ttl: 60 })
 
 /** The service that is worth caching: 50 ms per quote. */
 const fetchQuote = (symbol: string) =>

@@ -6,7 +6,7 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Layer, PubSub, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest, type Invalidation, type Invalidations, NearCache } from "effect-ghostdb"
 
-const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", ttl: "1 hour", expiry: "exact", tags: ["prices"] })
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
 
 /** Turns a channel of texts, as brokers have them, into one of invalidations. */
 const overTexts = (channel: PubSub.PubSub<string>): Invalidations.Invalidations => ({

@@ -7,7 +7,7 @@ import { Config, Console, Effect, Layer, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 
-const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", ttl: "1 hour", expiry: "exact", tags: ["prices"] })
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
 
 const url = Config.string("REDIS_URL").pipe(Config.withDefault("redis://localhost:6379"))
 

@@ -9,7 +9,7 @@ class User extends Schema.Class<User>("User")({
   joined: Schema.Date
 }) {}
 
-const users = GhostDB.forSchema(User, { prefix: "user:", ttl: 300, onDecodeError: "miss" })
+const users = GhostDB.store("user", User, { ttl: 300 })
 
 const program = Effect.gen(function* () {
   yield* users.put("1", new User({ id: 1, name: "Ada", joined: new Date("2024-05-01") }))

@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 
-const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", ttl: "1 hour" })
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 
 it.effect("a price is cached until it is deleted", () =>
   Effect.gen(function* () {

@@ -42,7 +42,7 @@ const resolver = Resolver.cached(
   ),
   { store: texts, key: () => "1" }
 )
-const request = (row: string) => Effect.request(Request.tagged<Row>("Row")({ row }), resolver)
+const request = (row: string) => Effect.suspend(() => Effect.request(Request.tagged<Row>("Row")({ row }), resolver))
 const memoized = (row: string) =>
   GhostDB.memoize("f", (_: number) => Effect.succeed(row), {
     ...options,

@@ -1,9 +1,10 @@
-import { describe, expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Request, RequestResolver, Schema } from "effect"
-import { GhostDB, NearCache, Resolver, Transactions } from "effect-ghostdb"
+import { describe, expect, it } from "@effect/vitest"
+import { Context, Effect, Fiber, Layer, ManagedRuntime, Option, Request, RequestResolver, Schema } from "effect"
+import { GhostDB, GhostDBTest, NearCache, Resolver, Transactions } from "effect-ghostdb"
 import { all, counter, settle } from "../support/cache.js"
 import { defectOf } from "../support/exits.js"
 import { test } from "../support/logged.js"
+import { recorder } from "../support/recorder.js"
 
 const options = { ttl: "1 hour", clearable: true, tags: ["tag"] } as const
 const names = GhostDB.store("name", Schema.String, options)
@@ -57,22 +58,25 @@ describe("tenants that read one key at once get their own values", () => {
       }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour", shareValues: true }))))
   }
 
-  test("by a resolver of the user's, which reads a store", () =>
+  // On Effect 4, a resolver can be told only under the default scheduler, which the test clock replaces.
+  it.live("by a resolver of the user's, which reads a store", () =>
     Effect.gen(function* () {
       const own = yield* names.bound
       const resolver = resolverOf((row) => own.getOrElse("1", Effect.succeed(row)))
       expect(yield* both((row) => Effect.request(Name({ row }), resolver))).toEqual(["a", "b"])
       expect(yield* both((row) => pages.getOrElse("1", Effect.request(Name({ row }), resolver)))).toEqual(["a", "b"])
       expect(yield* name("outside")).toBe("outside")
-    }))
+    }).pipe(Effect.provide(GhostDBTest), Effect.provide(recorder().layer))
+  )
 
-  test("by a resolver of the user's, which names their namespaces and so caches", () =>
+  it.live("by a resolver of the user's, which names their namespaces and so caches", () =>
     Effect.gen(function* () {
       const own = yield* names.bound
       const resolver = resolverOf((row) => GhostDB.withNamespace(own.getOrElse("1", Effect.succeed(row)), row))
       yield* both((row) => Effect.request(Name({ row }), resolver))
       expect(yield* both(() => name("loaded"))).toEqual(["a", "b"])
-    }))
+    }).pipe(Effect.provide(GhostDBTest), Effect.provide(recorder().layer))
+  )
 })
 
 describe("an invalidation ends the entries of a, b, no namespace and a common store as follows", () => {
@@ -166,3 +170,12 @@ test("a namespace that is missing says so", (logged) =>
     yield* Effect.all([inA(name("a")), names.delete("1"), names.delete("2")])
     expect(logged("a write outside them")).toHaveLength(1)
   }))
+
+it("a service that provides the context of its layer works in its caller's namespace", async () => {
+  const Kept = Context.GenericTag<Context.Context<GhostDB>>("test/Kept")
+  const runtime = ManagedRuntime.make(Layer.provide(Layer.effect(Kept, Effect.context<GhostDB>()), GhostDBTest))
+  const calls = (tenant: string) => Effect.zipRight(names.put("1", tenant), name("loaded"))
+  const values = Effect.flatMap(Kept, (context) => both((tenant) => Effect.provide(calls(tenant), context)))
+  expect(await runtime.runPromise(values)).toEqual(["a", "b"])
+  await runtime.dispose()
+})

@@ -7,6 +7,8 @@ export interface Namespace {
   readonly owner: Owners.Owner
   /** These loads have entered the namespace themselves, so their values do not depend on their callers' namespaces. */
   readonly loads: ReadonlyArray<unknown>
+  /** This fiber has entered it, and so is sure to work for its tenant alone. */
+  readonly fiber?: object | undefined
 }
 
 export const outside: Namespace = { owner: Owners.nobody, loads: [] }

@@ -13,7 +13,7 @@ export type { Namespace } from "./Entered.js"
 export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace => {
   const entered = local.of(fiber)
   if (entered === undefined || entered.owner === Owners.nobody) return outside
-  return Traversals.mayServeOthers(fiber) ? ambiguous : entered
+  return entered.fiber !== fiber && Traversals.mayServeOthers(fiber) ? ambiguous : entered
 }
 
 export const current: Effect.Effect<Namespace> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
@@ -24,7 +24,7 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
 
 /** Runs an effect for a tenant, in place of any that its caller has. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => within({ owner, loads: Frames.innermost.of(fiber)?.loads ?? [] }, effect))
+  Fibers.withCaller((fiber) => within({ owner, fiber, loads: Frames.innermost.of(fiber)?.loads ?? [] }, effect))
 
 /** These loads read a tenant's entry. Those that make a value for all tenants must keep it to their own caller. */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Dependencies>): void => {

@@ -41,7 +41,7 @@ export const gets = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   }
   // Any fiber may run a batch, so each view and each load has batches of its own, which run as part of them.
   const requests = new WeakMap<object, WeakMap<Enclosing.Loads, ReturnType<typeof requestIn>>>()
-  const requestIn = (namespace: Namespaces.Namespace, loads: Enclosing.Loads) =>
+  const requestIn = ({ fiber: _, ...namespace }: Namespaces.Namespace, loads: Enclosing.Loads) =>
     StoreRequests.make(tag, (ids: Iterable<K>) => Namespaces.within(namespace, Enclosing.within(loads, getMany(ids))))
   const inBatch = ({ fiber, view }: ReadAccess<A, R, K>, id: K) => {
     const loads = Enclosing.of(fiber)
