@@ -1,11 +1,14 @@
 /** Compiles the sources with `tsc`, to measure what users run, without what TypeScript loaders add to each function. */
 import { execFile } from "node:child_process"
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises"
+import { existsSync } from "node:fs"
+import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises"
 import { dirname, join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
 import ts from "typescript"
+import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
+import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import type * as Entries from "../../support/entries.js"
 
 /** This project. */
@@ -18,11 +21,31 @@ export const built = async (): Promise<string> => {
   return pathToFileURL(join(root, exports["."].node)).href
 }
 
+const effect4 = join(root, "node_modules", "effect4")
+
+/** The calls of the guide's table are always this project's, so that two checkouts are measured alike. */
+const calls = "test/lab/bench/calls"
+
+/** Gives a function that reads a module as the edition for Effect 4 has it. One named `X.v4.ts` replaces `X.ts`. */
+const translator = () => {
+  const surface = Surface.ofEffect(effect4)
+  return async (checkout: string, file: string) => {
+    const replacements = [
+      join(checkout, "src/build/effect4/replace", file),
+      join(checkout, file.replace(/\.ts$/, ".v4.ts"))
+    ]
+    const replacement = replacements.find((path) => existsSync(path))
+    if (replacement !== undefined) return readFile(replacement, "utf8")
+    return rewrite(file, await readFile(join(checkout, file), "utf8"), surface).text
+  }
+}
+
 /**
  * A directory with the compiled package and benchmark of a checkout, where "effect-ghostdb" resolves to that package,
- * and all other packages to those of this project. Removed with the scope.
+ * and all other packages to those of this project. On Effect 4, only the calls of the guide's table run.
+ * Removed with the scope.
  */
-export const compiled = (checkout: string): Effect.Effect<string, never, Scope.Scope> =>
+export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<string, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.promise(async () => {
       const caches = join(root, "node_modules", ".cache")
@@ -31,10 +54,19 @@ export const compiled = (checkout: string): Effect.Effect<string, never, Scope.S
       const { config } = ts.readConfigFile(join(checkout, "tsconfig.json"), ts.sys.readFile)
       const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, checkout)
       const compilerOptions = { ...options, module: ts.ModuleKind.ES2022 }
-      for (const folder of ["src", "test/lab/bench", "test/support"]) {
-        for (const name of await readdir(join(checkout, folder), { recursive: true })) {
-          if (!name.endsWith(".ts") || name.endsWith(".d.ts")) continue
-          const source = await readFile(join(checkout, folder, name), "utf8")
+      const read = effect === 4 ? translator() : (from: string, file: string) => readFile(join(from, file), "utf8")
+      const own = effect === 4 ? [[join(checkout, "src/build/effect4/replace"), "src"]] : []
+      const folders = [
+        ...own,
+        [checkout, "src"],
+        [checkout, "test/lab/bench"],
+        [checkout, "test/support"],
+        [root, calls]
+      ]
+      for (const [place = "", folder = ""] of folders) {
+        for (const name of await readdir(join(place, folder), { recursive: true })) {
+          if (!name.endsWith(".ts") || name.endsWith(".d.ts") || name.startsWith("build/")) continue
+          const source = await read(folder === calls ? root : checkout, `${folder}/${name}`)
           const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
           await mkdir(dirname(target), { recursive: true })
           await writeFile(target, ts.transpileModule(source, { compilerOptions, fileName: name }).outputText)
@@ -46,6 +78,10 @@ export const compiled = (checkout: string): Effect.Effect<string, never, Scope.S
         join(directory, "package.json"),
         JSON.stringify({ name: "effect-ghostdb", type: "module", exports: Object.fromEntries(exports) })
       )
+      if (effect === 4) {
+        await mkdir(join(directory, "node_modules"))
+        await symlink(effect4, join(directory, "node_modules", "effect"), "junction")
+      }
       return directory
     }),
     (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))

@@ -11,6 +11,7 @@
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
+ *   --effect 3    measures the table of calls on Effect 3, in place of Effect 4
  *   --page        writes the tables into that page, or the scenarios' results into the README beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
@@ -46,6 +47,7 @@ const { values: args } = parseArgs({
     generations: { type: "string" },
     against: { type: "string" },
     json: { type: "boolean", default: false },
+    effect: { type: "string", default: "4" },
     page: { type: "boolean", default: false }
   }
 })
@@ -110,15 +112,24 @@ const fail = (message: string) => {
 }
 
 const runTable = Effect.gen(function* () {
-  if (args.json || args.against !== undefined || args.generations !== undefined) {
+  if (args.json || args.generations !== undefined) {
     return yield* fail("--json, --against and --generations need --all or --only")
   }
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
   const directory = yield* compiled(root)
-  const caller = scriptIn(directory, "calls/caller")
-  const table = yield* Calls.make({ caller, rounds, millis, warmUpMillis: 1.5 * warmUpMillis })
+  if (args.effect !== "3" && args.effect !== "4") return yield* Effect.dieMessage("--effect is 3 or 4")
+  const callerOf = (checkout: string) =>
+    Effect.map(compiled(checkout, args.effect === "3" ? 3 : 4), (directory) => scriptIn(directory, "calls/caller"))
+  const against = args.against === undefined ? undefined : yield* callerOf(args.against)
+  const table = yield* Calls.make({
+    caller: yield* callerOf(root),
+    against,
+    rounds,
+    millis,
+    warmUpMillis: 1.5 * warmUpMillis
+  })
   const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}.`
   // Each of these rounds takes five seconds a server.
   const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))

@@ -67,7 +67,7 @@ const withEffect = async <R>(
 
 /** No call reaches the limit, and no count ends during the run. */
 const limiting = async () => {
-  const { RateLimiter } = await import("@effect/experimental/RateLimiter")
+  const { RateLimiter } = await import("./limiters.js")
   return Effect.map(
     RateLimiter,
     ({ consume }) =>
@@ -76,7 +76,7 @@ const limiting = async () => {
   )
 }
 
-const ghostdb = async ({ port, row, tags }: Setup): Promise<Caller> => {
+const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "forSchema"): Promise<Caller> => {
   const { GhostDB, NearCache } = await import("effect-ghostdb")
   const Redis = await import("effect-ghostdb/Redis")
   // Its attempts may take longer than by default, in case the machine is busy.
@@ -86,7 +86,15 @@ const ghostdb = async ({ port, row, tags }: Setup): Promise<Caller> => {
     return withEffect(Layer.provide(layer(), client), await limiting())
   }
   const { schema }: Shape = shapes[row.shape]
-  const store = GhostDB.forSchema(schema, { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact" })
+  const exact = { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact" } as const
+  const stores = {
+    forSchema: () => GhostDB.forSchema(schema, exact),
+    // A checkout of an earlier release gets the nearest options that it has.
+    store: () =>
+      GhostDB.store?.("orders", schema, { ttl: exact.ttl }) ??
+      GhostDB.forSchema(schema, { ...exact, version: "auto", inheritTags: true, onDecodeError: "miss" })
+  }
+  const store: ReturnType<typeof stores.forSchema> = stores[constructorName]()
   const layer =
     row.call === "near"
       ? Layer.provide(NearCache.layer({ capacity, ttl: `${ttl} millis`, shareValues: row.sharesValues }), client)
@@ -128,24 +136,26 @@ const bentocache = async ({ port, row, tags }: Setup): Promise<Caller> => {
 /** Effect's own store on Redis for a rate limit, and otherwise its `Cache`, which is for one process only. */
 const effect = async ({ port, row }: Setup): Promise<Caller> => {
   if (row.call === "limit") {
-    const { layer } = await import("@effect/experimental/RateLimiter")
-    const { layerStore } = await import("@effect/experimental/RateLimiter/Redis")
-    return withEffect(Layer.provide(layer, layerStore({ host, port, enableAutoPipelining: true })), await limiting())
+    const { onRedis } = await import("./limiters.js")
+    return withEffect(onRedis(host, port), await limiting())
   }
   const Cache = await import("effect/Cache")
+  // Effect 4 has a function where Effect 3 has a method.
+  const get = Reflect.get(Cache, "get") ?? ((cache: { get(key: string): unknown }, key: string) => cache.get(key))
   let current: Call
   const lookup = (_: string) => Effect.sync(current.load)
   return withEffect(
     Layer.empty,
     Effect.map(Cache.make({ capacity, timeToLive: ttl, lookup }), (cache) => (call: Call) => {
       current = call
-      return cache.get(call.key)
+      return get(cache, call.key)
     })
   )
 }
 
 export const libraries: Readonly<Record<Library, (setup: Setup) => Promise<Caller>>> = {
-  "effect-ghostdb": ghostdb,
+  "effect-ghostdb": (setup) => ghostdb(setup, "store"),
+  forSchema: (setup) => ghostdb(setup, "forSchema"),
   "cache-manager": cacheManager,
   bentocache,
   Effect: effect

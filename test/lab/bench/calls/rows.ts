@@ -4,7 +4,7 @@ import type { shapes } from "./values.js"
 /** The other libraries, by the headings of their columns. */
 export const others = ["cache-manager", "bentocache", "Effect"] as const
 
-export type Library = "effect-ghostdb" | (typeof others)[number]
+export type Library = "effect-ghostdb" | "forSchema" | (typeof others)[number]
 
 export interface Row {
   readonly label: string

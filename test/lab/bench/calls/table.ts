@@ -8,6 +8,8 @@ import { type Library, others, type Row, rows } from "./rows.js"
 export interface Options {
   /** The compiled `caller.ts`. */
   readonly caller: string
+  /** The same for another checkout, which then gets a column. */
+  readonly against: string | undefined
   readonly rounds: number
   /** The CPU time of a round, and that of a warm-up, in milliseconds. */
   readonly millis: number
@@ -17,15 +19,22 @@ export interface Options {
 /** A miss runs much more code than a hit, which V8 takes longer to optimize. */
 const warmUpFactor = ({ call }: Row) => (call === "miss" ? 3 : 1)
 
+const otherCheckout = "the other checkout"
+
 const ask = (from: Script, message: number | "trips") => Effect.map(from.ask(message), Number)
 
 /** Measures one row on a server of its own. The result of this package comes first. */
-const measure = Effect.fnUntraced(function* (row: Row, { caller, millis, rounds, warmUpMillis }: Options) {
+const measure = Effect.fnUntraced(function* (row: Row, { against, caller, millis, rounds, warmUpMillis }: Options) {
   const args = [rows.indexOf(row), yield* Servers.redis, warmUpMillis * warmUpFactor(row)].map(String)
-  const libraries: ReadonlyArray<Library> = ["effect-ghostdb", ...row.beside]
-  const running = yield* Effect.forEach(libraries, (library) =>
-    Effect.map(script(caller, [library, ...args]), (process) => ({ library, process, micros: Arr.empty<number>() }))
-  )
+  const libraries: ReadonlyArray<Library> = [
+    "effect-ghostdb",
+    ...(row.call === "limit" ? [] : ["forSchema" as const]),
+    ...row.beside
+  ]
+  const start = (column: string, file: string, library: Library) =>
+    Effect.map(script(file, [library, ...args]), (process) => ({ column, process, micros: Arr.empty<number>() }))
+  const running = yield* Effect.forEach(libraries, (library) => start(library, caller, library))
+  if (against !== undefined) running.push(yield* start(otherCheckout, against, "effect-ghostdb"))
   yield* Effect.forEach(running, ({ process }) => process.receive)
   for (let round = 0; round < rounds; round++) {
     // The order alternates, so that no library always runs after the same other one.
@@ -33,8 +42,8 @@ const measure = Effect.fnUntraced(function* (row: Row, { caller, millis, rounds,
       micros.push(yield* ask(process, millis))
     }
   }
-  return yield* Effect.forEach(running, ({ library, micros, process }) =>
-    Effect.map(ask(process, "trips"), (trips) => ({ library, micros, trips }))
+  return yield* Effect.forEach(running, ({ column, micros, process }) =>
+    Effect.map(ask(process, "trips"), (trips) => ({ column, micros, trips }))
   )
 }, Effect.scoped)
 
@@ -46,17 +55,19 @@ export const legend = [
   "The CPU time that a call takes in your process, and that time divided by another library's, so below 1 is faster (`npm run bench`).",
   "A record has 1 KB and 15 fields, and a list has 100 records. Only this package checks them against a schema.",
   "Calls that reach the server run 64 at a time.",
-  "The last column is Effect's `Cache` for near hits, and its Redis store for the rate limit.",
+  "Effect's column is its `Cache` for near hits, and its Redis store for the rate limit.",
+  'The store is a `GhostDB.store`, and the last column compares it with one of `forSchema` that has only `expiry: "exact"`.',
   "Another library's round trips are named where they differ."
 ].join(" ")
 
 /** The table, in Markdown. */
 export const make = Effect.fnUntraced(function* (options: Options) {
-  const lines = [["call", "round trips", "CPU µs", ...others.map((library) => `÷ ${library}`)]]
+  const columns = [...others, "forSchema", ...(options.against === undefined ? [] : [otherCheckout])]
+  const lines = [["call", "round trips", "CPU µs", ...columns.map((column) => `÷ ${column}`)]]
   for (const row of rows) {
     const [own, ...results] = yield* measure(row, options)
-    const compared = others.map((name) => {
-      const other = results.find(({ library }) => library === name)
+    const compared = columns.map((name) => {
+      const other = results.find(({ column }) => column === name)
       if (other === undefined) return ""
       const ratio = shown(median(Arr.zipWith(own!.micros, other.micros, (a, b) => a / b)))
       return other.trips === own!.trips ? ratio : `${ratio} (${other.trips} trips)`
