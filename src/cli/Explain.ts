@@ -8,6 +8,7 @@ import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import * as EntryFormat from "../cache/entry/EntryFormat.js"
 import * as Freshness from "../cache/entry/Freshness.js"
+import * as Owners from "../cache/namespaces/Owners.js"
 import * as SeenVersions from "../cache/tags/SeenVersions.js"
 import * as TagState from "../cache/tags/TagState.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
@@ -60,16 +61,20 @@ const stateOf = Effect.fnUntraced(function* (
   backend: Backend,
   key: string,
   entry: EntryFormat.StoredEntry,
-  prefix: string | undefined
+  prefixes: ReadonlyArray<string>
 ) {
   const ofStore = (prefix: string, record: string | undefined) => ({
-    of: { prefix },
+    of: { prefix: ReservedKeys.outOfNamespace(prefix).text },
     key: ReservedKeys.prefix(prefix),
     record
   })
   const versions = [
-    ...entry.tags.map((tag, at) => ({ of: { tag }, key: ReservedKeys.tag(tag), record: entry.seen[at] })),
-    ...(prefix === undefined ? [] : [ofStore(prefix, entry.seen[entry.tags.length])]),
+    ...entry.tags.map((tag, at) => ({
+      of: { tag: ReservedKeys.outOfNamespace(tag).text },
+      key: ReservedKeys.tag(tag),
+      record: entry.seen[at]
+    })),
+    ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
     ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
   ]
   // The entry with all its versions, and then as if it had only one.
@@ -96,6 +101,7 @@ const stateOf = Effect.fnUntraced(function* (
 /** The entry and its versions. `prefix` is that of the key's store, if that can be cleared. */
 export const explain = Effect.fnUntraced(function* (
   db: GhostDBService,
+  owner: Owners.Owner,
   key: string,
   json: Json,
   prefix: string | undefined
@@ -109,7 +115,8 @@ export const explain = Effect.fnUntraced(function* (
     const entry = Either.getOrUndefined(format.read(part))
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
     const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, entry))) : undefined
-    all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, own)) })
+    const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])
+    all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, prefixes)) })
   }
   return all
 })

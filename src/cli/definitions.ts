@@ -85,6 +85,8 @@ const json = flag("json", "one JSON document on standard output")
 
 const key = argument(setting("KEY", "The key", text, ""))
 
+const namespace = optional("namespace NAME", "the tenant whose entry is meant, as in GhostDB.withNamespace", text)
+
 const stored = {
   key,
   value: argument(optional("[VALUE]", "The value as JSON; read from standard input if omitted", text)),
@@ -110,6 +112,7 @@ const get = define({
       "explain",
       "also its node, its age, the time left, and which tag or clearing of its store has ended it"
     ),
+    namespace,
     prefix: optional("prefix TEXT", "with --explain: the prefix of the key's clearable store (default: a guess)", text),
     json,
     connection
@@ -145,7 +148,7 @@ const remove = define({
   summary: "Removes a key",
   details: [],
   examples: ["delete AMZN"],
-  table: { key, json, connection },
+  table: { key, namespace, json, connection },
   load: async () => (await import("./commands/keys.js")).remove
 })
 
@@ -216,7 +219,7 @@ const stores = define({
   summary: "Hits, misses, loads and time saved of each store in your programs, and what to conclude",
   details: [
     "Programs report them with Stats.layer(). They are summed over the processes, each since its start. RELOADS replaced",
-    'a value because of its age, and SAME found it unchanged: only stores with expiry: "exact" count these.',
+    "a value because of its age, and SAME found it unchanged: stores of plain JSON cannot count these.",
     "AUDITED hits were compared with a fresh load, by the option audit. An OUTDATED entry has missed an invalidation."
   ],
   examples: ["stores", "stores --prometheus > /var/lib/node_exporter/stores.prom"],

@@ -43,6 +43,22 @@ const explainer =
 
 for (const [name, start, isSkipped] of kinds) {
   describe.skipIf(isSkipped)(`on ${name}`, () => {
+    live("get and delete reach a tenant's entry by --namespace", () =>
+      Effect.gen(function* () {
+        const scene = yield* start
+        const says = explainer(scene)
+        yield* Effect.gen(function* () {
+          yield* users.put("1", 7)
+          yield* says("user:1", /^state +missing/m)
+          yield* says("user:1 --namespace acme", /^state +fresh/m, /^tags +"a", "b"$/m)
+          yield* users.clear
+          yield* says("user:1 --namespace acme", /^ended by +the store "user:", cleared/m)
+          assert.match((yield* scene.ghostdb(["delete", "user:1", "--namespace", ""])).stderr, /--namespace/)
+          assert.match((yield* scene.ghostdb(["delete", "user:1", "--namespace", "acme"])).stdout, /REMOVED/)
+        }).pipe(GhostDB.withNamespace("acme"), Effect.provide(scene.client))
+      })
+    )
+
     live("get --explain tells the time left, and what has ended an entry", () =>
       Effect.gen(function* () {
         const scene = yield* start

@@ -41,3 +41,8 @@ export const expired = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArra
   isTenant(owner)
     ? [owner, everybody].flatMap((one) => tags.map((tag) => ReservedKeys.tag(ReservedKeys.inNamespace(one, tag))))
     : tags.map(ReservedKeys.tag)
+
+/** The tags that the user has given, for those that an entry has recorded. */
+export const given = (tags: ReadonlyArray<string>): ReadonlyArray<string> => [
+  ...new Set(tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))
+]

@@ -3,6 +3,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import * as Owners from "../../cache/namespaces/Owners.js"
 import { GhostDB } from "../../GhostDB.js"
 import { shorten } from "../../model/shown.js"
 import { type Located, locate } from "../../operator/Locate.js"
@@ -34,7 +35,7 @@ const documentOf = ({ endedBy, entry, isExact, state, version }: Explain.Explain
     state,
     ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
     leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
-    tags: entry.tags,
+    tags: Owners.given(entry.tags),
     endedBy,
     value: entry.json
   }
@@ -69,7 +70,7 @@ const linesOf = (entry: ReturnType<typeof documentOf>, now: number, isGuess: boo
   [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : shorten(toJson(entry.value))],
   ["state", states[entry.state]],
   ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
-  ["age", entry.ageMillis === null ? "unknown: only tagged and clearable entries record it" : span(entry.ageMillis)],
+  ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
   ["time left", timeLeft(entry)],
   ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
 ]
@@ -78,17 +79,24 @@ const block = (lines: ReadonlyArray<Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
 
 /** `ghostdb get --explain` */
-export const explain = (connection: ConnectionOptions, key: string, prefix: string | undefined, json: boolean) =>
+export const explain = (
+  connection: ConnectionOptions,
+  owner: Owners.Owner,
+  key: string,
+  prefix: string | undefined,
+  json: boolean
+) =>
   withConnections(
     connection,
     Effect.fnUntraced(function* (connections, nodes) {
       if (!key.startsWith(prefix ?? ""))
         return yield* new UsageError({ message: "KEY is the whole key, with --prefix" })
-      const stored = yield* GhostDB.get(key)
+      const own = Owners.keyOf(owner, ReservedKeys.ofUser(key))
+      const stored = yield* (yield* GhostDB).get(own)
       const found = Option.isSome(stored)
-      const place = yield* placeOf(ReservedKeys.ofUser(key), replicasOf(connection, nodes))
-      const located = yield* locate(connections, place.node, ReservedKeys.ofUser(key))
-      const explained = found ? yield* Explain.explain(yield* GhostDB, key, stored.value, prefix) : []
+      const place = yield* placeOf(own, replicasOf(connection, nodes))
+      const located = yield* locate(connections, place.node, own)
+      const explained = found ? yield* Explain.explain(yield* GhostDB, owner, key, stored.value, prefix) : []
       const now = yield* Clock.currentTimeMillis
       const entries = explained.map((one) => documentOf(one, located, now))
       const standIn = place.standsInFor === null ? "" : `, in place of ${place.standsInFor}, which does not answer`

@@ -3,8 +3,11 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodeStream from "@effect/platform-node/NodeStream"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import * as Owners from "../../cache/namespaces/Owners.js"
 import { GhostDB } from "../../GhostDB.js"
 import { defaults } from "../../model/GhostDBConfig.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
 import { Ttl } from "../../model/Ttl.js"
 import { type ConnectionOptions, withClient } from "../connection.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
@@ -22,7 +25,26 @@ interface OnKey {
   readonly key: string
 }
 
-interface GetOptions extends OnKey {
+interface OnEntry extends OnKey {
+  readonly namespace: Option.Option<string>
+}
+
+/** A variable that is not set gives an empty name, which must not stand for the entry of no tenant. */
+const ownerOf = ({ namespace }: OnEntry): Effect.Effect<Owners.Owner, UsageError> =>
+  Option.contains(namespace, "")
+    ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
+    : Effect.succeed(Option.match(namespace, { onNone: () => Owners.nobody, onSome: Owners.named }))
+
+/** Runs a command of the client on the key as the servers know it. */
+const onEntry = <A, E>(options: OnEntry, command: (db: GhostDBService, key: string) => Effect.Effect<A, E>) =>
+  Effect.flatMap(ownerOf(options), (owner) =>
+    withClient(
+      options.connection,
+      Effect.flatMap(GhostDB, (db) => command(db, Owners.keyOf(owner, ReservedKeys.ofUser(options.key))))
+    )
+  )
+
+interface GetOptions extends OnEntry {
   readonly string: boolean
   readonly explain: boolean
   readonly prefix: Option.Option<string>
@@ -31,12 +53,16 @@ interface GetOptions extends OnKey {
 /** `ghostdb get` */
 export const get = (options: GetOptions) => {
   const { connection, json, key, prefix } = options
-  if (options.explain) return explain(connection, key, Option.getOrUndefined(prefix), json)
+  if (options.explain) {
+    return Effect.flatMap(ownerOf(options), (owner) =>
+      explain(connection, owner, key, Option.getOrUndefined(prefix), json)
+    )
+  }
   return Option.isSome(prefix) ? new UsageError({ message: "--prefix goes with --explain" }) : printValue(options)
 }
 
-const printValue = ({ connection, json, key, string }: GetOptions) =>
-  withClient(connection, GhostDB.get(key)).pipe(
+const printValue = ({ connection, json, key, namespace, string }: GetOptions) =>
+  onEntry({ connection, json, key, namespace }, (db, key) => db.get(key)).pipe(
     Effect.flatMap(
       Option.match({
         onNone: () =>
@@ -132,9 +158,10 @@ export const store =
     })
 
 /** `ghostdb delete` */
-export const remove = ({ connection, json, key }: OnKey) =>
+export const remove = (options: OnEntry) =>
   Effect.gen(function* () {
-    const result = yield* withClient(connection, GhostDB.delete(key))
+    const { json, key } = options
+    const result = yield* onEntry(options, (db, key) => db.delete(key))
     yield* print(json ? toJson({ key, result }) : result)
     if (result === "NOT_FOUND") return yield* new NegativeAnswer({ message: "" })
   })
