@@ -35,8 +35,7 @@ const router = HttpRouter.empty.pipe(
       return yield* HttpServerResponse.json(quote, { headers: { "cache-control": "max-age=60" } })
     }).pipe(
       Effect.catchTags({
-        NotListed: ({ symbol }) => HttpServerResponse.text(`${symbol} is not listed`, { status: 404 }),
-        KeyError: (error) => HttpServerResponse.text(error.message, { status: 400 })
+        NotListed: ({ symbol }) => HttpServerResponse.text(`${symbol} is not listed`, { status: 404 })
       })
     )
   ),

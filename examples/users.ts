@@ -1,6 +1,6 @@
 /** A typed store: values of a schema in the cache, and how entries of an older format are handled. */
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Console, Effect, Either, Option, Schema } from "effect"
+import { Console, Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 
 class User extends Schema.Class<User>("User")({
@@ -18,18 +18,11 @@ const program = Effect.gen(function* () {
   yield* Console.log(`${name}, here since ${joined.getFullYear()}`)
   yield* Console.log("stored as", Option.getOrNull(yield* GhostDB.get("user:1")))
 
-  // An entry written by the version before the last deploy. With onDecodeError "miss", it counts as a miss.
+  // An entry in another form, as from before a deploy, counts as a miss.
   yield* GhostDB.put("user:2", { id: 2, name: "Grace" })
   yield* Console.log("an old entry:", Option.isSome(yield* users.get("2")) ? "found" : "none")
 
-  const many = yield* users.getMany(["1", "2", "3"])
-  for (const [key, result] of many) {
-    const text = Either.match(result, {
-      onLeft: (error) => error.message,
-      onRight: Option.match({ onNone: () => "none", onSome: ({ name }) => name })
-    })
-    yield* Console.log(`user ${key}: ${text}`)
-  }
+  for (const [key, { name }] of yield* users.getSomes(["1", "2", "3"])) yield* Console.log(`user ${key}: ${name}`)
 })
 
 program.pipe(Effect.provide(GhostDBTest), NodeRuntime.runMain)

@@ -50,7 +50,7 @@ describe("a load gives what a hit would", () => {
 describe("a read does not fail", () => {
   test("for any string as its key, each of which has its own entry", () =>
     Effect.gen(function* () {
-      const keys = ["", '""', "\ud800", "\ud801", "\ufffd", "\u0001tag:a"]
+      const keys = ["", '""', "\ud800", "\ud801", "\ufffd", "\u0001tag:a", '\u0002"\\ud800"']
       for (const [at, key] of keys.entries()) yield* text(key, `${at}`)
       for (const [at, key] of keys.entries()) expect(yield* text(key, "loaded")).toBe(`${at}`)
     }))
@@ -92,6 +92,14 @@ describe("a read does not fail", () => {
       expect((yield* Effect.flip(strict.get("1")))._tag).toBe("NoMoreServers")
     }))
 })
+
+test("a store of forSchema with the same prefix ends its entries, as during a deploy", () =>
+  Effect.gen(function* () {
+    const keys = ["7", "", "null", '{"page":1}']
+    yield* texts.putMany(keys.map((key) => [key, "old"] as const))
+    yield* GhostDB.forSchema(Schema.String, { prefix: "text:" }).deleteMany(keys)
+    expect((yield* texts.getSomes(keys)).size).toBe(0)
+  }))
 
 test("a colon in a name does not let two stores meet", () =>
   Effect.gen(function* () {

@@ -27,11 +27,16 @@ export const asGiven =
   <K>(prefix: string) =>
   (id: K): Fixed<K> => ({ key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string), id })
 
-/** Makes the keys that {@link make} does for `Schema.String`, without the cost of a schema. */
+/** A string that a server would refuse is written as JSON behind this mark, and so is one that begins with the mark. */
+const quoted = "\u0002"
+
+/** Makes the keys of {@link asGiven}, of which no server refuses any. */
 export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
   const start = prefix.toWellFormed()
+  const textOf = (id: string) =>
+    id.isWellFormed() && !id.startsWith(quoted) && (id !== "" || start !== "") ? id : `${quoted}${KeyText.json(id)}`
   return (id) => {
-    if (isPlain(id)) return { key: ReservedKeys.ofUser(`${start}${KeyText.of(id)}`), id }
+    if (isPlain(id)) return { key: ReservedKeys.ofUser(`${start}${textOf(String(id))}`), id }
     throw illegal(`a key is a string, not ${kindOf(id)}; for other keys, give the store their schema as its option key`)
   }
 }

@@ -12,7 +12,7 @@ import { GhostDB, GhostDBTest } from "effect-ghostdb"
 class Quote extends Schema.Class<Quote>("Quote")({ symbol: Schema.String, price: Schema.Number }) {}
 class NotListed extends Schema.TaggedError<NotListed>()("NotListed", { symbol: Schema.String }) {}
 
-const quotes = GhostDB.forSchema(Quote, { prefix: "quote:", ttl: 60, expiry: "exact", onDecodeError: "miss" })
+const quotes = GhostDB.store("quote", Quote, { ttl: 60 })
 
 /** The service that is worth caching: 50 ms per quote. */
 const fetchQuote = (symbol: string) =>
@@ -34,8 +34,7 @@ const routes = Layer.merge(
       return yield* HttpServerResponse.json(quote, { headers: { "cache-control": "max-age=60" } })
     }).pipe(
       Effect.catchTags({
-        NotListed: ({ symbol }) => Effect.succeed(HttpServerResponse.text(`${symbol} is not listed`, { status: 404 })),
-        KeyError: (error) => Effect.succeed(HttpServerResponse.text(error.message, { status: 400 }))
+        NotListed: ({ symbol }) => Effect.succeed(HttpServerResponse.text(`${symbol} is not listed`, { status: 404 }))
       })
     )
   ),
