@@ -40,4 +40,16 @@ export const isSame = (stored: unknown, json: unknown): boolean => {
 }
 
 /** An encoded value as a server gives it back: without undefined members, and with nothing in common with the original. */
-export const copy = (json: Json): Json => (typeof json === "string" ? json : JSON.parse(JSON.stringify(json)))
+export const copy = (json: Json): Json => {
+  // JSON has no negative zero.
+  if (typeof json !== "object" || json === null) return json === 0 ? 0 : json
+  if (Array.isArray(json)) return [...json].map(copy)
+  // Assigning this member would set the prototype.
+  if (Object.hasOwn(json, "__proto__")) return JSON.parse(JSON.stringify(json))
+  const members: Record<string, Json> = {}
+  for (const name of Object.keys(json)) {
+    const member: Json | undefined = Reflect.get(json, name)
+    if (member !== undefined) members[name] = copy(member)
+  }
+  return members
+}

@@ -83,7 +83,7 @@ const isTags = (value: unknown) =>
 const isRecords = (value: unknown): value is Readonly<Record<string, string>> =>
   typeof value === "object" && value !== null && isTags(Object.values(value))
 
-const isEnvelope = (json: unknown): json is Envelope => {
+export const isEnvelope = (json: unknown): json is Envelope => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return false
   const { expiresAt, loadedAt, tags, took }: { readonly [name in keyof Envelope]?: unknown } = json
   return (
@@ -148,16 +148,19 @@ export const exact: Format = {
       took: json.took ?? 0
     })
   },
-  write: ({ _tag, expiresAt, isKept, json, loadedAt, seen, stores, tags, took }) => ({
-    ...(_tag === "Value" ? { value: json } : { failure: json }),
-    ...(_tag === "Absence" ? { ...nothing, absentUntil: endOf(expiresAt) } : { expiresAt: endOf(expiresAt) }),
-    ...(Number.isFinite(loadedAt) ? { loadedAt } : {}),
-    ...(seen.length > 0 ? { seen } : {}),
-    ...(tags.length > 0 ? { tags } : {}),
-    ...(stores === undefined ? {} : { stores }),
-    ...(isKept === true ? { kept: true } : {}),
-    ...(took > 0 ? { took } : {})
-  }),
+  write: ({ _tag, expiresAt, isKept, json, loadedAt, seen, stores, tags, took }) => {
+    const end = endOf(expiresAt)
+    const entry: Record<string, Json> = _tag === "Value" ? { value: json } : { failure: json }
+    if (_tag === "Absence") Object.assign(entry, nothing, { absentUntil: end })
+    else entry.expiresAt = end
+    if (Number.isFinite(loadedAt)) entry.loadedAt = loadedAt
+    if (seen.length > 0) entry.seen = seen
+    if (tags.length > 0) entry.tags = tags
+    if (stores !== undefined) entry.stores = stores
+    if (isKept === true) entry.kept = true
+    if (took > 0) entry.took = took
+    return entry
+  },
   ttl: (livesFor, staleFor) => ttlForServer(livesFor + staleFor)
 }
 

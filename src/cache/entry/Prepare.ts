@@ -68,7 +68,8 @@ export const values = <A, R>(
     const took = settings.refreshAhead > 0 ? Math.max(Math.round(load.took), 1) : 0
     return Eager.flatMap(Eager.results(values.map((one) => contentOf(entries, one, settings, took))), (results) => {
       const exits = results.map((result) => (Either.isLeft(result) ? Exit.fail(result.left) : result.right))
-      const contents = exits.flatMap((exit) => (Exit.isSuccess(exit) && exit.value) || [])
+      const contents: Array<Content> = []
+      for (const exit of exits) if (Exit.isSuccess(exit) && exit.value !== undefined) contents.push(exit.value)
       const wrapped = Effect.map(wrap(entries, contents, load.dependencies), (prepared) =>
         exits.map((exit) => Exit.map(exit, (content) => content && prepared.get(content)))
       )
@@ -87,11 +88,12 @@ export const loaded = <A, R>(
 ): Effect.Effect<ReadonlyArray<Prepared | undefined>, never, R> =>
   Effect.flatMap(values(entries, keyed, settings, load), (exits) => {
     const prepared = exits.map((exit) => (Exit.isSuccess(exit) ? exit.value : undefined))
+    if (!exits.some(Exit.isFailure)) return Fibers.succeed(prepared)
     const { context } = load.dependencies.backend
     const warnings = exits.flatMap((exit, at) =>
       Exit.isSuccess(exit) ? [] : [Outage.recordNotStored(context, keyed[at]?.key ?? "", exit.cause)]
     )
-    return warnings.length === 0 ? Fibers.succeed(prepared) : Effect.as(Effect.all(warnings), prepared)
+    return Effect.as(Effect.all(warnings), prepared)
   })
 
 /** The entries of contents, each with the record of its tags. It leaves out those that must not be stored. */
@@ -114,9 +116,10 @@ export const wrap = <A, R>(
   const contents = Number.isFinite(staleSince)
     ? all.filter(({ staleFor }) => staleFor > 0 && entries.format.isExact)
     : all
-  const tagged = contents.map((content) => ({ content, ...tagsOf(entries, content.tags, gained) }))
+  const tagged = contents.map((content) => ({ content, tags: tagsOf(entries, content.tags, gained) }))
   const longest = contents.reduce((longest, { lifetime, staleFor }) => Math.max(longest, lifetime + staleFor), 0)
-  const tagKeys = tagged.flatMap(({ ownKeys, storeKeys }) => ownKeys.concat(storeKeys))
+  const tagKeys: Array<string> = []
+  for (const { tags } of tagged) for (const key of tags.ownKeys.concat(tags.storeKeys)) tagKeys.push(key)
   const warned =
     gained.size >= manyGainedTags && (all.length > 1 || dependencies.isOfBatch)
       ? Outage.recordBatchWithManyTags(backend.context, entries.name.text)
@@ -126,7 +129,7 @@ export const wrap = <A, R>(
   return Effect.flatMap(time, (now) => {
     const prepared = new Map<Content, Prepared>()
     const needs = new Map<string, Renewal.Need>()
-    for (const { content, ...tags } of tagged) {
+    for (const { content, tags } of tagged) {
       const one = entryOf(entries, content, tags, dependencies, now)
       prepared.set(content, one)
       const until = now + content.lifetime + content.staleFor

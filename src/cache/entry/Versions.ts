@@ -7,7 +7,6 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
 import type { Backend, Entry, KeyResult } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
 import * as Outage from "../../backend/Outage.js"
@@ -16,7 +15,7 @@ import type { Json } from "../../model/Json.js"
 import { ttlForServer } from "../../model/Ttl.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Fill } from "../flight/Fill.js"
-import { exact, expiryOf, type Format, type Found, membersOf, nothing, versionsIn } from "./EntryFormat.js"
+import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
 /** The most versions that are kept beside a new one: values that never expire would gather one with each deploy. */
 const mostOthers = 2
@@ -27,11 +26,12 @@ export const format = (version: () => string): Format => {
     const [versions, name] = [versionsIn(json), version()]
     return (Object.hasOwn(versions, name) ? versions[name] : undefined) ?? nothing
   }
+  const { expiresAt, failure } = nothing
   return {
     ...exact,
     version,
     read: (json) => exact.read(own(json)),
-    write: (entry) => ({ ...nothing, versions: { [version()]: exact.write(entry) } })
+    write: (entry) => ({ failure, expiresAt, versions: { [version()]: exact.write(entry) } })
   }
 }
 
@@ -39,7 +39,7 @@ export const format = (version: () => string): Format => {
 const othersIn = (json: Json, version: string, after: number) => {
   const { versions: _, ...unnamed } = membersOf(json)
   return Object.entries<Json>({ ...versionsIn(json), "": unnamed })
-    .filter(([name, entry]) => name !== version && Either.isRight(exact.read(entry)))
+    .filter(([name, entry]) => name !== version && isEnvelope(entry))
     .map(([name, entry]) => ({ name, entry, end: expiryOf(entry), rank: Number(membersOf(entry).rank ?? 0) }))
     .filter(({ end }) => end > Math.max(after, nothing.expiresAt))
     .sort((one, other) => one.rank - other.rank)
@@ -57,35 +57,34 @@ interface Write {
  * The entries of loaded values, with the other versions of their keys in them. Unless a lookup has seen that there are
  * none, they are read: only what is read after the fence was handed out is guarded by it.
  */
-const besideOthers = (
+const besideOthers = Effect.fnUntraced(function* (
   backend: Backend,
   version: string,
   writes: ReadonlyArray<Write>,
   staleFor: number,
   hasLooked: boolean
-): Effect.Effect<ReadonlyArray<Write>> =>
-  Effect.gen(function* () {
-    const oldest = (yield* Clock.currentTimeMillis) - staleFor
-    const keys = writes.flatMap(({ found, key }) =>
-      !hasLooked || othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
+) {
+  const oldest = (yield* Clock.currentTimeMillis) - staleFor
+  const keys = writes.flatMap(({ found, key }) =>
+    !hasLooked || othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
+  )
+  if (keys.length === 0) return writes
+  const read = Batch.zip(keys, yield* backend.getMany(keys, { fresh: true }))
+  return writes.map((write): Write => {
+    const json = read.get(write.key)
+    const others = othersIn(
+      json?._tag === "Right" && json.right._tag === "Hit" ? json.right.value : null,
+      version,
+      oldest
     )
-    if (keys.length === 0) return writes
-    const read = Batch.zip(keys, yield* backend.getMany(keys, { fresh: true }))
-    return writes.map((write) => {
-      const json = read.get(write.key)
-      const others = othersIn(
-        json?._tag === "Right" && json.right._tag === "Hit" ? json.right.value : null,
-        version,
-        oldest
-      )
-      if (others.length === 0) return write
-      // Servers keep no order of members, so each says how many were written after it.
-      const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
-      const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
-      const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
-      return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
-    })
+    if (others.length === 0) return write
+    // Servers keep no order of members, so each says how many were written after it.
+    const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
+    const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
+    const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
+    return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
   })
+})
 
 /**
  * Stores loaded values through their fill, and keeps the other versions under their keys if the store has a version.
@@ -105,13 +104,15 @@ export const store = (
       ? Fibers.succeed(answers)
       : Effect.as(Outage.recordTooLarge(backend.context, large.key), answers)
   }
-  if (version === undefined) return Effect.flatMap(put(writes), reported)
-  return Effect.gen(function* () {
-    const merged = yield* besideOthers(backend, version(), writes, staleFor, hasLooked)
-    const answers = yield* put(merged)
-    const crowdedOut = writes.filter((write, at) => merged[at] !== write && isTooLarge(answers.get(write.key)))
-    return yield* reported(crowdedOut.length === 0 ? answers : new Map([...answers, ...(yield* put(crowdedOut))]))
-  })
+  const isAlone = version === undefined || (hasLooked && writes.every(({ found }) => found === undefined))
+  if (isAlone) return Effect.flatMap(put(writes), reported)
+  return Effect.flatMap(besideOthers(backend, version(), writes, staleFor, hasLooked), (merged) =>
+    Effect.flatMap(put(merged), (answers) => {
+      const crowdedOut = writes.filter((write, at) => merged[at] !== write && isTooLarge(answers.get(write.key)))
+      if (crowdedOut.length === 0) return reported(answers)
+      return Effect.flatMap(put(crowdedOut), (again) => reported(new Map([...answers, ...again])))
+    })
+  )
 }
 
 const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Right" && answer.right === "TOO_LARGE"

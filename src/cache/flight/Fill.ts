@@ -73,8 +73,8 @@ export const withFences = <T extends Target>(
   const unfenced = targets.filter(({ fence }) => fence === undefined)
   if (unfenced.length === 0) return Effect.succeed(targets)
   return Effect.map(backend.fences(unfenced, isExact), (fences) => {
-    const taken = Batch.zip(unfenced, fences)
-    return targets.map((target) => ({ ...target, fence: target.fence ?? taken.get(target) }))
+    let next = 0
+    return targets.map((target) => ({ ...target, fence: target.fence ?? fences[next++] }))
   })
 }
 
@@ -113,11 +113,13 @@ const watching = <A, E, R>(
   )
 }
 
+const refused: KeyResult<Written> = /* @__PURE__ */ Either.right("REFUSED")
+
 /** The keys of a fill, with their fences. It is valid until `compute` has ended. */
 export class Fill {
-  readonly #targets: ReadonlyMap<string, Watched>
+  readonly #targets = new Map<string, Watched>()
   /** The keys whose fences this fill has to give back, since no server has answered a write with them. */
-  readonly #unused: Map<string, Target>
+  readonly #unused = new Map<string, Watched>()
   readonly #flights: SingleFlight.SingleFlight
 
   constructor(
@@ -125,8 +127,10 @@ export class Fill {
     private readonly kind: FillKind,
     targets: ReadonlyArray<Watched>
   ) {
-    this.#targets = new Map(targets.map((target) => [target.key, target]))
-    this.#unused = new Map(this.#targets)
+    for (const target of targets) {
+      this.#targets.set(target.key, target)
+      this.#unused.set(target.key, target)
+    }
     this.#flights = SingleFlight.of(backend.context)
   }
 
@@ -134,7 +138,7 @@ export class Fill {
   use<A, E, R>(compute: (fill: Fill) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     return Effect.ensuring(
       Effect.suspend(() => compute(this)),
-      Effect.suspend(() => release(this.backend, this.#unused.values()))
+      Effect.suspend(() => (this.#unused.size === 0 ? Effect.void : release(this.backend, this.#unused.values())))
     )
   }
 
@@ -142,10 +146,12 @@ export class Fill {
   store(entries: ReadonlyArray<Entry>, options?: WriteOptions): Effect.Effect<ReadonlyMap<string, KeyResult<Written>>> {
     return Effect.suspend(() => {
       const wanted = entries.filter(({ key }) => this.#beginWrite(key))
-      const fenced = wanted.map((entry) => ({ ...entry, fence: this.#targets.get(entry.key)?.fence }))
+      const fenced = wanted.map(({ key, ttl, value }) => ({ key, value, ttl, fence: this.#targets.get(key)?.fence }))
       return Effect.map(this.backend.put(fenced, { ...options, fill: this.kind }), (results) => {
-        const answers = new Map<string, KeyResult<Written>>(entries.map(({ key }) => [key, Either.right("REFUSED")]))
-        for (const [{ key }, result] of Batch.zip(wanted, results)) {
+        const answers = new Map<string, KeyResult<Written>>()
+        for (const { key } of entries) answers.set(key, refused)
+        for (const [at, { key }] of wanted.entries()) {
+          const result = results[at] ?? refused
           answers.set(key, result)
           if (Either.isRight(result) && (result.right === "STORED" || result.right === "REFUSED"))
             this.#unused.delete(key)
@@ -170,9 +176,10 @@ export class Fill {
    * refusal would show that write. So the server is asked whether their fences still hold.
    */
   checkUnstored(): Effect.Effect<void> {
-    const unchecked = [...this.#targets.values()].flatMap(({ fence, flight, key }) =>
-      fence !== undefined && flight.hasLateCallers && this.#unused.has(key) && this.isWanted(key) ? { key, fence } : []
-    )
+    const unchecked: Array<{ readonly key: string; readonly fence: Fence }> = []
+    for (const { fence, flight, key } of this.#unused.values()) {
+      if (fence !== undefined && flight.hasLateCallers && this.isWanted(key)) unchecked.push({ key, fence })
+    }
     if (unchecked.length === 0) return Effect.void
     return Effect.map(this.backend.holds(unchecked), (answers) => {
       for (const [{ key }, holds] of Batch.zip(unchecked, answers)) if (!holds) this.refuse(key)

@@ -246,9 +246,10 @@ export class SingleFlight implements ClientContext.WriteListener {
         const led: Array<T & { readonly flight: Flight }> = []
         for (const target of targets) {
           const other = this.#joinable(asker, target, kind, own)
+          // The spread comes last, because V8 is slow to add a member to a copy.
           if (other !== undefined) joined.push(other)
-          else if (kind === "lookup") led.push({ ...target, flight: this.look(target.key, asker) })
-          else led.push({ ...target, flight: this.#load(asker, target, kind, Infinity, onWait) })
+          else if (kind === "lookup") led.push({ flight: this.look(target.key, asker), ...target })
+          else led.push({ flight: this.#load(asker, target, kind, Infinity, onWait), ...target })
         }
         if (led.length === 0) return Effect.succeed({ led: [], joined })
         return Effect.matchCauseEffect(restore(work(led)), {

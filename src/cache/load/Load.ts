@@ -287,17 +287,18 @@ const store = Effect.fnUntraced(function* <A, E, R>(
 ) {
   const { backend, entries, settings } = lookup
   const writes = yield* LoadedEntries.prepare(lookup, load)
-  const outdated = yield* outdatedKeys(lookup, load, writes)
+  const isShared = entries.format.isExact && load.keys.some(({ flight }) => flight.hasLateCallers)
+  const outdated = isShared ? yield* outdatedKeys(lookup, load, writes) : undefined
   // An entry whose tags were expired is not stored, since it would take the place of a later load's. A partial one,
   // whose tags were not all known before the load, is stored anyway, because the next load learns the tags from it.
   const useful = [...writes.values()].filter(
-    (write) => outdated.get(write.key) !== "invalid" || SeenVersions.isPartial(write)
+    (write) => outdated?.get(write.key) !== "invalid" || SeenVersions.isPartial(write)
   )
   const { staleFor } = settings
   const answers = yield* Versions.store(backend, fill, entries.format, useful, { staleFor, hasLooked: true })
-  for (const key of outdated.keys()) fill.refuse(key)
+  for (const key of outdated?.keys() ?? []) fill.refuse(key)
 
-  const outages = [...answers.values()].flatMap((answer) => outageOf(answer) ?? [])
+  const outages = [...answers.values()].map(outageOf).filter((outage) => outage !== undefined)
   if (outages[0] !== undefined && settings.onOutage === "run") {
     yield* Outage.record(backend.context, outages[0], outages.length)
   }
@@ -341,7 +342,6 @@ const outdatedKeys = <A, E, R>(
   writes: Stored["writes"]
 ): Effect.Effect<ReadonlyMap<string, "invalid" | "stale">> => {
   const shared = keys.filter(({ flight }) => flight.hasLateCallers)
-  if (shared.length === 0 || !entries.format.isExact) return Effect.succeed(new Map())
   // A key that gets no entry, as after a failure, still has tags.
   const unwritten = shared.filter(({ key }) => !writes.has(key))
   const ownKeys = new Map(

@@ -66,7 +66,7 @@ export class Dependencies {
   /** The states of these tags came with inner values, and may be later than a snapshot that the load reads from. */
   #inherited: Set<string> | undefined = undefined
   /** This is what the entries that the load replaces had recorded, by tag key. `TagState.recordOf` says what for. */
-  readonly #replaced = new Map<string, string>()
+  #replaced: Map<string, string> | undefined = undefined
   /** The client had made this many expiries when the load began. */
   readonly #expiries: number
 
@@ -89,13 +89,14 @@ export class Dependencies {
    */
   begin(keys: ReadonlyArray<string>, lookups: ReadonlyArray<Compared | undefined> = []): Effect.Effect<void> {
     if (!this.holder.holdsTags || !this.isStored) return Effect.void
+    if (keys.length === 0 && lookups.every((lookup) => lookup?.entry === undefined)) return Effect.void
     const wanted = new Set(keys)
     const read = new Map<string, TagState.TagState>()
     for (const lookup of lookups) {
       const { seen = [], tagKeys = [] } = lookup?.entry ?? {}
       for (const [at, key] of tagKeys.entries()) {
         wanted.add(key)
-        this.#replaced.set(key, seen[at] ?? TagState.noRecord)
+        this.#replaced = (this.#replaced ?? new Map()).set(key, seen[at] ?? TagState.noRecord)
       }
       // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
       if (lookup === undefined || this.backend.isNear) continue
@@ -186,12 +187,16 @@ export class Dependencies {
    * Runs after the load, and gets the versions of tags that were not known before. Only times can tell whether one of
    * those was written during the load.
    */
-  complete(keys: Iterable<string>, lifetime: number): Effect.Effect<void> {
-    const unread = [...new Set(keys)].filter((key) => !this.states.has(key))
+  complete(keys: ReadonlyArray<string>, lifetime: number): Effect.Effect<void> {
+    const unread = keys.filter((key) => !this.states.has(key))
     if (unread.length === 0) return Fibers.succeed(undefined)
-    return Effect.zipWith(this.#versions(unread, undefined, lifetime), Clock.currentTimeMillis, (states, now) => {
-      for (const [key, state] of states) this.#judge(key, state, now)
-    })
+    return Effect.zipWith(
+      this.#versions([...new Set(unread)], undefined, lifetime),
+      Clock.currentTimeMillis,
+      (states, now) => {
+        for (const [key, state] of states) this.#judge(key, state, now)
+      }
+    )
   }
 
   /** The record of an entry whose tags have these keys. */
@@ -203,7 +208,7 @@ export class Dependencies {
     const seen = keys.map((key) => {
       const state = this.states.get(key)
       if (state?._tag === "Version") loadedAt = Math.max(loadedAt, state.at + 1)
-      return TagState.recordOf(state, this.#replaced.get(key))
+      return TagState.recordOf(state, this.#replaced?.get(key))
     })
     return { loadedAt, seen }
   }
