@@ -185,6 +185,12 @@ describe("lookup", () => {
       expect(yield* Transactions.around(look("d"))).toEqual(["d", "miss", 0, null])
     }))
 
+  test("gives no time left to a value that was invalidated during its load", () =>
+    Effect.gen(function* () {
+      const result = yield* texts.lookup("1", Effect.as(texts.delete("1"), "old"))
+      expect(shown(result)).toEqual(["old", "miss", 0, null])
+    }))
+
   test("knows no times of a plain entry", () =>
     Effect.gen(function* () {
       const look = GhostDB.forSchema(Schema.String, { ttl }).lookup("1", Effect.succeed("a"))

@@ -256,12 +256,13 @@ const outcomeOf = <A, E, R>(
   }
   if (values.length === 0) return { _tag: "Absent", ingredient }
   const value = values[0] as A
+  const answer = stored?.answers.get(key)
   return {
     _tag: "Loaded",
     value,
     json: write?.json,
-    expiresAt: write?.expiresAt,
-    outage: outage ?? outageOf(stored?.answers.get(key)),
+    expiresAt: answer?._tag === "Right" && answer.right === "STORED" ? write?.expiresAt : undefined,
+    outage: outage ?? outageOf(answer),
     ingredient
   }
 }

@@ -63,7 +63,7 @@ export type Outcome<A, E> =
   | Found
   | Missed
   | { readonly _tag: "Outage"; readonly error: NoMoreServers }
-  /** The value has `json` and `expiresAt` if it was encoded to be stored, and `outage` if the cache did not answer. */
+  /** The value has `json` if it was encoded, `expiresAt` if it was stored, and `outage` if the cache did not answer. */
   | {
       readonly _tag: "Loaded"
       readonly value: A
