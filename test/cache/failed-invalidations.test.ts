@@ -70,6 +70,32 @@ test("a delete that its caller interrupts is made up for", () =>
     expect(yield* GhostDB.get("plain:1")).toEqual(Option.none())
   }))
 
+/** Interrupts a write while it reads the versions of its tags, and so before it has sent its value. */
+const cutShort = (write: (hang: Effect.Effect<void>) => Effect.Effect<unknown, unknown, GhostDB>) =>
+  Effect.gen(function* () {
+    const cluster = yield* TestCluster
+    const hang = Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "hang", { command: "get" }))
+    const fiber = yield* Effect.fork(write(Effect.asVoid(hang)))
+    yield* Effect.all([settle, Fiber.interrupt(fiber), heal])
+  })
+
+test("a refresh that is interrupted between its effect and its write is made up for", () =>
+  Effect.gen(function* () {
+    yield* names.put("1", "old")
+    yield* cutShort((hang) => names.refresh("1", Effect.as(hang, "new")))
+    yield* pass(100)
+    expect(yield* GhostDB.get("name:1")).toEqual(Option.none())
+  }))
+
+test("after a put that is interrupted before its write, no caller joins an earlier load", () =>
+  Effect.gen(function* () {
+    yield* Effect.zipRight(Effect.fork(names.getOrElse("1", Effect.delay(Effect.succeed("old"), 10))), settle)
+    yield* cutShort((hang) => Effect.zipRight(hang, names.put("1", "new")))
+    const later = yield* Effect.fork(names.getOrElse("1", Effect.succeed("new")))
+    yield* Effect.zipRight(settle, pass(10))
+    expect(yield* Fiber.join(later)).toBe("new")
+  }))
+
 test("a later put takes the place of the retry, and its value stays", () =>
   Effect.gen(function* () {
     yield* Effect.all([outage, GhostDB.failOpen(plain.delete("1")), heal, plain.put("1", "new")])

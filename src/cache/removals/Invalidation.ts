@@ -9,16 +9,14 @@ import { type AroundWrite, aroundWrites, withMiddleware } from "../../backend/Mi
 import * as Outage from "../../backend/Outage.js"
 import { keyError } from "../../model/keyError.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as SingleFlight from "../flight/SingleFlight.js"
 import type { Removal } from "./Removals.js"
 import * as RetryQueue from "./RetryQueue.js"
 import * as Unsent from "./Unsent.js"
 
 export interface Options {
-  /**
-   * A removal is owed for a key from the start of the `"call"`, or only once a `"write"` of it was attempted, or `"never"`.
-   * A call that may write nothing, such as a `refresh` whose effect fails, owes nothing before.
-   */
-  readonly owedFrom: "call" | "write" | "never"
+  /** Whether a removal is owed if the call is cut short. A function is asked when the call has ended. */
+  readonly isOwed: boolean | (() => boolean)
   /** True if the old values are still served afterwards, so that the call does not make up for an earlier removal. */
   readonly keepsStale?: boolean
 }
@@ -26,13 +24,13 @@ export interface Options {
 /** `send` gets a back end that notes the servers' answers. Its result reaches the caller unchanged. */
 export const run = <A, E, R>(
   removal: Removal,
-  { keepsStale, owedFrom }: Options,
+  { isOwed, keepsStale }: Options,
   send: (backend: Backend) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   Fibers.withCaller((caller) => {
     const { backend, keys } = removal
     const unsent = Unsent.of(backend.context)
-    if (owedFrom === "never" && unsent.size === 0) return send(backend)
+    if (isOwed === false && unsent.size === 0) return send(backend)
     const began = unsent.count
     const answers = new Answers()
     return Effect.onExit(send(answers.of(backend)), (exit) => {
@@ -41,11 +39,13 @@ export const run = <A, E, R>(
         for (const key of keys) if (answers.confirmed.get(key) === true) unsent.overwritten(key, place, began)
       }
       const isCutShort = answers.hasOutage || (Exit.isFailure(exit) && isOutageOrInterruption(exit.cause))
-      if (!isCutShort || owedFrom === "never" || !ClientContext.willClose(backend.context)) return Effect.void
-      const isOwed = (key: string) =>
-        !(answers.confirmed.get(key) ?? owedFrom === "write") && keyError(key) === undefined
-      const owed = keys.filter(isOwed)
-      return owed.length === 0 ? Effect.void : RetryQueue.offer({ ...removal, keys: owed })
+      const isRetried = isCutShort && (typeof isOwed === "function" ? isOwed() : isOwed)
+      if (!isRetried || !ClientContext.willClose(backend.context)) return Effect.void
+      const owed = keys.filter((key) => answers.confirmed.get(key) !== true && keyError(key) === undefined)
+      if (owed.length === 0) return Effect.void
+      // The call may have ended before its write, so later callers could still join a load of the old value.
+      SingleFlight.of(backend.context).beforeWrite(owed)
+      return RetryQueue.offer({ ...removal, keys: owed })
     })
   })
 

@@ -1,10 +1,11 @@
 /** What a store does with keys once a method has checked its arguments. A transaction replaces some of these. */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import type { Backend, CommandError, Results } from "../../backend/Backend.js"
 import type { DeleteResult } from "../../model/GhostDBService.js"
+import * as misuse from "../../model/misuse.js"
 import type { Entries } from "../entry/Entries.js"
 import * as Read from "../load/Read.js"
 import * as Invalidation from "../removals/Invalidation.js"
@@ -46,22 +47,30 @@ type Get<A, R> = (
 export type Reading<A, R> = Pick<Operations<A, R>, "get" | "request" | "getMany" | "getOrElse" | "getOrElseMany">
 
 export const remove: Operations<never, never>["delete"] = (backend, keys) =>
-  Invalidation.run({ backend, kind: "entries", keys }, { owedFrom: "call" }, (via) => via.delete(keys))
+  Invalidation.run({ backend, kind: "entries", keys }, { isOwed: true }, (via) => via.delete(keys))
 
 export const expire: Operations<never, never>["expire"] = (backend, keys, keepsStale) =>
-  Invalidation.run({ backend, kind: "tags", keys }, { owedFrom: "call", keepsStale }, (via) =>
+  Invalidation.run({ backend, kind: "tags", keys }, { isOwed: true, keepsStale }, (via) =>
     TagVersions.expire(via, keys, keepsStale)
   )
 
 const makeStale: typeof Writes.makeStale = (backend, entries, key) =>
-  Invalidation.run({ backend, kind: "entries", keys: [key] }, { owedFrom: "call", keepsStale: true }, (via) =>
+  Invalidation.run({ backend, kind: "entries", keys: [key] }, { isOwed: true, keepsStale: true }, (via) =>
     Writes.makeStale(via, entries, key)
   )
 
-const refresh: typeof Writes.refresh = (backend, entries, key, ...rest) =>
-  Invalidation.run({ backend, kind: "entries", keys: [key] }, { owedFrom: "write" }, (via) =>
-    Writes.refresh(via, entries, key, ...rest)
-  )
+/** A `refresh` whose effect has not succeeded writes nothing, and so owes no removal. */
+const refresh: typeof Writes.refresh = (backend, entries, key, id, effect, settings) =>
+  Effect.suspend(() => {
+    let hasValue = false
+    const noted = Effect.map(misuse.effect("refresh takes an effect", effect), (value) => {
+      hasValue = true
+      return value
+    })
+    return Invalidation.run({ backend, kind: "entries", keys: [key] }, { isOwed: () => hasValue }, (via) =>
+      Writes.refresh(via, entries, key, id, noted, settings)
+    )
+  })
 
 const storing =
   (write: typeof Writes.put, options: Invalidation.Options): typeof Writes.put =>
@@ -81,8 +90,8 @@ export const make = <A, R>(entries: Entries<A, R>, hasSource: boolean): Operatio
     getMany,
     getOrElse: Read.getOrElse,
     getOrElseMany: Read.getOrElseMany,
-    put: storing(Writes.put, { owedFrom: hasSource ? "call" : "never" }),
-    add: storing(Writes.add, { owedFrom: "never" }),
+    put: storing(Writes.put, { isOwed: hasSource }),
+    add: storing(Writes.add, { isOwed: false }),
     refresh,
     makeStale,
     delete: remove,
