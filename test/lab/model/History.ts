@@ -1,5 +1,6 @@
 /** What a run of a program has recorded, as a user of the package could see it. No two of its times are equal. */
-import type { NearPlan, Program, Step, StorePlan } from "./Program.js"
+import type { Finding } from "./judges/Finding.js"
+import type { Namespace, NearPlan, Program, Step, StorePlan } from "./Program.js"
 
 /** One client as one tenant sees it: all calls of a caller go through the same wrappers and near caches. */
 export interface Caller {
@@ -17,7 +18,10 @@ export interface Caller {
 export interface Entry {
   readonly name: string
   readonly tenant: number
+  /** An entry outside any namespace has none. */
+  readonly owner: Namespace | "common" | undefined
   readonly store: number
+  readonly key: number
   readonly options: StorePlan
 }
 
@@ -51,6 +55,13 @@ export interface Value {
   readonly reads: Array<Read>
 }
 
+/** What `lookup` has said of its value. */
+export interface Report {
+  readonly outcome: "hit" | "stale" | "miss"
+  readonly age: number | undefined
+  readonly timeLeft: number | undefined
+}
+
 /** One key of a call that reads. */
 export interface Read {
   readonly entry: Entry
@@ -59,11 +70,14 @@ export interface Read {
   readonly version: number
   /** Whether it loads what it misses, and whether its loader may leave keys out. A resolver knows only fresh values. */
   readonly way: "look" | "load" | "load many" | "resolve"
-  /** A load that misses the entry gets these tags of its store, as if it had read the data itself. */
+  /** A load that misses the entry gets these tags of its store and its call, as if it had read the data itself. */
   readonly fixedTags: ReadonlyArray<string>
   /** The entries that its call asks for. */
   readonly asked: ReadonlyArray<Entry>
   readonly isNested: boolean
+  readonly namespace: Namespace | undefined
+  /** Whether the load around it has entered its namespace, and so has not taken that from its own caller. */
+  readonly hasOwnNamespace: boolean
   readonly isInTransaction: boolean
   readonly began: number
   ended: number
@@ -71,6 +85,9 @@ export interface Read {
   got: ReadonlyArray<Value>
   /** `"unknown"`: it was interrupted, its load was too slow, or another key has failed its call. */
   outcome: "running" | "got" | "miss" | "unknown" | "error"
+  /** Whether its value has the column that the source gives and the schema lacks. */
+  hasExtraColumn?: boolean
+  report?: Report
 }
 
 /** An entry or a tag. Without either, all entries are meant. */
@@ -89,6 +106,7 @@ export interface Change extends Target {
   readonly strikes?: Strikes | undefined
   /** A trouble has no caller, and concerns all tenants. */
   readonly by?: Caller
+  readonly namespace?: Namespace | undefined
   readonly keepsStale: boolean
   readonly isInTransaction: boolean
   /** The changes that the same fiber has made before. */
@@ -99,6 +117,10 @@ export interface Change extends Target {
   ended: number
   /** Whether it has answered that the old entries are gone. */
   isDone: boolean
+  /** Whether its client has to send it again if it fails (R15). */
+  isOwed?: boolean
+  /** Whether the rows that it is about have changed by now, so that an audit loads new ones. */
+  isInSource?: boolean
   /** Whether its answer can only have come from a server, so that `failOpen` has not dropped it. */
   isConfirmed?: boolean
   /** Whether it is an `add` that has answered that it stores nothing. */
@@ -138,6 +160,25 @@ export interface Mishap {
   readonly ended: number
   /** Whether it is the error of an outage. */
   readonly isOutage: boolean
+  /** The options of its store, if the call is a read. */
+  readonly readOf?: StorePlan | undefined
+}
+
+/** A load of an audit that has found other rows than the audited value was made of. */
+export interface Difference {
+  readonly value: Value
+  readonly by: Caller
+  readonly at: number
+  /** These calls belong to the changes of the rows. */
+  readonly changes: ReadonlyArray<Change>
+}
+
+/** An audit's warning in a log. */
+export interface Alarm {
+  readonly text: string
+  readonly at: number
+  /** What its client's audits of that key have found before. */
+  readonly differences: ReadonlyArray<Difference>
 }
 
 export interface History {
@@ -148,6 +189,10 @@ export interface History {
   readonly disturbances: Array<Disturbance>
   readonly lags: Array<Lag>
   readonly mishaps: Array<Mishap>
+  readonly differences: Array<Difference>
+  readonly alarms: Array<Alarm>
+  /** What breaks a rule whatever else has happened, and so needs no judge. */
+  readonly breaches: Array<Finding>
   /** What happened, in words. */
   readonly lines: Array<string>
 }

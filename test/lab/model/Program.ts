@@ -18,8 +18,11 @@ export interface Program {
   readonly troubles: ReadonlyArray<Trouble>
 }
 
+/** `"memory"` and `"off"` stand for `GhostDBMemory` and `GhostDBOff`. A program on them has one client. */
+export const serverKinds = ["nodes", "production", "redis", "memory", "off"] as const
+
 export interface ServerPlan {
-  readonly kind: "nodes" | "production" | "redis"
+  readonly kind: (typeof serverKinds)[number]
   /** There are three nodes instead of one. */
   readonly isCluster?: true
   /** The user of Redis lacks the right to ask for `INFO`. */
@@ -30,6 +33,8 @@ export interface ServerPlan {
 
 /** The options of a store, as data. `stores.ts` makes the real ones of them. */
 export interface StorePlan {
+  /** It is a `GhostDB.store`, and its cached functions come from `memoize`. */
+  readonly isNamed?: true
   /** What comes after the store's own part of the prefix. */
   readonly prefix?: string
   readonly name?: string
@@ -57,7 +62,14 @@ export interface StorePlan {
   readonly inheritTags?: true
   /** The pause after each failed reload. */
   readonly reloadBackoff?: number
+  readonly readTimeout?: number
+  readonly namespace?: "required" | "optional" | "common"
+  /** Every hit is audited, with this `grace`. */
+  readonly audit?: number
 }
+
+export const namespaces = ["x", "y"] as const
+export type Namespace = (typeof namespaces)[number]
 
 export interface NearPlan {
   readonly ttl: number
@@ -87,6 +99,8 @@ export interface Step {
   readonly client: number
   /** With `"both"`, its callers are of the two tenants in turn. */
   readonly tenant?: 1 | "both"
+  /** With `"all"`, its callers are in each namespace and in none, in turn. The last release is always in none. */
+  readonly namespace?: Namespace | "all"
   /** So many fibers run the actions at once. */
   readonly callers?: number
   /** The callers are the elements of a batched traversal, and their loads ask the source by a request. */
@@ -98,8 +112,16 @@ export interface Step {
 
 export type Action = Read | Write | Expire | Clear | Flush | Transaction
 
-/** The ways that load what they miss. `cached` and `cachedFunction` fall back to `getOrElse` in a store that they do not fit. */
-export const loadingWays = ["getOrElse", "getOrElseMany", "rows", "cached", "cachedFunction", "resolver"] as const
+/** The ways that load what they miss. One that does not fit a store or a release falls back to `getOrElse`. */
+export const loadingWays = [
+  "getOrElse",
+  "lookup",
+  "getOrElseMany",
+  "rows",
+  "cached",
+  "cachedFunction",
+  "resolver"
+] as const
 export const lookingWays = ["get", "getMany", "getSomes", "request"] as const
 export const writingWays = ["put", "putMany", "add", "addMany", "delete", "deleteMany", "expire"] as const
 
@@ -119,6 +141,8 @@ export interface Read {
   readonly givesUpAfter?: number
   readonly extraTag?: string
   readonly dependsOn?: string
+  /** A read inside a load enters this namespace, as a report over several tenants does. */
+  readonly namespace?: Namespace
   /** What its load reads. */
   readonly inner?: ReadonlyArray<Read | Transaction>
 }
@@ -172,8 +196,22 @@ export type Trouble = { readonly at: number; readonly node?: number } & (
   | { readonly is: "restart"; readonly lasts: number; readonly loses?: number }
 )
 
-/** The options that need exact expiry have no effect without it, so that `expiry` can be shrunk away by itself. */
+/** The defaults of `GhostDB.store`, and the TTL that the model gives one if its plan has none. */
+const ofNamedStore: StorePlan = {
+  expiry: "exact",
+  version: "auto",
+  inheritTags: true,
+  onDecodeError: "miss",
+  readTimeout: 500,
+  ttl: { millis: 3_600_000 }
+}
+
+/**
+ * The options by which a store acts. Those that need exact expiry have no effect without it, so that `expiry` can be
+ * shrunk away by itself.
+ */
 export const effective = (store: StorePlan): StorePlan => {
+  if (store.isNamed) return { ...ofNamedStore, ...store }
   if (store.expiry === "exact") return store
   const {
     absenceTtl,
@@ -201,8 +239,10 @@ export const tagOfKey = (key: number): string => `row:${key}`
 /** A store that is cleared is as good as a tag that is expired. */
 export const tagOfStore = (store: number): string => `store ${store}`
 
-/** The clients send no larger requests. */
-export const maxRequestBytes = 8192
+export const isInProcess = ({ kind }: ServerPlan): boolean => kind === "memory" || kind === "off"
+
+/** The clients send no larger requests. `GhostDBMemory` takes half of its memory, which must hold all other entries. */
+export const maxRequestBytesOf = (server: ServerPlan): number => (isInProcess(server) ? 1 << 17 : 8192)
 
 /** So long after a trouble, the cache must be as useful as before (R13). */
 export const recoveryTime = 5000

@@ -8,10 +8,14 @@ import type { ClientPlan } from "./Program.js"
 /** The sources, or a recorded release. */
 export type Code = typeof Package & { readonly Redis: typeof Redis }
 
-/** Where a method takes a node, undefined stands for all. */
-export interface Servers {
+/** How a process gets its cache. */
+export interface Cache {
   readonly client: (code: Code, plan: ClientPlan) => Effect.Effect<Package.GhostDBService, unknown, Scope.Scope>
   readonly invalidations: (code: Code) => NonNullable<Package.NearCacheLayerOptions["invalidations"]>
+}
+
+/** A cache that can have troubles. Where a method takes a node, undefined stands for all. */
+export interface Servers extends Cache {
   readonly evict: (matches: (key: string) => boolean, node: number | undefined) => unknown
   /** Replaces the entries that match with a text that is not JSON. */
   readonly garble?: (matches: (key: string) => boolean) => unknown

@@ -1,43 +1,22 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
 import { Cause, Effect, Exit, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
+import * as Audits from "./audits.js"
 import * as H from "./History.js"
 import {
   type Action,
   listedTag,
   lookingWays,
-  maxRequestBytes,
+  maxRequestBytesOf,
   type Read,
-  type Step,
+  type StorePlan,
   type Transaction,
   tagOfKey,
   tagOfStore,
   type Write
 } from "./Program.js"
-import type { Code } from "./Servers.js"
-import { Failed, type Load, query, type Store, type Thing } from "./stores.js"
-
-/** Who runs an action, and inside of what. */
-export interface Scene {
-  readonly history: H.History
-  readonly moment: () => number
-  readonly say: (line: string) => void
-  readonly entryOf: (store: number, key: number) => H.Entry
-  readonly code: Code
-  readonly stores: ReadonlyArray<Store>
-  readonly by: H.Caller
-  readonly step: Step
-  /** The changes of this fiber so far. */
-  readonly changes: Array<H.Change>
-  /** The changes that wait for the end of the transaction. */
-  readonly postponed?: Array<H.Change>
-  /** The values that are being loaded. */
-  readonly loading?: ReadonlyArray<H.Value>
-  /** Whether one of the loads around may store its value, which those in a transaction do not. */
-  readonly isNested?: boolean
-}
-
-type Act = Effect.Effect<void, never, GhostDB>
+import { type Act, inNamespace, keysOf, type Scene } from "./Scene.js"
+import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.js"
 
 const isTagged = (error: unknown, tag: string) =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === tag
@@ -47,7 +26,8 @@ const call = <A>(
   scene: Scene,
   name: string,
   effect: Effect.Effect<A, unknown, GhostDB>,
-  onEnd: (exit: Exit.Exit<A, unknown>) => string
+  onEnd: (exit: Exit.Exit<A, unknown>) => string,
+  readOf?: StorePlan
 ): Act =>
   Effect.suspend(() => {
     const began = scene.moment()
@@ -66,7 +46,8 @@ const call = <A>(
         by: scene.by,
         began,
         ended: scene.moment(),
-        isOutage: isTagged(error, "NoMoreServers")
+        isOutage: isTagged(error, "NoMoreServers"),
+        readOf
       })
     }
     return Effect.asVoid(Effect.exit(Effect.onExit(effect, (exit) => Effect.sync(() => ended(exit)))))
@@ -79,9 +60,6 @@ const failureOf = (exit: Exit.Exit<unknown, unknown>): Failed | undefined => {
 
 const isPostponed = ({ postponed }: Scene, { options }: H.Entry) =>
   postponed !== undefined && options.transactional !== false
-
-const keysOf = (way: string, { key, withOther }: Read | Write) =>
-  withOther && /Many|rows|Somes/.test(way) ? [key, 1 - key] : [key]
 
 /** The tags that all entries of a store have. */
 const fixedTagsOf = ({ options: { clearable, extraTags, tags }, store }: H.Entry) =>
@@ -98,7 +76,7 @@ const produce = (
   tags: ReadonlyArray<string | undefined>
 ): readonly [H.Value, Thing] => {
   const { by, history } = scene
-  const entry = scene.entryOf(action.store, key)
+  const entry = scene.entryOf(action.store, key, scene.namespace)
   const { options } = entry
   const isKept = action.gives !== "a value not worth keeping"
   const isTooLarge = action.gives === "a value that is too large"
@@ -122,12 +100,21 @@ const produce = (
     ended: Infinity,
     isAbandoned: false,
     isUncommitted: isPostponed(scene, entry),
-    ttl: ttls[made.kind],
+    ttl: history.program.server.kind === "off" ? 0 : ttls[made.kind],
     tags: all.filter((tag) => tag !== undefined),
     reads: []
   }
   history.values.push(value)
-  return [value, { id: value.id, key, isKept, padding: "x".repeat(isTooLarge ? maxRequestBytes : 0), empty: {} }]
+  return [
+    value,
+    {
+      id: value.id,
+      key,
+      isKept,
+      padding: "x".repeat(isTooLarge ? maxRequestBytesOf(history.program.server) : 0),
+      empty: {}
+    }
+  ]
 }
 
 /** Records that a call begins to change these keys or tags. Gives the function to call with its result. */
@@ -136,7 +123,8 @@ const begin = (
   name: string,
   targets: ReadonlyArray<H.Target>,
   keepsStale: boolean,
-  isInTransaction: boolean
+  isInTransaction: boolean,
+  facts?: Pick<H.Change, "isInSource" | "isOwed">
 ) => {
   const after = scene.changes.filter((earlier) => isInTransaction || !scene.postponed?.includes(earlier))
   const changes = targets.map(
@@ -144,6 +132,8 @@ const begin = (
       ...target,
       name: `${name} at ${scene.moment().toFixed(1)}`,
       by: scene.by,
+      namespace: scene.namespace,
+      ...(isInTransaction ? { isOwed: true } : facts),
       keepsStale: keepsStale && !isInTransaction,
       isInTransaction,
       after,
@@ -170,28 +160,27 @@ const read = (scene: Scene, action: Read): Act => {
   const store = scene.stores[action.store]!
   const way = store.wayOf(action)
   const keys = keysOf(way, action)
-  const entries = keys.map((key) => scene.entryOf(action.store, key))
+  const entries = keys.map((key) => scene.entryOf(action.store, key, scene.namespace))
   const { options } = entries[0]!
   const name = `${way} ${entries.map(({ name }) => name).join(", ")}`
   const isInTransaction = isPostponed(scene, entries[0]!)
   const began = moment()
   const isMany = way === "getOrElseMany" || way === "rows"
+  const isLook = lookingWays.some((one) => one === way)
+  const takesTags = options.expiry !== undefined && !isLook && !/^(cached|resolver)/.test(way)
+  const callTags = takesTags && action.extraTag !== undefined ? [action.extraTag] : []
   const reads = (way === "refresh" ? [] : entries).map(
     (entry, at): H.Read => ({
       entry,
       by: scene.by,
       step: scene.step,
       version: H.versionOf(scene.by, entry),
-      way: lookingWays.some((one) => one === way)
-        ? "look"
-        : way === "resolver"
-          ? "resolve"
-          : isMany
-            ? "load many"
-            : "load",
-      fixedTags: [...fixedTagsOf(entry), ...(options.tags === "function" ? [tagOfKey(keys[at]!)] : [])],
+      way: isLook ? "look" : way === "resolver" ? "resolve" : isMany ? "load many" : "load",
+      fixedTags: [...fixedTagsOf(entry), ...callTags, ...(options.tags === "function" ? [tagOfKey(keys[at]!)] : [])],
       asked: entries,
       isNested: scene.isNested === true,
+      namespace: scene.namespace,
+      hasOwnNamespace: action.namespace !== undefined,
       isInTransaction,
       began,
       ended: Infinity,
@@ -207,7 +196,7 @@ const read = (scene: Scene, action: Read): Act => {
     Effect.suspend(() => {
       const kind = action.gives === "failure" ? "failure" : action.gives === "absence" && mayOmit ? "absence" : "value"
       const { dependsOn } = action
-      const tags = [dependsOn, /^(cached|resolver)/.test(way) ? undefined : action.extraTag]
+      const tags = [dependsOn, ...callTags]
       const made = missing.map((key) =>
         produce(scene, action, key, { askedAt: began, kind, read: reads[keys.indexOf(key)] }, tags)
       )
@@ -225,6 +214,7 @@ const read = (scene: Scene, action: Read): Act => {
       const declare =
         dependsOn === undefined ? Effect.void : Effect.zipRight(code.GhostDB.dependsOn([dependsOn]), declared)
       const end = (isWhole: boolean) => {
+        for (const change of refresh?.changes ?? []) change.isOwed ||= isWhole && kind === "value"
         for (const value of values) {
           value.ended = moment()
           // A failure is cached for one key only. Nothing but a caller who gives up may interrupt a load.
@@ -245,14 +235,22 @@ const read = (scene: Scene, action: Read): Act => {
         Effect.flatMap(() =>
           kind === "failure"
             ? Effect.fail(new Failed({ ids }))
-            : Effect.succeed(kind === "value" ? made.map(([, thing]) => thing) : [])
+            : Effect.succeed(kind === "value" ? made.map(([, thing]) => rowOf(thing)) : [])
         )
       )
     })
 
-  const whole = call(scene, name, store.read(action, keys, load), (exit) => {
+  const onReport = (report: H.Report) => {
+    reads[0]!.report = report
+    scene.say(`  is told ${JSON.stringify(report)}`)
+  }
+  const onEnd = (exit: Exit.Exit<ReadonlyArray<Thing>, unknown>) => {
     const failure = failureOf(exit)
     const ids = Exit.isSuccess(exit) ? exit.value.map(({ id }) => id) : (failure?.ids ?? [])
+    if (ids.some(Audits.isOfAudit)) {
+      history.breaches.push({ rule: "R18, an audit's value", detail: `${name} at ${began.toFixed(1)} has got one` })
+      return "an audit's value"
+    }
     refresh?.end(Exit.isSuccess(exit) || isInTransaction, Exit.isSuccess(exit))
     for (const { value } of refresh?.changes ?? []) {
       if (value === undefined) continue
@@ -261,6 +259,8 @@ const read = (scene: Scene, action: Read): Act => {
     }
     for (const [at, read] of reads.entries()) {
       read.ended = moment()
+      read.hasExtraColumn =
+        Exit.isSuccess(exit) && exit.value.some((thing) => thing.key === keys[at] && "extra" in thing)
       // A caller who is interrupted after its load may not get to storing the value.
       if (Exit.isInterrupted(exit)) for (const value of history.values) value.isAbandoned ||= value.read === read
       const own =
@@ -286,7 +286,9 @@ const read = (scene: Scene, action: Read): Act => {
         })
     }
     return `${failure === undefined ? "" : "failure "}${ids.map((id) => `#${id}`).join(", ") || "nothing"}`
-  })
+  }
+  const reading = Audits.around(scene, action, load, (load) => store.read(action, keys, load, onReport))
+  const whole = call(scene, name, reading, onEnd, way === "refresh" ? undefined : options)
   const { givesUpAfter } = action
   return givesUpAfter === undefined || scene.loading === undefined
     ? whole
@@ -295,7 +297,7 @@ const read = (scene: Scene, action: Read): Act => {
 
 const write = (scene: Scene, action: Write): Act => {
   const keys = keysOf(action.do, action)
-  const entries = keys.map((key) => scene.entryOf(action.store, key))
+  const entries = keys.map((key) => scene.entryOf(action.store, key, scene.namespace))
   const keepsStale = action.do === "expire" && action.keepStale === true && entries[0]!.options.expiry === "exact"
   const askedAt = scene.moment()
   const made = /^(put|add)/.test(action.do)
@@ -303,19 +305,22 @@ const write = (scene: Scene, action: Write): Act => {
     : []
   const name = `${action.do} ${entries.map(({ name }, at) => `${name}${made[at] ? ` #${made[at][0].id}` : ""}`).join(", ")}${keepsStale ? " (keepStale)" : ""}`
   const isInTransaction = isPostponed(scene, entries[0]!)
+  const { isNamed, transactional } = entries[0]!.options
+  const isOwed = made.length === 0 || (action.do.startsWith("put") && isNamed === true && transactional !== false)
   const { changes, end } = begin(
     scene,
     name,
     entries.map((entry) => ({ entry })),
     keepsStale,
-    isInTransaction
+    isInTransaction,
+    { isOwed, isInSource: !action.do.startsWith("add") }
   )
   for (const [at, [value]] of made.entries()) {
     changes[at]!.value = value
     // Until a write has answered, it may come after any other.
     value.madeAt = Infinity
   }
-  const things = keys.map((key, at) => made[at]?.[1] ?? { id: -1, key, isKept: true, padding: "", empty: {} })
+  const things = keys.map((key, at) => made[at]?.[1] ?? placeholder(key))
   return call(scene, name, scene.stores[action.store]!.write(action, things), (exit) => {
     end(Exit.isSuccess(exit), Exit.isSuccess(exit))
     for (const [at, change] of changes.entries()) {
@@ -342,8 +347,9 @@ const sweep = (
   isInTransaction: boolean,
   effect: Effect.Effect<unknown, unknown, GhostDB>
 ): Act => {
-  const full = `${name}${keepsStale ? " (keepStale)" : ""}`
-  const { end } = begin(scene, full, tags?.map((tag) => ({ tag })) ?? [{}], keepsStale, isInTransaction)
+  const full = `${name}${keepsStale ? " (keepStale)" : ""}${scene.namespace ? ` in ${scene.namespace}` : ""}`
+  const facts = { isOwed: tags !== undefined, isInSource: true }
+  const { end } = begin(scene, full, tags?.map((tag) => ({ tag })) ?? [{}], keepsStale, isInTransaction, facts)
   return call(scene, full, effect, (exit) => {
     end(Exit.isSuccess(exit) && exit.value !== "ERR_FLUSH", Exit.isSuccess(exit))
     return "done"
@@ -360,12 +366,33 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
   const commit = Effect.sync(() => {
     if (postponed.length > 0) scene.say(rollsBack ? "rolls back" : "commits")
     const now = scene.moment()
-    for (const change of postponed) change.began = now
+    for (const change of postponed) {
+      change.began = now
+      change.isInSource = !rollsBack
+    }
   })
   const body = Effect.ensuring(Effect.zipRight(run({ ...scene, postponed }, actions), Effect.sleep(takes)), commit)
   return call(scene, "transaction", around(body), () => {
     for (const change of postponed) change.ended = scene.moment()
     return "done"
+  })
+}
+
+/** R17: outside any namespace, a call with a key of a store that demands one is a defect. */
+const unlessRefused = (
+  scene: Scene,
+  action: Read | Write,
+  act: () => Act,
+  attempt: (store: Store) => Effect.Effect<unknown, unknown, GhostDB>
+): Act => {
+  const { name, options, owner } = scene.entryOf(action.store, action.key, scene.namespace)
+  if (options.namespace !== "required" || owner !== undefined || scene.by.isReleased) return act()
+  return Effect.map(Effect.exit(attempt(scene.stores[action.store]!)), (exit) => {
+    if (Exit.isFailure(exit) && /demands a namespace/.test(String(Cause.squash(exit.cause)))) return
+    scene.history.breaches.push({
+      rule: "R17, a call without its namespace",
+      detail: `${action.do} ${name} was no defect`
+    })
   })
 }
 
@@ -389,7 +416,7 @@ const act = (scene: Scene, action: Action): Act => {
     }
     case "clear":
     case "expireAll": {
-      const entry = scene.entryOf(action.store, 0)
+      const entry = scene.entryOf(action.store, 0, scene.namespace)
       if (!entry.options.clearable) return Effect.void
       const { plain } = scene.stores[action.store]!
       const keepStale = action.do === "expireAll" && action.keepStale === true
@@ -410,9 +437,21 @@ const act = (scene: Scene, action: Action): Act => {
     case "delete":
     case "deleteMany":
     case "expire":
-      return write(scene, action)
+      return unlessRefused(
+        scene,
+        action,
+        () => write(scene, action),
+        (store) => store.write(action, [placeholder(action.key)])
+      )
     default:
-      return read(scene, action)
+      return inNamespace(scene, action.namespace, (scene) =>
+        unlessRefused(
+          scene,
+          action,
+          () => read(scene, action),
+          (store) => store.read(action, [action.key], (keys) => Effect.succeed(keys.map(placeholder)))
+        )
+      )
   }
 }
 

@@ -11,7 +11,7 @@ import { epoch } from "../simulation/Process.js"
 import * as Random from "../simulation/Random.js"
 import { type Execution, SimulatedNode } from "../simulation/SimulatedNode.js"
 import { type Loop, subnet } from "./Loop.js"
-import { maxRequestBytes, type Program } from "./Program.js"
+import { maxRequestBytesOf, type Program } from "./Program.js"
 import type { Code, Servers } from "./Servers.js"
 
 /** A node that is given its keyspace leaves it to that to copy values out of their requests. */
@@ -31,6 +31,7 @@ export const nodes = (
   trace: ((line: string) => void) | undefined
 ): Servers => {
   const { time } = loop
+  const maxRequestBytes = maxRequestBytesOf(server)
   const now = () => Math.floor(epoch + time.now)
   const random = Random.make(seed, "network")
   const clock = Clocks.make({

@@ -7,7 +7,7 @@ import type { Process } from "../simulation/Process.js"
 import * as Random from "../simulation/Random.js"
 import { phase } from "../simulation/VirtualTime.js"
 import { type Loop, subnet } from "./Loop.js"
-import { maxRequestBytes, type Program } from "./Program.js"
+import { maxRequestBytesOf, type Program } from "./Program.js"
 import type { Servers } from "./Servers.js"
 import { type Command, decode, Scripts, sweep, Upstream } from "./TimelessRedis.js"
 
@@ -87,6 +87,7 @@ export const redis = async (
   trace: ((line: string) => void) | undefined
 ): Promise<Servers & { readonly close: () => void }> => {
   const { time } = loop
+  const maxRequestBytes = maxRequestBytesOf(server)
   const random = Random.make(seed, "network")
   const own = new Upstream(port)
   await own.ask([["flushall"]])

@@ -4,12 +4,23 @@ import type { GhostDBService } from "effect-ghostdb"
 import type { Process } from "../simulation/Process.js"
 import { phase } from "../simulation/VirtualTime.js"
 import * as Actions from "./actions.js"
+import * as Audits from "./audits.js"
 import type { Entry, History } from "./History.js"
+import { inProcess } from "./inProcess.js"
 import { Loop } from "./Loop.js"
 import { nodes } from "./nodes.js"
-import { type ClientPlan, effective, type Program, type Step } from "./Program.js"
+import {
+  type ClientPlan,
+  effective,
+  isInProcess,
+  type Namespace,
+  namespaces,
+  type Program,
+  type Step
+} from "./Program.js"
 import { redis } from "./redis.js"
-import type { Code, Servers } from "./Servers.js"
+import { inNamespace, type Scene } from "./Scene.js"
+import type { Cache, Code, Servers } from "./Servers.js"
 import * as Stacks from "./stacks.js"
 import * as Stores from "./stores.js"
 import { schedule } from "./troubles.js"
@@ -38,7 +49,19 @@ class Run {
     private readonly program: Program,
     private readonly isTraced: boolean
   ) {
-    this.history = { program, values: [], reads: [], changes: [], disturbances: [], lags: [], mishaps: [], lines: [] }
+    this.history = {
+      program,
+      values: [],
+      reads: [],
+      changes: [],
+      disturbances: [],
+      lags: [],
+      mishaps: [],
+      differences: [],
+      alarms: [],
+      breaches: [],
+      lines: []
+    }
     this.loop = new Loop(program.seed)
   }
 
@@ -50,27 +73,28 @@ class Run {
     return this.isTraced ? (line) => this.say(who, `      ${line}`) : undefined
   }
 
-  entryOf(tenant: number, store: number, key: number): Entry {
-    const name = `${this.program.tenants === undefined ? "" : `t${tenant}/`}s${store}:${key}`
-    const entry = this.entries.get(name) ?? {
-      name,
-      tenant,
-      store,
-      options: effective(this.program.stores[store] ?? {})
-    }
+  entryOf(tenant: number, store: number, key: number, namespace: Namespace | undefined): Entry {
+    const options = effective(this.program.stores[store] ?? {})
+    const owner = options.namespace === "common" ? "common" : namespace
+    const name = `${this.program.tenants === undefined ? "" : `t${tenant}/`}${owner ? `${owner}/` : ""}s${store}:${key}`
+    const entry = this.entries.get(name) ?? { name, tenant, owner, store, key, options }
     this.entries.set(name, entry)
     return entry
   }
 
   /** Starts a client and schedules its steps. It is never closed: when the program ends, its time stops. */
-  client(plan: ClientPlan, client: number, code: Code, servers: Servers): void {
+  client(plan: ClientPlan, client: number, code: Code, cache: Cache): void {
     const { history, loop, program } = this
     const name = `client ${client}`
-    const process = loop.process(name, this.traceOf(name))
+    const process = loop.process(name, (line) => {
+      const isAlarm = line.includes("GhostDB audit:")
+      if (isAlarm) Audits.recordAlarm(history, client, line, loop.moment())
+      if (isAlarm || this.isTraced) this.say(name, `      ${line}`)
+    })
     this.processes.push(process)
     const callers = [0, 1].map((tenant) => Stacks.callerOf(program, plan, client, tenant))
-    const stores = [0, 1, 2].map((at) => Stores.make(code, at, effective(program.stores[at] ?? {}), client % 2))
-    const build = Stacks.build(program, plan, code, servers)
+    const stores = [0, 1, 2].map((at) => Stores.make(code, at, program.stores[at] ?? {}, callers[0]!))
+    const build = Stacks.build(program, plan, code, cache)
     const scope = Effect.runSync(Scope.make())
     const built = Effect.runSync(Deferred.make<ReadonlyArray<GhostDBService>, unknown>())
     const building = Effect.flatMap(Effect.exit(Scope.extend(build, scope)), (exit) => Deferred.done(built, exit))
@@ -79,18 +103,19 @@ class Run {
     const effectOf = (step: Step, all: ReadonlyArray<GhostDBService>) => {
       const one = (at: number) => {
         const tenant = program.tenants === undefined ? 0 : step.tenant === "both" ? at % 2 : (step.tenant ?? 0)
-        const scene: Actions.Scene = {
+        const scene: Scene = {
           history,
           moment: () => loop.moment(),
           say: (line) => this.say(name, line),
-          entryOf: (store, key) => this.entryOf(tenant, store, key),
+          entryOf: (store, key, namespace) => this.entryOf(tenant, store, key, namespace),
           code,
           stores,
           by: callers[tenant]!,
           step,
           changes: []
         }
-        const actions = Actions.run(scene, step.actions).pipe(
+        const namespace = step.namespace === "all" ? namespaces[at % 3] : step.namespace
+        const actions = inNamespace(scene, namespace, (scene) => Actions.run(scene, step.actions)).pipe(
           Effect.provideService(code.GhostDB, all[tenant % all.length]!),
           Effect.provideService(Stacks.Tenant, tenant)
         )
@@ -137,6 +162,9 @@ class Run {
     for (const hangs of open.values()) hangs()
     // The reloads of the last step begin in the background.
     await loop.run(loop.time.now + 50)
+    // An audit that has found a difference gives its verdict after its grace.
+    const verdicts = this.history.differences.map(({ at, value }) => at + (value.entry.options.audit ?? 0) + 300)
+    await loop.run(Math.max(loop.time.now, ...verdicts))
   }
 }
 
@@ -148,6 +176,11 @@ export const run = async (
 ): Promise<History> => {
   const one = new Run(program, isTraced)
   const codeOf = (isReleased: boolean | undefined) => (isReleased && released) || sources
+  if (isInProcess(program.server)) {
+    one.client(program.clients[0]!, 0, sources, inProcess(program.server))
+    await one.finish()
+    return one.history
+  }
   const trace = one.traceOf("")
   const servers: Servers & { readonly close?: () => void } =
     program.server.kind === "redis"

@@ -1,5 +1,5 @@
 /** The programs that every run of the tests has: so many seeds from 1 on, for each kind of server. */
 export const shortRun = [
-  { name: "nodes", servers: "nodes,production", seeds: 160 },
+  { name: "nodes and without a server", servers: "nodes,production,memory,off", seeds: 160 },
   { name: "Redis", servers: "redis", seeds: 60 }
 ] as const

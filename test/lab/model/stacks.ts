@@ -3,7 +3,7 @@ import { Context, Duration, Effect, Layer, Option, type Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import type { Caller } from "./History.js"
 import type { ClientPlan, LayerPlan, Program } from "./Program.js"
-import type { Code, Servers } from "./Servers.js"
+import type { Cache, Code } from "./Servers.js"
 
 /** The tenant of a fiber. */
 export class Tenant extends Context.Tag("model/Tenant")<Tenant, number>() {}
@@ -40,7 +40,7 @@ export const build = (
   program: Program,
   plan: ClientPlan,
   code: Code,
-  servers: Servers
+  cache: Cache
 ): Effect.Effect<ReadonlyArray<GhostDBService>, unknown, Scope.Scope> => {
   const { GhostDB, NearCache } = code
   const over = (
@@ -59,14 +59,14 @@ export const build = (
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,
-      invalidations: layer.listens && servers.invalidations(code)
+      invalidations: layer.listens && cache.invalidations(code)
     })
     return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [
       Context.get(context, GhostDB)
     ])
   }
   return Effect.gen(function* () {
-    let all: ReadonlyArray<GhostDBService> = [yield* servers.client(code, plan)]
+    let all: ReadonlyArray<GhostDBService> = [yield* cache.client(code, plan)]
     for (const layer of layersOf(program, plan)) all = (yield* Effect.forEach(all, (db) => over(db, layer))).flat()
     return all
   })

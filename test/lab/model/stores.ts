@@ -2,7 +2,8 @@
 import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import { fromEither } from "../../../src/model/fromEither.js"
-import { listedTag, prefixOf, type Read, type StorePlan, tagOfKey, type Write } from "./Program.js"
+import type { Caller, Report } from "./History.js"
+import { effective, listedTag, prefixOf, type Read, type StorePlan, tagOfKey, type Write } from "./Program.js"
 import type { Code } from "./Servers.js"
 
 /** A value says which load or write has made it. */
@@ -14,6 +15,12 @@ const Thing = Schema.Struct({
   empty: Schema.Struct({})
 })
 export type Thing = typeof Thing.Type
+
+/** Stands for a key in a call that stores nothing. */
+export const placeholder = (key: number): Thing => ({ id: -1, key, isKept: true, padding: "", empty: {} })
+
+/** A value as the source gives it, with a column that the schema lacks. */
+export const rowOf = (thing: Thing): Thing & { readonly extra: true } => ({ ...thing, extra: true })
 
 /** The failure of a load names the values that it stands for, one for each key. */
 export class Failed extends Schema.TaggedError<Failed>()("Failed", { ids: Schema.Array(Schema.Number) }) {}
@@ -48,8 +55,24 @@ const numberOf = (key: unknown) => Number(JSON.stringify(key).replace(/\D/g, "")
 
 const millis = (value: number | undefined) => (value === undefined ? undefined : Duration.millis(value))
 
+const inMillis = (time: Option.Option<Duration.Duration>) => Option.getOrUndefined(Option.map(time, Duration.toMillis))
+
 const optionsOf = (at: number, plan: StorePlan, version: number) => {
-  const { absenceTtl, extraTags, failure, key, reloadBackoff, staleFor, tags, timeout, ttl, ...same } = plan
+  const {
+    absenceTtl,
+    audit,
+    extraTags,
+    failure,
+    isNamed,
+    key,
+    readTimeout,
+    reloadBackoff,
+    staleFor,
+    tags,
+    timeout,
+    ttl,
+    ...same
+  } = plan
   return {
     ...same,
     prefix: prefixOf(at, plan),
@@ -62,9 +85,14 @@ const optionsOf = (at: number, plan: StorePlan, version: number) => {
     tags: tags && (tags === "list" ? [listedTag] : (_: Thing, key: unknown) => [tagOfKey(numberOf(key))]),
     extraTags: extraTags && [extraTags],
     version: plan.version === "by client" ? version + 1 : plan.version,
-    reloadBackoff: reloadBackoff && Schedule.spaced(reloadBackoff)
+    reloadBackoff: reloadBackoff && Schedule.spaced(reloadBackoff),
+    ...(readTimeout && { readTimeout: millis(readTimeout) }),
+    ...(audit && { audit: { share: 1, grace: millis(audit) } })
   }
 }
+
+/** The last release has no `GhostDB.store`, so it spells out those of the defaults that it knows. */
+const ofRelease = ({ audit, isNamed, namespace, readTimeout, ...known }: StorePlan): StorePlan => known
 
 /** The options are known only at run time, so every store has the type of one with exact expiry and keys that are texts. */
 const typed = (code: Code, options: object) => code.GhostDB.forSchema(Thing, options as { readonly expiry: "exact" })
@@ -76,14 +104,25 @@ export interface Store {
   /** The way that a read really takes in this store. */
   readonly wayOf: (read: Read) => Read["do"]
   /** The values that were found for the keys. */
-  readonly read: (read: Read, keys: ReadonlyArray<number>, load: Load) => Call<ReadonlyArray<Thing>>
+  readonly read: (
+    read: Read,
+    keys: ReadonlyArray<number>,
+    load: Load,
+    onReport?: (report: Report) => void
+  ) => Call<ReadonlyArray<Thing>>
   /** Gives the answers for the keys. */
   readonly write: (write: Write, things: ReadonlyArray<Thing>) => Call<ReadonlyArray<unknown>>
 }
 
-export const make = (code: Code, at: number, plan: StorePlan, version: number): Store => {
-  const options = optionsOf(at, plan, version)
-  const store = typed(code, options)
+export const make = (code: Code, at: number, given: StorePlan, { client, isReleased }: Caller): Store => {
+  const plan = isReleased ? ofRelease(effective(given)) : effective(given)
+  const options = optionsOf(at, plan.isNamed ? given : plan, client % 2)
+  // A named store is told none of its defaults, and takes its prefix from its name if it can.
+  const named = {
+    ...({ ...options, prefix: given.prefix && options.prefix } as object),
+    ttl: optionsOf(at, plan, 0).ttl as Duration.Duration
+  }
+  const store: Store["plain"] = plan.isNamed ? code.GhostDB.store(`s${at}`, Thing, named) : typed(code, options)
   const keyOf = (key: number) =>
     ({ text: `${key}`, number: key, struct: { id: key }, arguments: [key] })[plan.key ?? "text"] as string
   const only = (load: Load, key: number) => Effect.map(load([key], false), ([thing]) => thing!)
@@ -92,12 +131,13 @@ export const make = (code: Code, at: number, plan: StorePlan, version: number): 
   const resolver = code.Resolver.cached(source, { store, key: ({ key }) => keyOf(key) })
 
   const wayOf: Store["wayOf"] = ({ do: way }) =>
-    (way === "cached" && (plan.key !== undefined || plan.clearable)) ||
+    (way === "cached" && (plan.key !== undefined || plan.clearable || plan.isNamed)) ||
+    (way === "lookup" && isReleased) ||
     (way === "cachedFunction" && plan.key !== "arguments")
       ? "getOrElse"
       : way
 
-  const read: Store["read"] = (read, keys, load) => {
+  const read: Store["read"] = (read, keys, load, onReport) => {
     const [first = 0] = keys
     const [key, all] = [keyOf(first), keys.map(keyOf)]
     const ofCall = plan.expiry === "exact" && read.extraTag !== undefined ? { extraTags: [read.extraTag] } : undefined
@@ -108,6 +148,11 @@ export const make = (code: Code, at: number, plan: StorePlan, version: number): 
     switch (wayOf(read)) {
       case "getOrElse":
         return one(store.getOrElse(key, only(load, first), ofCall))
+      case "lookup":
+        return Effect.map(store.lookup(key, only(load, first), ofCall), ({ age, outcome, timeLeft, value }) => {
+          onReport?.({ outcome, age: inMillis(age), timeLeft: inMillis(timeLeft) })
+          return [value]
+        })
       case "getOrElseMany":
         return many(
           store.getOrElseMany(
@@ -123,15 +168,13 @@ export const make = (code: Code, at: number, plan: StorePlan, version: number): 
         return one(
           code.GhostDB.cached(`${prefix}${first}`, { ...(others as object), schema: Thing })(only(load, first))
         )
-      case "cachedFunction":
-        return one(
-          code.GhostDB.cachedFunction((key: number) => only(load, key), {
-            ...({ ...others, clearable } as object),
-            args: keySchemas.arguments,
-            prefix,
-            schema: Thing
-          })(first)
-        )
+      case "cachedFunction": {
+        const [f, schemas] = [(key: number) => only(load, key), { args: keySchemas.arguments, schema: Thing }]
+        const cached = plan.isNamed
+          ? code.GhostDB.memoize(`s${at}`, f, { ...named, ...schemas })
+          : code.GhostDB.cachedFunction(f, { ...({ ...others, clearable } as object), ...schemas, prefix })
+        return one(cached(first))
+      }
       case "resolver":
         return Effect.flatMap(code.GhostDB, (db) => {
           const ask = new Ask({ key: first, load: Effect.provideService(only(load, first), code.GhostDB, db) })

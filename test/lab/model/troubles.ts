@@ -2,7 +2,16 @@
 import type { Process } from "../simulation/Process.js"
 import type { Disturbance, Entry, History, Strikes, Target } from "./History.js"
 import type { Loop } from "./Loop.js"
-import { type Program, prefixOf, recoveryTime, type Trouble, tagOfStore } from "./Program.js"
+import {
+  effective,
+  type Namespace,
+  namespaces,
+  type Program,
+  prefixOf,
+  recoveryTime,
+  type Trouble,
+  tagOfStore
+} from "./Program.js"
 import type { Servers } from "./Servers.js"
 
 /** The run that has the trouble. */
@@ -10,16 +19,19 @@ interface World {
   readonly history: History
   readonly loop: Loop
   readonly processes: ReadonlyArray<Process>
-  entryOf(tenant: number, store: number, key: number): Entry
+  entryOf(tenant: number, store: number, key: number, namespace: Namespace | undefined): Entry
   say(who: string, line: string): void
 }
 
 /** Whether a key on a server is that of an entry, of its lock, or of a tag's version, for any tenant. */
-const isKeyOf = ({ stores }: Program, { entry, tag }: Target, name: string): boolean => {
+const isKeyOf = ({ stores }: Program, { entry, tag }: Target, key: string): boolean => {
+  const [inNamespace = "", namespace] = /.namespace:(.):/.exec(key) ?? []
+  const name = key.replace(inNamespace, "")
   const prefixAt = (store: number) => prefixOf(store, stores[store] ?? {})
   if (entry !== undefined) {
     const [, rest] = name.split(prefixAt(entry.store))
-    return rest?.includes(entry.name.slice(-1)) === true
+    const isOfOwner = entry.owner === "common" || entry.owner === namespace
+    return isOfOwner && rest?.includes(`${entry.key}`) === true
   }
   if (tag === undefined) return true
   const cleared = [0, 1, 2].find((store) => tagOfStore(store) === tag)
@@ -74,11 +86,15 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
             ? [{}]
             : key === undefined
               ? [{ tag: tagOfStore(store) }]
-              : [0, 1].map((tenant) => ({ entry: world.entryOf(tenant, store, key) }))
+              : [0, 1].flatMap((tenant) =>
+                  [undefined, ...namespaces].map((namespace) => ({
+                    entry: world.entryOf(tenant, store, key, namespace)
+                  }))
+                )
       for (const target of targets) loses(target)
       const matches = (name: string) =>
         targets.some((target) => isKeyOf(program, target, name) && !(target.entry && name.includes("\u0001lock:")))
-      const isRead = store !== undefined && program.stores[store]?.onDecodeError === "miss"
+      const isRead = store !== undefined && effective(program.stores[store] ?? {}).onDecodeError === "miss"
       loop.at(at, () =>
         trouble.is === "eviction" ? servers.evict(matches, node) : isRead && servers.garble?.(matches)
       )

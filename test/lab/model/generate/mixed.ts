@@ -4,6 +4,7 @@
  */
 import {
   type Action,
+  effective,
   listedTag,
   loadingWays,
   lookingWays,
@@ -118,7 +119,7 @@ const troubleOf = (
   const at = near.at + pick([-20, -20, 0.4, 3, 50])
   const where = { at, ...maybe(random, server.isCluster ? 0.8 : 0, () => ({ node: int(0, 2) })) }
   const lasts = pick([30, 500, 3000, 3000, 6000])
-  const isForeignRead = server.kind === "redis" && stores[store]?.onDecodeError === "miss"
+  const isForeignRead = server.kind === "redis" && effective(stores[store] ?? {}).onDecodeError === "miss"
   return random.weighted<Trouble>([
     [3, { ...where, is: "eviction", tag: pick(tags) }],
     [2, { ...where, is: "eviction", ...pick([{ store, key }, { store }, {}]) }],

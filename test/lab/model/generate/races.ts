@@ -4,10 +4,12 @@
  */
 import {
   type Action,
+  effective,
   listedTag,
   lookingWays,
   type Program,
   type Read,
+  recoveryTime,
   type Step,
   type Trouble,
   unstorables
@@ -190,6 +192,52 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     return at + pick([3500, 9000])
   }
 
+  /** An invalidation meets an outage. Its client reads during that, and when the server is back before the retry. */
+  const failedInvalidation: Race = (at, a, b) => {
+    add(at, pick([a, b]), [subject.read(pick([1, 1, 1500]))])
+    add(at + 100, a, [readAgain()])
+    const trouble = weighted([
+      [3, { is: "restart", lasts: pick([500, 3000]) }],
+      [1, { is: "cut", lasts: 6000, client: a }]
+    ] as const)
+    troubles.push({ at: at + 200, ...trouble, ...(chance(0.5) ? anyNode() : {}) })
+    const changes = subject.invalidate()
+    add(at + 210, a, chance(0.2) ? [{ do: "transaction", actions: changes }] : changes)
+    const back = at + 200 + trouble.lasts
+    for (const after of [-100, 5, between(20, 300), between(300, 1100)]) add(back + after, a, [readAgain()])
+    return back + (trouble.lasts < 1000 ? 1200 : recoveryTime + 200)
+  }
+
+  /** The caller of an invalidation gives up, and its client reads before the retry. */
+  const interruptedInvalidation: Race = (at, a, b) => {
+    // Each round trip takes 10 ms, so it gives up in the first, second or third. A load may end before the retry too.
+    const givesUpAfter = pick([5, 5, 15, 25])
+    add(at, pick([a, a, b]), [subject.read(pick([1, 110 + givesUpAfter, 200]))])
+    troubles.push({ at: at + 99, is: "lag", client: a, delay: 10, lasts: givesUpAfter })
+    add(at + 100, a, subject.invalidate(), { givesUpAfter })
+    add(at + 111 + givesUpAfter, a, [readAgain()])
+    return at + 500
+  }
+
+  /** A server falls silent before a read or in the middle of it, and more reads follow. */
+  const silence: Race = (at, a, b) => {
+    const lasts = pick([900, 3000])
+    troubles.push({ at: at + pick([-1, between(0, 4), 15]), is: "cut", client: a, lasts, ...anyNode() })
+    add(at, a, [subject.read(20)], { callers: pick([1, 2]) })
+    if (chance(0.5)) intrude(at + 100, pick([a, b]))
+    for (const after of [600, lasts - 200]) add(at + after, a, [readAgain()])
+    return at + lasts + 1100
+  }
+
+  /** A hit is audited while the invalidation of its rows is on its way. */
+  const auditedHit: Race = (at, a, b) => {
+    add(at, a, [subject.read(1)])
+    troubles.push({ at: at + 99, is: "lag", client: b, delay: 60, lasts: 300 })
+    add(at + 100, b, subject.invalidate())
+    add(at + pick([95, 105]), a, [subject.read(20)])
+    return at + pick([300, 2000])
+  }
+
   /** A stale value is read again and again, while its reloads fail. */
   const failingReloads: Race = (at, a, b) => {
     add(at, a, [subject.read(1)])
@@ -224,6 +272,10 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [1.5, openTransaction],
       [1.5, troubledLoad],
       [1, outage],
+      [1.5, failedInvalidation],
+      [2.5, interruptedInvalidation],
+      [effective(subject.stores[0] ?? {}).readTimeout === undefined ? 0 : 2, silence],
+      [subject.stores[0]?.audit === undefined ? 0 : 5, auditedHit],
       [subject.stores[0]?.staleFor === undefined ? 0 : 1.5, failingReloads],
       [1.5, noRace]
     ])

@@ -6,7 +6,10 @@ export type Setting = Pick<Program, "clients" | "server" | "stores" | "tenants">
 
 /** How each option of a store is drawn, and in which share of the stores. A test compares the names with the package's. */
 export const storeOptions: {
-  readonly [Name in keyof StorePlan]-?: readonly [share: number, draw: (random: Draw) => NonNullable<StorePlan[Name]>]
+  readonly [Name in Exclude<keyof StorePlan, "isNamed">]-?: readonly [
+    share: number,
+    draw: (random: Draw) => NonNullable<StorePlan[Name]>
+  ]
 } = {
   prefix: [0.2, () => "é %:"],
   name: [0.2, () => "things"],
@@ -31,7 +34,10 @@ export const storeOptions: {
   clearable: [0.3, () => true],
   version: [0.15, ({ pick }) => pick(["auto", "by client"] as const)],
   inheritTags: [0.4, () => true],
-  reloadBackoff: [0.3, () => 500]
+  reloadBackoff: [0.3, () => 500],
+  readTimeout: [0.15, () => 250],
+  namespace: [0.5, ({ pick }) => pick(["common", "common", "required", "optional"] as const)],
+  audit: [0.25, ({ pick }) => pick([300, 1500])]
 }
 
 const storeOf = (random: Draw): StorePlan =>
@@ -79,7 +85,10 @@ export interface Choices {
 
 export const settingOf = (random: Draw, { released, servers }: Choices): Setting => {
   const { chance, int, pick } = random
-  const kind = pick(servers)
+  // Far less can happen without a server.
+  const kind = random.weighted(
+    servers.map((kind) => [kind === "off" ? 0.1 : kind === "memory" ? 0.3 : 1, kind] as const)
+  )
   const server: Program["server"] = {
     kind,
     ...(kind === "redis"
@@ -90,7 +99,8 @@ export const settingOf = (random: Draw, { released, servers }: Choices): Setting
   const tenancy: Pick<Program, "tenants"> = maybe(random, 0.3, () => ({
     tenants: pick(["by wrapper", "by wrapper", "by fiber"] as const)
   }))
-  const stores = several(3, () => storeOf(random))
+  const named = pick([0, 0.5, 1])
+  const stores = several(3, () => ({ ...flag(random, named, "isNamed"), ...storeOf(random) }))
   // A channel costs requests for each second and node, which would be most of the work of a run.
   const listeners = pick("isCluster" in server ? [0, 0, 0, 1] : [0, 1, 1, 2])
   const clients = several(int(2, 3), (at): ClientPlan => {

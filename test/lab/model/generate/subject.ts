@@ -24,7 +24,7 @@ export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subjec
   const { chance, pick, weighted } = random
   const keepsStale = pick([0, 0, 0.5, 0.8])
   const keepStale = () => flag(random, keepsStale, "keepStale")
-  const ways = someOf(random, ["getOrElse", "getOrElse", ...loadingWays] as const, 0.15)
+  const ways = someOf(random, ["getOrElse", "lookup", ...loadingWays] as const, 0.15)
   const plain = (store: number, takes: number): Read => ({
     do: pick(ways),
     store,

@@ -10,15 +10,32 @@ const roundTrips = { count: 8, millis: 40 }
 /** A near cache with a channel is no later than this, even in a trouble (V7). */
 const channelDelay = 1000
 
+/** The longest pause before an invalidation is sent again (R15). */
+const retryPause = 250
+
 /** A client checks its writes of at most so many milliseconds when Redis may have lost them (L13, L19). */
 const repairWindow = 30_000
 
 /** A value, and all that it is made of. */
 export const within = (value: Value): Array<Value> => [value, ...value.reads.flatMap(({ got }) => got.flatMap(within))]
 
+/**
+ * R2: whether a common value is made of an entry of its caller's namespace. A read cannot tell which absence it has got,
+ * so `ofGot` says whether `"every"` one must be private, or `"some"`.
+ */
+export const isPrivate = (value: Value, ofGot: "every" | "some"): boolean =>
+  value.entry.owner === "common" &&
+  value.reads.some(({ entry, got, hasOwnNamespace }) =>
+    entry.owner === "common"
+      ? (ofGot === "some" || !hasOwnNamespace) && got.length > 0 && got[ofGot]((part) => isPrivate(part, ofGot))
+      : entry.owner !== undefined && !hasOwnNamespace
+  )
+
 /** Whether a change names this entry, or one of these tags. */
 export const names = (change: Change, { entry, tags }: Pick<Value, "entry" | "tags">): boolean => {
-  const isOfTenant = (change.by?.tenant ?? entry.tenant) === entry.tenant
+  // R17: a tag ends the entries of its caller's namespace and the common ones. Outside any namespace, it ends all.
+  const isOfNamespace = change.namespace === undefined || entry.owner === change.namespace || entry.owner === "common"
+  const isOfTenant = isOfNamespace && (change.by?.tenant ?? entry.tenant) === entry.tenant
   const isMeant = (target: Target) =>
     (change.entry === undefined || change.entry === target.entry) &&
     (change.tag === undefined || (change.tag === target.tag && isOfTenant)) &&
@@ -106,14 +123,39 @@ export class Timeline {
     return isRepaired && client === by.client && began < until && rollsBackAt - repairWindow - 1000 < ended
   }
 
+  /** Whether a change is sent again if it fails (R15). The last release does that only for transactions (V14). */
+  isRetried({ by, isInTransaction, isOwed }: Change): boolean {
+    return isOwed === true && (isInTransaction || by?.isReleased === false)
+  }
+
+  /** By when the retry of a change has succeeded. It waits its turn behind those of other keys (R15). */
+  retriedBy(by: Caller, { ended }: Change): number {
+    return this.lastsUntil(by, {}, ended, ended + retryPause + this.margin(by, ended))
+  }
+
+  /** L21: whether a client may hide an entry in that time, because the same key of its wrapper's other tenant waits. */
+  hidesForOtherTenant({ client, tenant }: Caller, entry: Entry, from: number, until: number): boolean {
+    return this.history.changes.some((change) => {
+      const { began, by, ended, isDone } = change
+      if (by?.client !== client || by.tenant === tenant || !this.isRetried(change) || until < began) return false
+      if ((isDone && this.isCalm(by, this.placeOf(change), began, ended)) || this.retriedBy(by, change) < from)
+        return false
+      return change.entry === undefined
+        ? this.needsOf(entry).some(({ tag }) => tag === change.tag)
+        : change.entry.store === entry.store && change.entry.key === entry.key
+    })
+  }
+
   /** Until when a change may end entries. The repair of a write removes what others have stored since (L13). */
   reachOf(change: Change): number {
     const { began, by, ended } = change
     if (by === undefined) return ended
+    // L21: a retry ends what has been stored meanwhile.
+    const retry = this.isRetried(change) && !change.isDone ? this.retriedBy(by, change) : ended
     return this.history.disturbances.reduce(
       (reach, trouble) =>
         this.mayRepair(trouble, by, began, reach) ? Math.max(reach, this.calmAfter(trouble.until)) : reach,
-      this.lastsUntil(by, this.placeOf(change), began, ended)
+      Math.max(retry, this.lastsUntil(by, this.placeOf(change), began, ended))
     )
   }
 

@@ -3,7 +3,7 @@ import { type Change, type Read, type Value, versionOf } from "../History.js"
 import { contentsFor, freshUntil, type Held, startOf, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { isOrderly } from "./oldValues.js"
-import { latenessOf, type Timeline } from "./Timeline.js"
+import { isPrivate, latenessOf, type Timeline } from "./Timeline.js"
 
 /** The bounds of the default pause after a failed reload (R12). */
 const [shortestBackoff, longestBackoff] = [700, 6000]
@@ -58,7 +58,12 @@ const unsharedRequest = (time: Timeline, read: Read, load: Value): Objection => 
   if (read.by.isWrapped && time.isEarlierRelease(read.by)) return undefined
   const twin = time.history.values.find(
     ({ entry, id, read: theirs }) =>
-      id < load.id && entry === read.entry && theirs?.way === "resolve" && theirs.step === read.step && !theirs.isNested
+      id < load.id &&
+      entry === read.entry &&
+      theirs?.way === "resolve" &&
+      theirs.step === read.step &&
+      theirs.namespace === read.namespace &&
+      !theirs.isNested
   )
   return twin?.isAbandoned === false
     ? ["R10, a load that is not shared", `its batch was loading #${twin.id}`]
@@ -75,6 +80,12 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   if (theirs === undefined || other.entry !== entry || other.madeAt >= until || other.isUncommitted) return undefined
   // L6, L15: each version loads for itself, and so does a resolver.
   if (other.version !== read.version || theirs.way === "resolve") return undefined
+  // L22: a common value that is made of a tenant's entry is not shared, and those who have waited for it load at once.
+  const isWaitedFor = (one: Value) =>
+    read.asked.includes(one.entry) && one.madeAt < until && time.storedBy(one) > read.began
+  if (time.history.values.some((one) => isWaitedFor(one) && isPrivate(one, "some"))) return undefined
+  // L21: a load whose tags are hidden is not shared.
+  if (time.hidesForOtherTenant(by, entry, theirs.began, until)) return undefined
   const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
   if (isThreatened(other) || isThreatened(load)) return undefined
@@ -144,8 +155,13 @@ export const needlessLoads = (time: Timeline): ReadonlyArray<Finding> =>
     if (isNeglected(time, read))
       return { rule: "R12, a stale value that nobody reloads", detail: `${shown(read)} got #${read.got[0]?.id}` }
     const load = time.history.values.find((value) => value.read === read)
-    // R7: in a transaction, every read loads.
-    if (read.isInTransaction || (load === undefined && read.outcome !== "miss")) return []
+    // R7, R19: in a transaction and without a cache, every read loads.
+    if (
+      read.isInTransaction ||
+      time.history.program.server.kind === "off" ||
+      (load === undefined && read.outcome !== "miss")
+    )
+      return []
     const found = waste(time, read, load)
     const what = load === undefined ? "missed" : `loaded #${load.id}`
     return found === undefined ? [] : { rule: found[0], detail: `${shown(read)} ${what}, but ${found[1]}` }

@@ -1,13 +1,14 @@
-/** The judge of the first guarantee, R1 to R7: which values a read may get. */
+/** The judge of the first guarantee, R1 to R7, and of R15, R17 and R19: which values a read may get. */
 import type { Caller, Change, Read, Value } from "../History.js"
 import { type Finding, shown } from "./Finding.js"
-import { latenessOf, names, type Timeline } from "./Timeline.js"
+import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.js"
 
 /** From when on a reader without a near cache must see a change; `Infinity` if it need never see it. */
 const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => {
   const { began, by, ended, isConfirmed, isDone, isInTransaction } = change
-  // V1: an invalidation that has failed has invalidated nothing.
-  if (!isDone || by === undefined) return Infinity
+  const isRetried = time.isRetried(change)
+  // V1: an invalidation that has failed, and is not sent again, has invalidated nothing.
+  if (!(isDone || isRetried) || by === undefined) return Infinity
   // V14: behind a wrapper that renames keys and fails open, 0.3.0 takes a value that is too large for an outage.
   const isRenamed = time.history.program.tenants !== undefined
   if (time.isEarlierRelease(by) && isRenamed && by.failsOpen && change.value?.ttl === 0) return Infinity
@@ -15,17 +16,28 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
   const isDisturbed = troubles.some(
     ({ client = by.client, from, rollsBackAt = from }) => client === by.client && rollsBackAt <= ended
   )
+  const mayHaveFailed = !isDone || (isDisturbed && (isInTransaction || (by.failsOpen && !isConfirmed)))
   // V1: nor has one that `failOpen` may have dropped.
-  if (isDisturbed && by.failsOpen && !isConfirmed && !isInTransaction) return Infinity
+  if (mayHaveFailed && !isRetried) return Infinity
   // V18: the writer and the reader may use different nodes.
   const isApart = troubles.some(
     ({ client, isPartition }) => isPartition && (client === by.client || client === observer.client)
   )
-  // V3: a transaction's removal is sent when the server is back.
-  if (!isApart && !(isDisturbed && isInTransaction)) return ended
-  // V3, V19: a client for one request is closed before it can send the removal again.
-  return by.isPerRequest && isDisturbed ? Infinity : time.calmAfter(ended)
+  // V19: a client for one request is closed while it is cut off.
+  if (by.isPerRequest && isDisturbed && isApart) return Infinity
+  // V3: the invalidation is sent again when the server is back.
+  return Math.max(mayHaveFailed ? time.retriedBy(by, change) : ended, isApart ? time.calmAfter(ended) : ended)
 }
+
+/** R15: whether a caller's own client hides the entries of a change until its retry. V18 holds all the same. */
+const isHiddenFrom = (time: Timeline, change: Change, by: Caller): boolean =>
+  change.by === by &&
+  time.isRetried(change) &&
+  !by.isReleased &&
+  !by.isPerRequest &&
+  !time
+    .troubles(by, time.placeOf(change), change.began, change.ended)
+    .some(({ client, isPartition }) => isPartition && client === by.client)
 
 /** The times at which Redis has stopped, to return without a change (V25). */
 const rollbacksOf = (time: Timeline, change: Change): ReadonlyArray<number> =>
@@ -52,6 +64,8 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   // V14: 0.3.0 knows only the tags of values, not those of absences, failures and reads that got nothing.
   const knowsValuesOnly = time.isEarlierRelease(by)
   if (knowsValuesOnly && change.tag !== undefined && kind !== "value") return false
+  // V14: nor does it know of namespaces, so its entries in a common store do not end by a tenant's tag.
+  if (by.isReleased && change.tag !== undefined && change.namespace !== undefined) return false
   const parts = reads.flatMap(({ got }) =>
     got.length === 1 && (got[0]?.kind === "value" || !knowsValuesOnly) ? got : []
   )
@@ -79,7 +93,7 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
 }
 
 /** From when on a read must know of a change. */
-const dueFor = (time: Timeline, change: Change, read: Read, value: Value): number => {
+export const dueFor = (time: Timeline, change: Change, read: Read, value: Value): number => {
   const { by } = read
   // V25: Redis has forgotten the change until its client repairs it. L13: a load that was running then is not stored.
   const isBack = (stoppedAt: number) =>
@@ -87,7 +101,7 @@ const dueFor = (time: Timeline, change: Change, read: Read, value: Value): numbe
   const repairs = rollbacksOf(time, change)
     .filter(isBack)
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
-  const holds = Math.max(holdsFrom(time, change, by), ...repairs)
+  const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by), ...repairs)
   // V14: two near caches of 0.3.0 above a wrapper that renames keys can miss a write.
   const hasTwo = by.nearCaches.length > 1 && time.history.program.tenants !== undefined
   if (hasTwo && !read.isNested && time.isEarlierRelease(by)) return Infinity
@@ -101,6 +115,16 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.entry !== entry || value.version !== read.version)
     return ["R2, another entry's value", `it is of ${value.entry.name}`]
   if (value.read === read) return undefined
+  // L15: a cached resolver merges the requests of one batch, which has one namespace.
+  const isOfBatch =
+    read.way === "resolve" &&
+    value.read?.way === "resolve" &&
+    value.read.namespace === read.namespace &&
+    began < value.ended
+  if (time.history.program.server.kind === "off" && !isOfBatch)
+    return ["R19, a cached value without a cache", "every read must load"]
+  if (isPrivate(value, "every") && !isOfBatch)
+    return ["R2, another caller's private value", "it is made of a tenant's entry"]
   if (value.isUncommitted) return ["R7, a transaction's value", "a transaction has made it"]
   if (read.isInTransaction) return ["R7, a cached value in a transaction", "the store must be empty there"]
 

@@ -4,9 +4,12 @@
  */
 import type { History } from "../History.js"
 import type { Finding } from "./Finding.js"
+import { falseAlarms } from "./falseAlarms.js"
+import { falseReports } from "./falseReports.js"
 import { excuseForMiss, needlessLoads } from "./needlessLoads.js"
 import { ends, oldValues } from "./oldValues.js"
 import { Timeline } from "./Timeline.js"
+import { unsafeReads } from "./unsafeReads.js"
 
 /** R14: only an outage lets a call fail, and nothing lets it die or hang. */
 const errors = (time: Timeline): ReadonlyArray<Finding> =>
@@ -18,7 +21,10 @@ const errors = (time: Timeline): ReadonlyArray<Finding> =>
 
 export const judge = (history: History): ReadonlyArray<Finding> => {
   const time = new Timeline(history)
-  return [...oldValues(time), ...needlessLoads(time), ...errors(time)]
+  return [
+    ...history.breaches,
+    ...[oldValues, falseAlarms, needlessLoads, errors, unsafeReads, falseReports].flatMap((one) => one(time))
+  ]
 }
 
 /**

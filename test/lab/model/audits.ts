@@ -1,0 +1,94 @@
+/**
+ * The source as an audit sees it. It has the rows that the audited value was made of, until the program begins to
+ * invalidate that value. So no program forgets an invalidation. The loads of audits are not in the history, and the other
+ * judges therefore demand all that they would without them.
+ */
+import { Effect, Exit } from "effect"
+import type { GhostDB } from "effect-ghostdb"
+import * as Auditing from "../../../src/cache/audit/Auditing.js"
+import type { Change, History, Value } from "./History.js"
+import { names } from "./judges/Timeline.js"
+import { prefixOf, type Read } from "./Program.js"
+import { type Act, inNamespace, keysOf, type Scene } from "./Scene.js"
+import { Failed, type Load, placeholder, rowOf, type Thing } from "./stores.js"
+
+type Call = Effect.Effect<ReadonlyArray<Thing>, unknown, GhostDB>
+
+/** Each load of an audit gives another id, as it would another time stamp. These ids are negative. */
+export const isOfAudit = (id: number): boolean => id < 0
+
+/** An audit loads a key at most so often. */
+const rounds = 3
+
+const changesOf = (history: History, value: Value): ReadonlyArray<Change> => {
+  const parts = value.entry.options.inheritTags ? value.reads.flatMap(({ got }) => (got.length === 1 ? got : [])) : []
+  return [
+    ...history.changes.filter((change) => change.isInSource && value.madeAt < change.began && names(change, value)),
+    ...parts.flatMap((part) => changesOf(history, part)).filter(({ tag }) => tag !== undefined)
+  ]
+}
+
+const current = ({ by, history, moment }: Scene, cached: Thing): Thing => {
+  const value = history.values[cached.id]
+  const changes = value === undefined ? [] : changesOf(history, value)
+  if (value !== undefined && changes.length > 0) history.differences.push({ value, by, at: moment(), changes })
+  return rowOf({ ...cached, id: -moment(), padding: changes.length > 0 ? "changed" : cached.padding })
+}
+
+/** A read inside the load of an audit. */
+const innerRead = (outer: Scene, action: Read): Act =>
+  inNamespace(outer, action.namespace, (scene) => {
+    const store = scene.stores[action.store]!
+    const keys = keysOf(store.wayOf(action), action)
+    return Effect.asVoid(Effect.exit(around(scene, action, undefined, (load) => store.read(action, keys, load))))
+  })
+
+/** Makes a call whose load is `own`, unless an audit runs it. A call inside an audit has no load of its own. */
+export const around = (scene: Scene, action: Read, own: Load | undefined, call: (load: Load) => Call): Call => {
+  let result: Exit.Exit<ReadonlyArray<Thing>, unknown> | undefined
+  const loaded: Array<number> = []
+
+  const ofAudit: Load = (keys) =>
+    Effect.gen(function* () {
+      for (const key of keys) {
+        const { name, options } = scene.entryOf(action.store, key, scene.namespace)
+        scene.say(`  loads ${name} for an audit`)
+        loaded.push(key)
+        const allowed = options.audit === undefined ? 0 : rounds
+        if (own !== undefined && loaded.filter((one) => one === key).length > allowed)
+          scene.history.breaches.push({ rule: "R18, a needless load of an audit", detail: `it is of ${name}` })
+      }
+      if (action.dependsOn !== undefined) yield* scene.code.GhostDB.dependsOn([action.dependsOn])
+      for (const inner of action.inner ?? []) if (inner.do !== "transaction") yield* innerRead(scene, inner)
+      yield* Effect.sleep(action.takes ?? 1)
+      if (action.gives === "failure" || (result !== undefined && Exit.isFailure(result)))
+        return yield* Effect.fail(new Failed({ ids: [-scene.moment()] }))
+      // A call that has not ended is one inside an audit, and has missed these keys.
+      const things = result?.value.filter(({ key }) => keys.includes(key)) ?? keys.map(placeholder)
+      return things.map((thing) => current(scene, thing))
+    })
+
+  // No public function tells a load that an audit runs it.
+  const load: Load = (keys, mayOmit) =>
+    Effect.flatMap(Auditing.local.get, (auditing) =>
+      (own === undefined || auditing?.load ? ofAudit : own)(keys, mayOmit)
+    )
+  return Effect.onExit(call(load), (exit) =>
+    Effect.sync(() => {
+      result = exit
+    })
+  )
+}
+
+/** Records a warning of a client's audits, and the removal that has come before it. */
+export const recordAlarm = (history: History, client: number, text: string, at: number): void => {
+  const differences = history.differences.filter(({ by, value: { entry } }) => {
+    const [, key = ""] = text.split(`the key "${prefixOf(entry.store, entry.options)}`)
+    return by.client === client && /\d/.exec(key)?.[0] === `${entry.key}`
+  })
+  history.alarms.push({ text, at, differences })
+  for (const [entry, { at: began, by }] of new Map(differences.map((one) => [one.value.entry, one]))) {
+    const removal = { keepsStale: false, isInTransaction: false, after: [], isDone: false }
+    history.changes.push({ ...removal, name: "an alarm", entry, by, began, ended: at })
+  }
+}

@@ -1,0 +1,61 @@
+/** The judge of R20: what `lookup` may say of its value. */
+import type { Read, Report, Value } from "../History.js"
+import { freshUntil, threats } from "./Contents.js"
+import { type Finding, shown } from "./Finding.js"
+import { dueFor, ends } from "./oldValues.js"
+import type { Timeline } from "./Timeline.js"
+
+/** Entries record whole milliseconds. */
+const rounding = 2
+
+const isBetween = (millis: number, least: number, most: number) =>
+  least - rounding <= millis && millis <= most + rounding
+
+const isOutcomeTrue = (time: Timeline, read: Read, value: Value, { outcome }: Report): boolean => {
+  const { began, by, ended } = read
+  const storedBy = time.storedBy(value)
+  if (outcome === "miss") return value.read === read || began < storedBy
+  if (value.read === read) return false
+  if (outcome === "stale") {
+    const changes = threats(time, { value, since: value.askedAt - rounding }, ended)
+    return value.isAbandoned || freshUntil(time, value, read) < ended || changes.some(({ keepsStale }) => keepsStale)
+  }
+  return (
+    began < storedBy + value.ttl + time.margin(by, began) &&
+    !time.history.changes.some((change) => dueFor(time, change, read, value) < began && ends(time, change, value))
+  )
+}
+
+const isAgeTrue = (time: Timeline, { ended }: Read, value: Value, { age, outcome }: Report): boolean => {
+  if (outcome === "miss") return age === 0
+  if (age === undefined) return !value.entry.options.isNamed || value.by.isReleased
+  // R20: the age counts from the expiry of a tag that the load has inherited afterwards.
+  const isRaised =
+    value.reads.length > 0 &&
+    threats(time, { value, since: value.askedAt }, value.ended).some(({ tag }) => tag !== undefined)
+  return isBetween(ended - age, value.askedAt, isRaised ? value.ended : value.madeAt)
+}
+
+const isTimeLeftTrue = (time: Timeline, { ended }: Read, value: Value, { outcome, timeLeft }: Report): boolean => {
+  const { expiry, jitter = 0 } = value.entry.options
+  if (outcome === "stale") return timeLeft === 0
+  if (timeLeft === undefined) return outcome === "miss" || expiry === undefined || value.ttl === Infinity
+  // R6: a value that is made of a stale one has no time left.
+  const least =
+    outcome === "miss" && timeLeft === 0 && value.reads.length > 0
+      ? 0
+      : value.askedAt + value.ttl * (1 - jitter) - ended
+  return isBetween(timeLeft, least, Math.max(0, time.storedBy(value) + value.ttl - ended))
+}
+
+const checks = { outcome: isOutcomeTrue, age: isAgeTrue, timeLeft: isTimeLeftTrue }
+
+export const falseReports = (time: Timeline): ReadonlyArray<Finding> =>
+  time.history.reads.flatMap((read) => {
+    const [report, value] = [read.report, read.got[0]]
+    if (report === undefined || value === undefined) return []
+    const detail = `${shown(read)} got #${value.id} with ${JSON.stringify(report)}`
+    return Object.entries(checks).flatMap(([member, isTrue]) =>
+      isTrue(time, read, value, report) ? [] : { rule: `R20, a false ${member}`, detail }
+    )
+  })
