@@ -5,9 +5,9 @@ import * as Layer from "effect/Layer"
 import type { Backend, Entry, Read, Results } from "./backend/Backend.js"
 import * as Batch from "./backend/Batch.js"
 import { withMiddleware } from "./backend/Middleware.js"
-import * as Outage from "./backend/Outage.js"
 import * as ReservedKeys from "./backend/ReservedKeys.js"
 import * as Service from "./backend/Service.js"
+import * as Warnings from "./cache/Warnings.js"
 import { type GhostDB, tag } from "./GhostDB.js"
 import * as Memory from "./GhostDBMemory.js"
 import { miss, type Written } from "./model/Answer.js"
@@ -19,7 +19,7 @@ const switchedOff = (memory: Backend): Backend => {
   const context = { ...memory.context, isOff: true }
   const counting = <A, E>(command: Effect.Effect<A, E>) =>
     Effect.zipRight(
-      Effect.suspend(() => Outage.recordLocalRateLimits(context)),
+      Effect.suspend(() => Warnings.localRateLimits(context)),
       command
     )
   const answer = <A>(keys: ReadonlyArray<string>, nothing: A, inMemory: () => Results<A>): Results<A> => {

@@ -25,6 +25,7 @@ import * as Service from "../backend/Service.js"
 import { expiryOf } from "../cache/entry/EntryFormat.js"
 import * as SafeDecode from "../cache/entry/SafeDecode.js"
 import * as Fill from "../cache/flight/Fill.js"
+import * as Warnings from "../cache/Warnings.js"
 import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import { fromEither } from "../model/fromEither.js"
@@ -261,7 +262,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     return orElse<ReadonlyArray<Unstored>, ReadonlyArray<Unstored>, KeyError>([], Fibers.withCaller(set))
   }
 
-  const log = ({ error, key }: Unstored) => Outage.recordNotStored(context, key, Cause.fail(error))
+  const log = ({ error, key }: Unstored) => Warnings.notStored(context, key, Cause.fail(error))
 
   /** Runs a write of a fiber that ends what it has found. */
   const ending = <A, E>(

@@ -31,7 +31,8 @@ import { Dependencies, type Ingredient } from "../cache/tags/Dependencies.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
 import * as PendingRead from "../cache/tags/PendingRead.js"
 import * as Transaction from "../cache/transactions/Transaction.js"
-import * as Warnings from "../cache/transactions/Warnings.js"
+import * as TransactionWarnings from "../cache/transactions/Warnings.js"
+import * as Warnings from "../cache/Warnings.js"
 import { GhostDB, type Store } from "../GhostDB.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Ttl } from "../model/Ttl.js"
@@ -84,7 +85,7 @@ export const received = <A, F>(
       !internals.isChanged &&
       loads.some(({ hasDeclared }) => hasDeclared) &&
       ingredient?.tagKeys().every((key) => ReservedKeys.tagOf(key) === undefined) === true
-    const warning = isUnguarded ? Outage.recordUntaggedResolver(backend.context, entries.name.text) : Effect.void
+    const warning = isUnguarded ? Warnings.untaggedResolver(backend.context, entries.name.text) : Effect.void
     return Effect.zipRight(warning, used(loads, ingredient, exit))
   })
   return pending?.run([asked], value, () => true) ?? value
@@ -145,7 +146,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const client = Service.backendOf(internals?.client ?? (yield* GhostDB))
     const backend = ReadTimeout.within(client, internals?.entries.settings.readTimeout ?? Infinity)
     const isAmbiguous = internals?.views?.isAmbiguous(owner) === true
-    if (isAmbiguous) yield* Outage.recordAmbiguousNamespace(backend.context, internals.entries.name.text)
+    if (isAmbiguous) yield* Warnings.ambiguousNamespace(backend.context, internals.entries.name.text)
     const isEmpty = transaction?._tag === "Tracked" || isAmbiguous
     const auditing = yield* Auditing.local.get
     const ttl = transaction === undefined && !isAmbiguous && auditing?.load === undefined ? batch.ttl : 0
@@ -157,7 +158,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     const requests = [...batch.keys]
     const lookups = yield* Effect.catchAllDefect(
       Effect.suspend(() => (isEmpty ? Effect.succeed([]) : access.lookUp(requests))),
-      (defect) => Effect.as(Outage.recordNotRead(backend.context, defect), [])
+      (defect) => Effect.as(Warnings.notRead(backend.context, defect), [])
     )
     if (internals?.views !== undefined) yield* audit(backend, internals.entries, ask, requests, lookups)
     const missing: Array<K> = []
@@ -174,7 +175,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
         targets.set(request, { key: access.keyOf(request), fence: looked?.fence, origin: looked?.origin })
     }
 
-    if (transaction?._tag === "Untracked" && missing.length > 0) yield* Warnings.untracked(backend)
+    if (transaction?._tag === "Untracked" && missing.length > 0) yield* TransactionWarnings.untracked(backend)
 
     const now = (yield* Effect.clock).unsafeCurrentTimeMillis()
     const dependencies = new Dependencies(backend, access.holder, now, targets.size > 0)
@@ -195,7 +196,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
         (cause) =>
           Cause.isInterruptedOnly(cause)
             ? Effect.failCause(cause)
-            : Outage.recordNotStored(backend.context, values[0] ? access.keyOf(values[0][0]) : "", cause)
+            : Warnings.notStored(backend.context, values[0] ? access.keyOf(values[0][0]) : "", cause)
       )
       return results
     })
@@ -297,7 +298,7 @@ const byMethods = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
     tagKeysOf: () => [],
     store: (fill, values, { staleSince }) => {
       const wanted = values.filter(([request]) => fill.isWanted(keyOf(request)) && !Number.isFinite(staleSince))
-      return Effect.zipRight(Outage.recordUnfencedStore(backend.context), store.putMany(wanted, { ttl }))
+      return Effect.zipRight(Warnings.unfencedStore(backend.context), store.putMany(wanted, { ttl }))
     }
   }
 }

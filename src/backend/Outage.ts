@@ -1,16 +1,13 @@
 /** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute. */
 
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import * as Metric from "effect/Metric"
 import type { NoMoreServers } from "../model/GhostDBError.js"
-import { escaped, shown } from "../model/shown.js"
-import * as Fibers from "../runtime/Fibers.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
-import * as Withheld from "../telemetry/Withheld.js"
 import type { KeyResult } from "./Backend.js"
-import * as ClientContext from "./ClientContext.js"
+import type * as ClientContext from "./ClientContext.js"
+import { warn } from "./WarningLog.js"
 
 /** Whether an error is an outage. */
 export const isOutage = (error: unknown): error is NoMoreServers =>
@@ -19,201 +16,9 @@ export const isOutage = (error: unknown): error is NoMoreServers =>
 export const isOutageResult = <A>(result: KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
   result._tag === "Left" && isOutage(result.left)
 
-const interval = 60_000
-
-interface LoggedWarning {
-  readonly loggedAt: number
-  readonly suppressed: number
-}
-
-const warnings = /* @__PURE__ */ ClientContext.slot(() => new Map<string, LoggedWarning>())
-
-/**
- * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
- * last.
- */
-export const warn = (
-  context: ClientContext.ClientContext,
-  message: string,
-  reason: string,
-  log = Effect.logWarning
-): Effect.Effect<void> =>
-  Effect.flatMap(Effect.clock, (clock) => {
-    const now = Fibers.now(clock)
-    const known = warnings(context)
-    const last = known.get(message)
-    if (last !== undefined && now - last.loggedAt < interval) {
-      known.set(message, { ...last, suppressed: last.suppressed + 1 })
-      return Effect.void
-    }
-    known.set(message, { loggedAt: now, suppressed: 0 })
-    return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
-  })
-
-/** Logs a warning whose reason names a key. */
-const warnOfKey = (context: ClientContext.ClientContext, message: string, reason: string): Effect.Effect<void> =>
-  Withheld.fromSpans(warn(context, message, reason))
-
 /** No node served `count` commands, and the callers continue without the cache. */
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),
     warn(context, "GhostDB does not answer: going on without the cache", error.message)
-  )
-
-/** A refresh in the background failed; the stale value stays. */
-export const recordFailedRefresh = (
-  context: ClientContext.ClientContext,
-  cause: Cause.Cause<unknown>
-): Effect.Effect<void> =>
-  warn(context, "GhostDB cache-aside: a stale value could not be refreshed", Withheld.pretty(cause))
-
-/** The effect of a background call did not end in time, and is interrupted. */
-export const recordAbandoned = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
-  warnOfKey(context, "GhostDB cache-aside: an effect in the background did not end in time", `the key ${shown(key)}`)
-
-/** Entries could not be read because a decoder threw, not because of the nodes. They count as missing. */
-export const recordNotRead = (context: ClientContext.ClientContext, defect: unknown): Effect.Effect<void> =>
-  warn(
-    context,
-    "GhostDB resolver: a cached batch is unreadable, and is loaded from its source",
-    Withheld.pretty(Cause.die(defect))
-  )
-
-/** A result could not be stored, but not because of the nodes: its `ttl` is invalid, for instance. */
-export const recordNotStored = (
-  context: ClientContext.ClientContext,
-  key: string,
-  cause: Cause.Cause<unknown>
-): Effect.Effect<void> =>
-  warnOfKey(context, "GhostDB cache-aside: a result is not stored", `the key ${shown(key)}: ${Withheld.pretty(cause)}`)
-
-/** A cached resolver stores through methods that a user has written, which pass no fences on. */
-export const recordUnfencedStore = (context: ClientContext.ClientContext): Effect.Effect<void> =>
-  warn(
-    context,
-    "GhostDB resolver: a slow request may replace what another process has written",
-    "the store's getMany or putMany is your own"
-  )
-
-/** A loader has returned a row under a key that it was not asked for, and none under a key that it was asked for. */
-export const recordUnmatchedRow = (
-  context: ClientContext.ClientContext,
-  returned: unknown,
-  asked: unknown
-): Effect.Effect<void> =>
-  warnOfKey(
-    context,
-    "GhostDB getOrElseMany: the loader returned rows that match no key, so they are left out; compare the ids' type and letter case",
-    `it was asked for ${shown(asked)}, and returned ${typeof returned === "string" ? shown(returned) : `an id of type ${typeof returned}`}`
-  )
-
-const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
-
-/** Logs a warning about a store's options, once for a client. */
-const warnOnce = (context: ClientContext.ClientContext, message: string): Effect.Effect<void> => {
-  if (logged(context).has(message)) return Effect.void
-  logged(context).add(message)
-  return Effect.logWarning(message)
-}
-
-/** A load has called `dependsOn` in a store whose entries have no place for tags. */
-export const recordUnheldTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB dependsOn: the store ${shown(store)} cannot hold tags, so expireTags does not end its entries; give it expiry: "exact"`
-  )
-
-/** A load has called `dependsOn`, and then got a value without tags from a cached resolver. */
-export const recordUntaggedResolver = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB resolver: a load with dependsOn uses the store ${shown(store)}, whose entries have no tags, so after expireTags it is made of the old value again; give that store tags: (_, key) => [...]`
-  )
-
-/** A `ttl` function has given -1. That means forever, but it is also the time left a second after an end. */
-export const recordComputedForever = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB ttl: a function of the store ${shown(store)} gave -1, so the value never expires; return Duration.infinity if you mean that, and Math.max(seconds, 0) for the time left`
-  )
-
-/** A load inherits from a key without a value, whose tags only a value would tell. */
-export const recordUnknownTags = (
-  context: ClientContext.ClientContext,
-  key: string,
-  store: string
-): Effect.Effect<void> =>
-  warnOfKey(
-    context,
-    "GhostDB cache-aside: a result is not stored, because it depends on a key whose tags are unknown",
-    `the key ${shown(key)} got no value from the store ${shown(store)}, whose tags are made of values alone; make one of the key, as tags: (_, key) => [...]`
-  )
-
-/** The server does not take a loaded value. */
-export const recordTooLarge = (context: ClientContext.ClientContext, key: string): Effect.Effect<void> =>
-  warnOfKey(
-    context,
-    "GhostDB cache-aside: a result is not stored, because it is too large",
-    `the key ${shown(key)} needs more than maxRequestBytes, or than the server allows`
-  )
-
-/** A load has inherited or declared more tags than an entry may have. */
-export const recordTooManyTags = (
-  context: ClientContext.ClientContext,
-  key: string,
-  count: number,
-  limit: number
-): Effect.Effect<void> =>
-  warnOfKey(
-    context,
-    "GhostDB cache-aside: a result is not stored, because it depends on too many tags",
-    `the key ${shown(key)} has ${count}, and the limit is ${limit}; use fewer and wider tags`
-  )
-
-/** A batch has given many tags to each of its entries, since nothing tells which entry needs which. */
-export const recordBatchWithManyTags = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB: a batch of the store ${shown(store)} gives each of its entries hundreds of inherited tags, so each hit reads them all, and each of them ends the whole batch; load smaller batches, or set inheritTags: false and tags: (value, key) => [...]`
-  )
-
-/** A key of a read does not fit the store's schema for keys. */
-export const recordUnfitKey = (
-  context: ClientContext.ClientContext,
-  store: string,
-  reason: string
-): Effect.Effect<void> =>
-  warn(context, `GhostDB: a read of the store ${shown(store)} goes on without the cache, because of its key`, reason)
-
-/** The load of an entry for all tenants has read one tenant's entry. */
-export const recordTenantInCommon = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB namespace: a value of the common store ${shown(store)} is not stored, because its load has read a store of the caller's namespace; give both stores namespace: "common", or neither`
-  )
-
-/** A store is read where its caller may work for several namespaces. */
-export const recordAmbiguousNamespace = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB namespace: the store ${shown(store)} is read without the cache, because its caller may work for several namespaces, as a resolver does; call GhostDB.withNamespace there`
-  )
-
-/** A store that has entries in namespaces is written outside any. */
-export const recordMissingNamespace = (context: ClientContext.ClientContext, store: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB namespace: the store ${shown(store)} is used in namespaces, and a write outside them ends none of their entries; use GhostDB.withNamespace, or give the store namespace: "common" or "optional"`
-  )
-
-/** A rate limit is counted while the cache is switched off. */
-export const recordLocalRateLimits = (context: ClientContext.ClientContext): Effect.Effect<void> =>
-  warnOnce(context, "GhostDBOff: rate limits are counted in this process alone, so each process allows the whole limit")
-
-/** A rule of the outbox removes keys outside any namespace, from a store that has entries in namespaces. */
-export const recordRuleWithoutNamespace = (context: ClientContext.ClientContext, rule: string): Effect.Effect<void> =>
-  warnOnce(
-    context,
-    `GhostDB namespace: the store of the rule ${shown(rule)} is used in namespaces, and the rule's keys end none of their entries; give it namespace: (row) => ...`
   )

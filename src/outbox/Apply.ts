@@ -5,6 +5,7 @@ import type { Backend } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as Outage from "../backend/Outage.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
+import * as Warnings from "../cache/Warnings.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import { escaped, shorten } from "../model/shown.js"
 import type { Rule } from "./Rule.js"
@@ -47,7 +48,7 @@ export const inOrder = <A, E>(
 
 export const apply = ({ backend, rule }: Target, rows: ReadonlyArray<string>): Effect.Effect<Outcome> =>
   Effect.gen(function* () {
-    if (rule.lacksNamespace?.() === true) yield* Outage.recordRuleWithoutNamespace(backend.context, rule.name)
+    if (rule.lacksNamespace?.() === true) yield* Warnings.ruleWithoutNamespace(backend.context, rule.name)
     const read = [...new Set(rows)].map((row) => ({ row, entries: rule.entriesOf(row) }))
     const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
     const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))

@@ -6,7 +6,6 @@ import * as Exit from "effect/Exit"
 import type { ParseError } from "effect/ParseResult"
 import * as Random from "effect/Random"
 import type { Entry } from "../../backend/Backend.js"
-import * as Outage from "../../backend/Outage.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import type { Json } from "../../model/Json.js"
 import { Ttl } from "../../model/Ttl.js"
@@ -16,6 +15,7 @@ import type { Settings } from "../options/Settings.js"
 import type { Dependencies } from "../tags/Dependencies.js"
 import * as Renewal from "../tags/Renewal.js"
 import type * as SeenVersions from "../tags/SeenVersions.js"
+import * as Warnings from "../Warnings.js"
 import type { Entries } from "./Entries.js"
 import * as EntryFormat from "./EntryFormat.js"
 
@@ -75,7 +75,7 @@ export const values = <A, R>(
       )
       const isDoubtful = contents.some(({ isMinusOne }) => isMinusOne)
       const { context } = load.dependencies.backend
-      return isDoubtful ? Effect.zipRight(Outage.recordComputedForever(context, entries.name.text), wrapped) : wrapped
+      return isDoubtful ? Effect.zipRight(Warnings.computedForever(context, entries.name.text), wrapped) : wrapped
     })
   })
 
@@ -91,7 +91,7 @@ export const loaded = <A, R>(
     if (!exits.some(Exit.isFailure)) return Fibers.succeed(prepared)
     const { context } = load.dependencies.backend
     const warnings = exits.flatMap((exit, at) =>
-      Exit.isSuccess(exit) ? [] : [Outage.recordNotStored(context, keyed[at]?.key ?? "", exit.cause)]
+      Exit.isSuccess(exit) ? [] : [Warnings.notStored(context, keyed[at]?.key ?? "", exit.cause)]
     )
     return Effect.as(Effect.all(warnings), prepared)
   })
@@ -104,13 +104,13 @@ export const wrap = <A, R>(
 ): Effect.Effect<ReadonlyMap<Content, Prepared>> => {
   const { backend, gained, lacking, staleSince, states } = dependencies
   if (lacking !== undefined && all[0] !== undefined) {
-    return Effect.as(Outage.recordUnknownTags(backend.context, all[0].key, lacking), new Map())
+    return Effect.as(Warnings.unknownTags(backend.context, all[0].key, lacking), new Map())
   }
   if (dependencies.isPrivate && all[0] !== undefined) {
-    return Effect.as(Outage.recordTenantInCommon(backend.context, entries.name.text), new Map())
+    return Effect.as(Warnings.tenantInCommon(backend.context, entries.name.text), new Map())
   }
   if (gained.size > maxGainedTags && all[0] !== undefined) {
-    return Effect.as(Outage.recordTooManyTags(backend.context, all[0].key, gained.size, maxGainedTags), new Map())
+    return Effect.as(Warnings.tooManyTags(backend.context, all[0].key, gained.size, maxGainedTags), new Map())
   }
   // A value that was made from a stale one is stale itself, and of use only to a store that serves such values.
   const contents = Number.isFinite(staleSince)
@@ -122,7 +122,7 @@ export const wrap = <A, R>(
   for (const { tags } of tagged) for (const key of tags.ownKeys.concat(tags.storeKeys)) tagKeys.push(key)
   const warned =
     gained.size >= manyGainedTags && (all.length > 1 || dependencies.isOfBatch)
-      ? Outage.recordBatchWithManyTags(backend.context, entries.name.text)
+      ? Warnings.batchWithManyTags(backend.context, entries.name.text)
       : Fibers.succeed(undefined)
   const completed = Eager.flatMap(warned, () => dependencies.complete(tagKeys, longest))
   const time = Eager.flatMap(completed, () => Clock.currentTimeMillis)

@@ -9,12 +9,12 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend, Entry, KeyResult } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
-import * as Outage from "../../backend/Outage.js"
 import type { Written } from "../../model/Answer.js"
 import type { Json } from "../../model/Json.js"
 import { ttlForServer } from "../../model/Ttl.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import type { Fill } from "../flight/Fill.js"
+import * as Warnings from "../Warnings.js"
 import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
 /** The most versions that are kept beside a new one: values that never expire would gather one with each deploy. */
@@ -102,7 +102,7 @@ export const store = (
     const large = writes.find(({ key }) => isTooLarge(answers.get(key)))
     return large === undefined
       ? Fibers.succeed(answers)
-      : Effect.as(Outage.recordTooLarge(backend.context, large.key), answers)
+      : Effect.as(Warnings.tooLarge(backend.context, large.key), answers)
   }
   const isAlone = version === undefined || (hasLooked && writes.every(({ found }) => found === undefined))
   if (isAlone) return Effect.flatMap(put(writes), reported)

@@ -26,6 +26,7 @@ import * as Traversals from "../flight/Traversals.js"
 import { Dependencies } from "../tags/Dependencies.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
+import * as Warnings from "../Warnings.js"
 import * as LoadedEntries from "./LoadedEntries.js"
 import type { Loading, Lookup, LookupError, Missing, Outcome } from "./Lookup.js"
 import * as ReloadPauses from "./ReloadPauses.js"
@@ -100,7 +101,7 @@ export const refresh = <A, E, R>(
       if (outcome?._tag === "Loaded") stats.report("Refreshed", key, clock)
       if (outcome?._tag !== "Failed") return Effect.void
       stats.report("RefreshFailed", key, clock)
-      return Outage.recordFailedRefresh(backend.context, outcome.cause)
+      return Warnings.failedRefresh(backend.context, outcome.cause)
     })
   })
 }
@@ -112,7 +113,7 @@ const fork = <A, E, R>(
   options: Omit<SingleFlight.BackgroundOptions, "onLimit">,
   work: (one: Loading) => Effect.Effect<Outcome<A, E> | undefined, never, R>
 ): Effect.Effect<SingleFlight.Joined, never, R> => {
-  const onLimit = Outage.recordAbandoned(lookup.backend.context, missing.key)
+  const onLimit = Warnings.abandoned(lookup.backend.context, missing.key)
   return lookup.flights.background(lookup, missing, { ...options, onLimit }, (flight) =>
     Effect.scopedWith((scope) => Effect.provideService(work({ ...missing, flight }), Scope.Scope, scope))
   )

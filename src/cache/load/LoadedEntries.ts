@@ -3,9 +3,9 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Outage from "../../backend/Outage.js"
 import * as Prepare from "../entry/Prepare.js"
 import * as KeyTags from "../tags/KeyTags.js"
+import * as Warnings from "../Warnings.js"
 import type { Loading, Lookup } from "./Lookup.js"
 
 /** A run of the source that has ended. */
@@ -75,7 +75,7 @@ const ofFailure = <A, E, R>(
     Effect.catchAllCause((cause) =>
       Cause.isInterruptedOnly(cause)
         ? Effect.interrupt
-        : Effect.zipRight(Outage.recordNotStored(backend.context, first.key, cause), none)
+        : Effect.zipRight(Warnings.notStored(backend.context, first.key, cause), none)
     )
   )
 }

@@ -9,8 +9,8 @@ import * as Metric from "effect/Metric"
 import * as Scope from "effect/Scope"
 import type { Backend } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
-import * as Outage from "../../backend/Outage.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import * as WarningLog from "../../backend/WarningLog.js"
 import * as Callers from "../../runtime/Callers.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as ClientMetrics from "../../telemetry/ClientMetrics.js"
@@ -114,7 +114,7 @@ class RetryQueue {
     return Effect.zipRight(
       Metric.incrementBy(ClientMetrics.droppedRemovals, keys.length),
       Withheld.fromSpans(
-        Outage.warn(this.context, `GhostDB: removals are lost, because ${reason}`, detail, Effect.logError)
+        WarningLog.warn(this.context, `GhostDB: removals are lost, because ${reason}`, detail, Effect.logError)
       )
     )
   }
@@ -147,7 +147,7 @@ const sendStep = (step: Removal, later: () => ReadonlyArray<Removal>): Effect.Ef
     if (failed === undefined) return Effect.succeed(true)
     const message = "GhostDB transactions: a removal has failed, and is being retried"
     return offer({ ...step, keys: failed.keys }, later()).pipe(
-      Effect.zipRight(Outage.warn(step.backend.context, message, failed.reason)),
+      Effect.zipRight(WarningLog.warn(step.backend.context, message, failed.reason)),
       Effect.as(false)
     )
   })

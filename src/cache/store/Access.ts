@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Schema from "effect/Schema"
 import type { Backend } from "../../backend/Backend.js"
-import * as Outage from "../../backend/Outage.js"
 import * as ReadTimeout from "../../backend/ReadTimeout.js"
 import * as Service from "../../backend/Service.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
@@ -23,6 +22,7 @@ import type { Expiry, StoreKeyOptions } from "../options/StoreOptions.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import * as Rule from "../transactions/Rule.js"
 import * as Unshared from "../transactions/Unshared.js"
+import * as Warnings from "../Warnings.js"
 import type { Operations, Reading } from "./Operations.js"
 import type { View, Views } from "./Views.js"
 
@@ -90,7 +90,7 @@ export class ReadAccess<A, R, K> {
       return fix(id)
     } catch (refusal) {
       if (!entries.isTransparent) throw refusal
-      this.bypass(Outage.recordUnfitKey(this.backend.context, entries.name.text, String(refusal)))
+      this.bypass(Warnings.unfitKey(this.backend.context, entries.name.text, String(refusal)))
       this.#unfit ??= []
       const at = this.#unfit.findIndex((other) => Difference.find(id, other) === undefined)
       return { key: `{unfit ${at < 0 ? this.#unfit.push(id) - 1 : at}}`, id }
@@ -112,7 +112,7 @@ export const reading = <Self, A, E, R, K, B, F, S>(
     if (view !== views.root) Namespaces.readBy(namespace, Enclosing.of(fiber))
     if (backend.context.isOff === true) access.bypass(undefined)
     if (views.isAmbiguous(namespace.owner))
-      access.bypass(Outage.recordAmbiguousNamespace(backend.context, view.entries.name.text))
+      access.bypass(Warnings.ambiguousNamespace(backend.context, view.entries.name.text))
     const read = f(access)
     return access.warning === undefined ? read : Effect.zipRight(access.warning, read)
   })
@@ -145,7 +145,7 @@ export const writing = <Self, A, E, R, K, B, F, S>(
       operations: operationsOf(parts, view, fiber, Auditing.local.of(fiber))
     })
     return owner === Owners.nobody && views.expectsNamespace
-      ? Effect.zipRight(Outage.recordMissingNamespace(backend.context, entries.name.text), write)
+      ? Effect.zipRight(Warnings.missingNamespace(backend.context, entries.name.text), write)
       : write
   })
 

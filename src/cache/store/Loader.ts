@@ -6,12 +6,12 @@ import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Batch from "../../backend/Batch.js"
 import type { ClientContext } from "../../backend/ClientContext.js"
-import * as Outage from "../../backend/Outage.js"
 import * as misuse from "../../model/misuse.js"
 import { illegal, kindOf } from "../../model/shown.js"
 import * as SharedBatch from "../../runtime/SharedBatch.js"
 import type { Alone, Source } from "../load/Lookup.js"
 import * as Enclosing from "../tags/Enclosing.js"
+import * as Warnings from "../Warnings.js"
 import type { Loader } from "./StoreOf.js"
 
 /** `ids` has the keys in the user's form, by their texts in the cluster. */
@@ -37,7 +37,7 @@ export const sourceOf = <K, A, E, R>(
       const strays = [...values.keys()].filter((key) => !asked.has(key))
       if (strays.length === 0) return Effect.succeed(values)
       for (const key of missed) doubtful.add(key)
-      return Effect.as(Outage.recordUnmatchedRow(context, strays[0], missed[0]), values)
+      return Effect.as(Warnings.unmatchedRow(context, strays[0], missed[0]), values)
     })
   }
   // Keys that are loaded alone at the same moment still share one run, which is part of all their flights and loads.

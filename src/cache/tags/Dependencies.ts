@@ -5,9 +5,9 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../backend/Backend.js"
-import * as Outage from "../../backend/Outage.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Owners from "../namespaces/Owners.js"
+import * as Warnings from "../Warnings.js"
 import * as Renewal from "./Renewal.js"
 import type { Compared } from "./SeenVersions.js"
 import * as TagState from "./TagState.js"
@@ -116,7 +116,7 @@ export class Dependencies {
    */
   declare(keys: ReadonlyArray<string>, others: ReadonlyArray<Dependencies>): Effect.Effect<void> {
     const { backend, holder } = this
-    if (!holder.holdsTags) return Outage.recordUnheldTags(backend.context, holder.name)
+    if (!holder.holdsTags) return Warnings.unheldTags(backend.context, holder.name)
     const all = [this, ...others]
     for (const load of all) {
       load.hasDeclared = true

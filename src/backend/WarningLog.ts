@@ -1,0 +1,45 @@
+/** Logs a client's warnings so that they do not flood the log: at most once a minute, or only once. */
+import * as Effect from "effect/Effect"
+import { escaped } from "../model/shown.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as ClientContext from "./ClientContext.js"
+
+const interval = 60_000
+
+interface LoggedWarning {
+  readonly loggedAt: number
+  readonly suppressed: number
+}
+
+const warnings = /* @__PURE__ */ ClientContext.slot(() => new Map<string, LoggedWarning>())
+
+/**
+ * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
+ * last.
+ */
+export const warn = (
+  context: ClientContext.ClientContext,
+  message: string,
+  reason: string,
+  log = Effect.logWarning
+): Effect.Effect<void> =>
+  Effect.flatMap(Effect.clock, (clock) => {
+    const now = Fibers.now(clock)
+    const known = warnings(context)
+    const last = known.get(message)
+    if (last !== undefined && now - last.loggedAt < interval) {
+      known.set(message, { ...last, suppressed: last.suppressed + 1 })
+      return Effect.void
+    }
+    known.set(message, { loggedAt: now, suppressed: 0 })
+    return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
+  })
+
+const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+
+/** Logs a warning about a store's options, once for a client. */
+export const warnOnce = (context: ClientContext.ClientContext, message: string): Effect.Effect<void> => {
+  if (logged(context).has(message)) return Effect.void
+  logged(context).add(message)
+  return Effect.logWarning(message)
+}
