@@ -47,15 +47,22 @@ export const make = (
     }
   )
 
+/** A probe looks for a live node after this many milliseconds. The pings themselves go out once a second at most. */
+const pauseWhileDead = 100
+
 /**
  * A probe is an ordinary `get`, so its failure can take the node out of the ring. While no node is live, a read would wait
- * for the pings of the dead ones, and so the probe does too.
+ * for the pings of the dead ones. So the probe sends those in its place, and lasts until a node is back.
  */
 const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
   Effect.gen(function* () {
     const unrecorded = Telemetry.recorder("get", undefined)
     yield* Effect.ignore(runOn(env, unrecorded, node, (protocol) => protocol.get("\u0001probe"), false, now(env)))
-    if (env.cluster.state.current.counts.live === 0) yield* env.cluster.probeDead(now(env) + env.settings.deadline)
+    const isNoneLive = () => env.cluster.state.current.counts.live === 0
+    while (isNoneLive()) {
+      yield* env.cluster.probeDead(now(env) + env.settings.deadline)
+      if (isNoneLive()) yield* Effect.sleep(pauseWhileDead)
+    }
   })
 
 /** Interrupts an effect if the node falls silent. That takes fibers, so it is only for what is off the fast path. */

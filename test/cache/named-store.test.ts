@@ -129,6 +129,22 @@ describe("a node that hangs", () => {
       expect(yield* Effect.forEach(keys, (key) => text(key, "loaded"))).toEqual(values)
     }))
 
+  test("holds no later read when all are dead either, and serves again when it is back", () =>
+    Effect.gen(function* () {
+      const { heal, inject, nodes } = yield* TestCluster
+      yield* rows("cached")
+      for (const node of nodes) yield* inject(node, "hang")
+      yield* Effect.zipRight(Effect.fork(rows("loaded")), pass(500))
+      for (let step = 0; step < 60; step++) {
+        const read = yield* Effect.fork(text("1", "loaded"))
+        yield* pass(200)
+        expect(Option.isSome(yield* Fiber.poll(read))).toBe(true)
+      }
+      yield* heal()
+      for (let step = 0; step < 10; step++) yield* pass(500)
+      expect(yield* text("1", "loaded")).toBe("cached")
+    }))
+
   test("is replaced by a fallback node, although no read waits for it", () =>
     Effect.gen(function* () {
       yield* (yield* TestCluster).inject("node-1", "hang")
