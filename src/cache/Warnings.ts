@@ -123,6 +123,13 @@ export const missingNamespace = (context: ClientContext, store: string): Effect.
     `GhostDB namespace: the store ${shown(store)} is used in namespaces, and a write outside them ends none of their entries; use GhostDB.withNamespace, or give the store namespace: "common" or "optional"`
   )
 
+/** A store is read outside any namespace, in a program that has tenants. */
+export const readWithoutNamespace = (context: ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB namespace: the store ${shown(store)} is read outside any namespace, where all callers share its entries; use GhostDB.withNamespace, also inside a stream that outlives its request, or give the store namespace: "common" or "optional"`
+  )
+
 /** A rate limit is counted while the cache is switched off. */
 export const localRateLimits = (context: ClientContext): Effect.Effect<void> =>
   warnOnce(context, "GhostDBOff: rate limits are counted in this process alone, so each process allows the whole limit")

@@ -128,7 +128,7 @@ test("tenants share the load of a common store", () =>
     expect(yield* Fiber.join(reads)).toEqual(["1", "1"])
   }))
 
-test("a common value that is made of a tenant's is neither shared nor stored, unless its load has named the tenant", (logged) =>
+test("a common value that is made of a tenant's is neither shared nor stored, unless its load has named another tenant", (logged) =>
   Effect.gen(function* () {
     expect(yield* both((tenant) => plans.getOrElse("outer", plans.getOrElse("inner", name(tenant))))).toEqual([
       "a",
@@ -136,6 +136,10 @@ test("a common value that is made of a tenant's is neither shared nor stored, un
     ])
     expect((yield* plans.getSomes(["outer", "inner"])).size).toBe(0)
     expect(logged('the common store "plan"')).toHaveLength(1)
+    expect(yield* both((tenant) => plans.getOrElse("again", GhostDB.withNamespace(name(tenant), tenant)))).toEqual([
+      "a",
+      "b"
+    ])
     yield* both(() => plans.getOrElse("of a", inA(name("loaded"))))
     expect(yield* plans.get("of a")).toEqual(Option.some("a"))
   }))
@@ -169,6 +173,16 @@ test("a namespace that is missing says so", (logged) =>
     }
     yield* Effect.all([inA(name("a")), names.delete("1"), names.delete("2")])
     expect(logged("a write outside them")).toHaveLength(1)
+  }))
+
+test("a read outside any namespace warns once tenants use the client, unless its store allows it", (logged) =>
+  Effect.gen(function* () {
+    const either = GhostDB.store("either", Schema.String, { ttl: 60, namespace: "optional" })
+    const outside = Effect.all([pages.get("1"), pages.get("2"), plans.get("1"), either.get("1")])
+    yield* outside
+    expect(logged("is read outside")).toEqual([])
+    yield* Effect.zipRight(inA(name("a")), outside)
+    expect(logged("is read outside")).toEqual([expect.stringContaining('"page"')])
   }))
 
 it("a service that provides the context of its layer works in its caller's namespace", async () => {

@@ -24,7 +24,12 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
 
 /** Runs an effect for a tenant, in place of any that its caller has. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => within({ owner, fiber, loads: Frames.innermost.of(fiber)?.loads ?? [] }, effect))
+  Fibers.withCaller((fiber) => {
+    const outer = local.of(fiber)
+    // A load that names its caller's own tenant has probably got that name from its caller.
+    const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
+    return within({ owner, fiber, loads }, effect)
+  })
 
 /** These loads read a tenant's entry. Those that make a value for all tenants must keep it to their own caller. */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Dependencies>): void => {

@@ -66,7 +66,7 @@ const operationsOf = <Self, A, E, R, K>(
 
 /** One call that reads. It fixes its keys first, since they decide whether its operations use the cache. */
 export class ReadAccess<A, R, K> {
-  /** This says why the call goes on without the cache, if the user should know. */
+  /** This says what is wrong with the call, if the user should know. */
   warning: Effect.Effect<void> | undefined = undefined
   #unfit: Array<K> | undefined = undefined
 
@@ -98,6 +98,9 @@ export class ReadAccess<A, R, K> {
   }
 }
 
+/** Tenants read through these clients, so a read outside any namespace has probably lost its own. */
+const clientsWithTenants = /* @__PURE__ */ new WeakSet<Backend["context"]>()
+
 export const reading = <Self, A, E, R, K, B, F, S>(
   parts: Parts<Self, A, E, R, K>,
   f: (access: ReadAccess<A, R, K>) => Effect.Effect<B, F, S>
@@ -110,6 +113,9 @@ export const reading = <Self, A, E, R, K, B, F, S>(
     const auditing = Auditing.local.of(fiber)
     const access = new ReadAccess(backend, view, fiber, auditing, operationsOf(parts, view, fiber, auditing))
     if (view !== views.root) Namespaces.readBy(namespace, Enclosing.of(fiber))
+    if (namespace.owner !== Owners.nobody) clientsWithTenants.add(backend.context)
+    else if (views.rule === undefined && clientsWithTenants.has(backend.context))
+      access.warning = Warnings.readWithoutNamespace(backend.context, view.entries.name.text)
     if (backend.context.isOff === true) access.bypass(undefined)
     if (views.isAmbiguous(namespace.owner))
       access.bypass(Warnings.ambiguousNamespace(backend.context, view.entries.name.text))
