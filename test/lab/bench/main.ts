@@ -113,13 +113,13 @@ const fail = (message: string) => {
 
 const runTable = Effect.gen(function* () {
   if (args.json || args.generations !== undefined) {
-    return yield* fail("--json, --against and --generations need --all or --only")
+    return yield* fail("--json and --generations need --all or --only")
   }
+  if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
   const directory = yield* compiled(root)
-  if (args.effect !== "3" && args.effect !== "4") return yield* Effect.dieMessage("--effect is 3 or 4")
   const callerOf = (checkout: string) =>
     Effect.map(compiled(checkout, args.effect === "3" ? 3 : 4), (directory) => scriptIn(directory, "calls/caller"))
   const against = args.against === undefined ? undefined : yield* callerOf(args.against)
@@ -130,7 +130,7 @@ const runTable = Effect.gen(function* () {
     millis,
     warmUpMillis: 1.5 * warmUpMillis
   })
-  const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}.`
+  const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}, Effect ${args.effect}.`
   // Each of these rounds takes five seconds a server.
   const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))
   const text = [Calls.legend, table, ofNode, machine].join("\n\n")
