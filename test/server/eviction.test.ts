@@ -7,7 +7,7 @@ import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { inEntries, inMemory } from "../support/misses.js"
 import { standalone } from "../support/standalone.js"
-import { workloads } from "../support/workloads.js"
+import { type Read, workloads } from "../support/workloads.js"
 
 const keys = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 
@@ -193,6 +193,22 @@ describe("beside LRU", () => {
       }
     })
   }
+
+  it.each([
+    { pageBytes: 20_000, hotBytes: 1, hotKeys: 150 },
+    { pageBytes: 200, hotBytes: 60_000, hotKeys: 1 }
+  ])("second visits to $pageBytes bytes hit beside hot values of $hotBytes", ({ hotBytes, hotKeys, pageBytes }) => {
+    const capacity = Math.round(2 ** 20 / (pageBytes + 64))
+    const hot = keys("hot", hotKeys).map((key): Read => [key, hotBytes])
+    const page = (at: number): Read => [`page:${at}`, pageBytes]
+    const rounds = Array.from({ length: 8 * capacity }, (_, at) => [
+      page(at),
+      page(at - Math.round(0.3 * capacity)),
+      ...hot
+    ])
+    const { lru, node } = inMemory(rounds.flat(), 2 ** 20, 0)
+    expect((node - lru) / rounds.length).toBeLessThan(0.1)
+  })
 })
 
 it.scopedLive("a store's scan leaves what the store has read or put", () =>

@@ -294,7 +294,8 @@ export class BlockMemory {
     return this.runFor(length)
   }
 
-  private blocksFor(bytes: number): number {
+  /** How many blocks a record of that many bytes takes. */
+  blocksFor(bytes: number): number {
     return (bytes + (1 << this.blockBits) - 1) >>> this.blockBits
   }
 

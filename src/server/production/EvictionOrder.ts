@@ -32,12 +32,17 @@ const leastShare = 0.1
 /** A `put` that nobody has read has proved no more than a value on probation, so it yields at least this share. */
 const shareBesideUnread = 0.2
 
-/** By how many entries a ghost moves the share. One, as in ARC, would cost a miss for each entry of a change. */
+/**
+ * By how many entries of its own size a fresh ghost moves the share. One, as in ARC, would cost a miss for each entry
+ * of a change. A ghost counts less the deeper it is, because its list would have needed more room for that one hit.
+ */
 const step = 4
 
 /**
  * By how many entries a hit in the main list lowers the share. Otherwise a large share would outlast the traffic that
  * needed it, and the next scan would take it. If it is needed again, that costs at most as many misses for each hit.
+ * These entries have the size of the one that was hit, but at most the mean size, so that a large hot value does not
+ * outweigh many small second visits.
  */
 const decay = 1 / 32
 
@@ -78,7 +83,7 @@ export class EvictionOrder {
    * The flags for {@link add} of an entry that is about to be stored. They are decided before others make room for it,
    * whose ghosts could overwrite its own. `replaced` is the key's present entry, or 0.
    */
-  admit(hash: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
+  admit(hash: number, bytes: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
     if (isSuccessor) {
       // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves nothing.
       const isUnproven = replaced === 0 || (this.has(replaced, wasLoaded) && !this.has(replaced, wasUsed))
@@ -91,9 +96,10 @@ export class EvictionOrder {
     const depth = ghost === 0 ? Infinity : ghosts.depthOf(ghost)
     if (depth > 1) return isLoaded ? flags | onProbation : flags
     const reason = ghosts.reasonOf(ghost)
+    const change = step * (1 - depth) * this.shareOf(this.memory.blocksFor(bytes))
     // Probation could have kept such a key if it had the rest of the node too.
-    if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(step)
-    if (reason === evictedFromMain) this.adapt(-step)
+    if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(change)
+    if (reason === evictedFromMain) this.adapt(-change)
     return flags
   }
 
@@ -139,7 +145,7 @@ export class EvictionOrder {
   use(entry: number): void {
     const flags = this.flagsOf(entry)
     const isInMain = (flags & onProbation) === 0
-    if (isInMain) this.adapt(-decay)
+    if (isInMain) this.adapt(-decay * Math.min(this.takenBy(entry), 1 / this.length))
     this.remove(entry)
     this.add(entry, isInMain ? flags | wasUsed : flags & ~onProbation)
   }
@@ -156,8 +162,7 @@ export class EvictionOrder {
 
   /** Leaves the ghost of an entry that is being evicted. */
   evicted(entry: number, hash: number): void {
-    const share = this.isLimitedByCount ? 1 / this.length : this.memory.blocksOf(entry) / this.memory.used
-    this.ghosts.leave(hash, this.has(entry, onProbation) ? evictedFromProbation : evictedFromMain, share)
+    this.ghosts.leave(hash, this.has(entry, onProbation) ? evictedFromProbation : evictedFromMain, this.takenBy(entry))
   }
 
   /** Notes that an entry is being deleted or has expired. If it had passed probation, its next value need not. */
@@ -204,9 +209,19 @@ export class EvictionOrder {
     return this.blocksOnProbation / Math.max(1, this.memory.used)
   }
 
-  /** Changes the share of probation by that many entries. */
-  private adapt(entries: number): void {
-    this.share = Math.min(1, Math.max(leastShare, this.share + entries / (this.length + 1)))
+  /** The share of the node that an entry takes. */
+  private takenBy(entry: number): number {
+    return this.shareOf(this.memory.blocksOf(entry))
+  }
+
+  /** The share of the node that an entry of that many blocks takes. */
+  private shareOf(blocks: number): number {
+    return this.isLimitedByCount ? 1 / this.length : blocks / Math.max(blocks, this.memory.used)
+  }
+
+  /** Changes the share of probation. */
+  private adapt(change: number): void {
+    this.share = Math.min(1, Math.max(leastShare, this.share + change))
   }
 
   private flagsOf(entry: number): number {

@@ -230,9 +230,9 @@ export class OffHeapKeyspace implements Keyspace {
   private store(value: Uint8Array, expiry: number, use: number, origin: Origin, now: number): boolean {
     const { hash, keySize, memory, scratch } = this
     const old = this.find()
-    const flags = this.order.admit(hash, origin, old)
-    if (old !== 0) this.drop(old, hash)
     const bytes = headerBytes + keySize + value.length
+    const flags = this.order.admit(hash, bytes, origin, old)
+    if (old !== 0) this.drop(old, hash)
     if (!memory.canHold(bytes)) return false
     this.makeRoom(bytes, now)
     const entry = memory.allocate(bytes)
