@@ -138,6 +138,23 @@ for (const [limit, options] of Object.entries(limits)) {
       expect(kept(hot)).toBe(300)
     })
 
+    /** The keys are read three times in each round, and then more than the node holds of others are read twice. */
+    const keptOverRounds = (popular: ReadonlyArray<string>, store: "load" | "put") => {
+      const node = makeNode()
+      for (let round = 0; round < 4; round++) {
+        node[store](popular.filter((Key) => node.send("get", { Key }).Message === "CACHE_MISS"))
+        node.load([...popular, ...popular])
+        node.load(keys(`twice${round}`, 600).flatMap((key) => [key, key]))
+      }
+      return node.kept(popular)
+    }
+
+    it("gives a second chance to loaded values and tag versions that were read often, but not to what was put", () => {
+      expect(keptOverRounds(keys("popular", 80), "load")).toBe(80)
+      expect(keptOverRounds(keys("\u0001tag", 80), "put")).toBe(80)
+      expect(keptOverRounds(keys("session", 80), "put")).toBe(0)
+    })
+
     it("drops spent counts before hot values and a day's limit, and keeps them while there is room", () => {
       const { clock, count, entries, kept, load } = makeNode()
       const [hot, day] = [keys("hot", 250), counts("day", 1)]

@@ -155,6 +155,10 @@ export class BlockMemory {
     return this.blocksFor(this.sizeOf(record))
   }
 
+  byte(record: number, offset: number): number {
+    return this.segment(record).bytes[this.startOf(record) + offset] ?? 0
+  }
+
   /** A number of 32 bits in a record. */
   word(record: number, index: number): number {
     return this.segment(record).words[(this.startOf(record) >>> 2) + index] ?? 0

@@ -6,7 +6,7 @@ import type { BlockMemory } from "./BlockMemory.js"
 export const nextInBucket = 1
 export const newer = 2
 export const older = 3
-/** The length of the key in bytes, above {@link flagBits} bits: {@link isCount}, and three of `EvictionOrder`. */
+/** The length of the key in bytes, above {@link flagBits} bits: {@link isCount}, and five of `EvictionOrder`. */
 export const keyLengthAndFlags = 4
 /** The second of the last use, without a sign. */
 export const usedAt = 5
@@ -16,12 +16,18 @@ export const expiresAt = 3
 
 export const headerBytes = 32
 
-export const flagBits = 4
+export const flagBits = 6
 
 /** The flag of a rate limit's count. */
-export const isCount = 8
+export const isCount = 32
 
 export const keyLengthOf = (memory: BlockMemory, entry: number): number =>
   memory.word(entry, keyLengthAndFlags) >>> flagBits
+
+/** The first byte of the keys that this package adds to those of its users. */
+export const ownMark = 1
+
+export const hasOwnKey = (memory: BlockMemory, entry: number): boolean =>
+  keyLengthOf(memory, entry) > 0 && memory.byte(entry, headerBytes) === ownMark
 
 export const usedAtOf = (memory: BlockMemory, entry: number): number => memory.word(entry, usedAt) >>> 0

@@ -5,7 +5,8 @@
  *   first while it has more than its share of the node, so that a scan does not flush the rest.
  * - So is a tag version that a load has made, or an expiry of a tag that nobody reads. Each hit reads the versions of
  *   its entry, so they leave probation with it.
- * - All other entries are in the main list.
+ * - All other entries are in the main list. Each use there, up to three, is worth a second chance: when the entry's turn
+ *   has come, it is spared and goes through the list again, as far as `SecondChances` allows.
  *
  * The share adapts as in ARC (Megiddo and Modha, FAST 2003). A key that comes back to its ghost needs no probation, and
  * shows which list was too short. The keys of a scan do not come back, so a scan does not raise the share.
@@ -13,15 +14,22 @@
 
 import type { Origin } from "../node/Keyspace.js"
 import type { BlockMemory } from "./BlockMemory.js"
-import { keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
+import { hasOwnKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
 import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./Ghosts.js"
+import { SecondChances } from "./SecondChances.js"
 
 // The flags of an entry.
 const onProbation = 1
 const wasLoaded = 2
-/** The entry was read or replaced in the main list. */
-const wasUsed = 4
-const allFlags = 7
+/** Two bits count how often the entry was read or replaced in the main list, less the times that it was spared. */
+const oneUse = 4
+const useBits = 3 * oneUse
+/** The entry has had a second chance, and no use since. */
+const wasSpared = 16
+const allFlags = 31
+
+/** The flags of an entry of the main list after one more use. */
+const afterUse = (flags: number): number => ((flags & useBits) === useBits ? flags : flags + oneUse) & ~wasSpared
 
 // The number of an entry's list is its flag `onProbation`.
 const main = 0
@@ -57,6 +65,7 @@ export class EvictionOrder {
   private blocksOnProbation = 0
   private share = leastShare
   private readonly ghosts: Ghosts
+  private readonly chances = new SecondChances()
 
   /** `mostEntries` is the node's limit. While it has that many, shares are those of its entries, not of its memory. */
   constructor(
@@ -84,13 +93,15 @@ export class EvictionOrder {
    * whose ghosts could overwrite its own. `replaced` is the key's present entry, or 0.
    */
   admit(hash: number, bytes: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
+    this.chances.beginWrite()
+    const before = replaced === 0 ? 0 : this.flagsOf(replaced)
     if (isSuccessor) {
       // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves nothing.
-      const isUnproven = replaced === 0 || (this.has(replaced, wasLoaded) && !this.has(replaced, wasUsed))
-      return isUnproven ? wasLoaded | onProbation : this.flagsOf(replaced) | wasUsed
+      const isUnproven = replaced === 0 || (before & ~onProbation) === wasLoaded
+      return isUnproven ? wasLoaded | onProbation : afterUse(before)
     }
     const flags = isLoaded ? wasLoaded : 0
-    if (replaced !== 0) return flags | (isLoaded && this.has(replaced, onProbation) ? onProbation : wasUsed)
+    if (replaced !== 0) return flags | (isLoaded && before & onProbation ? onProbation : afterUse(before & useBits))
     const { ghosts } = this
     const ghost = ghosts.take(hash)
     const depth = ghost === 0 ? Infinity : ghosts.depthOf(ghost)
@@ -100,7 +111,8 @@ export class EvictionOrder {
     // Probation could have kept such a key if it had the rest of the node too.
     if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(change)
     if (reason === evictedFromMain) this.adapt(-change)
-    return flags
+    // The read that has led to this load would have been a use in a longer main list.
+    return isLoaded && reason === evictedFromMain ? afterUse(flags) : flags
   }
 
   /** Adds an entry as the most recently used of its list. */
@@ -146,23 +158,27 @@ export class EvictionOrder {
     const flags = this.flagsOf(entry)
     const isInMain = (flags & onProbation) === 0
     if (isInMain) this.adapt(-decay * Math.min(this.takenBy(entry), 1 / this.length))
+    if (flags & wasSpared) this.chances.paidOff(this.takenBy(entry))
     this.remove(entry)
-    this.add(entry, isInMain ? flags | wasUsed : flags & ~onProbation)
+    this.add(entry, isInMain ? afterUse(flags) : flags & ~onProbation)
   }
 
-  /** The entry to evict next. */
+  /** The entry to evict next. Those before it get their second chances. */
   victim(): number {
-    const { memory } = this
-    const unread = this.oldest[probation] ?? 0
-    const other = this.oldest[main] ?? 0
-    if (unread === 0 || other === 0) return unread || other
-    const share = this.flagsOf(other) === 0 ? Math.max(this.share, shareBesideUnread) : this.share
-    return this.takenByProbation > share || usedAtOf(memory, unread) < usedAtOf(memory, other) ? unread : other
+    for (;;) {
+      const entry = this.candidate()
+      if (!this.deservesChance(entry) || !this.chances.grant(this.takenBy(entry))) return entry
+      this.remove(entry)
+      this.add(entry, (this.flagsOf(entry) - oneUse) | wasSpared)
+    }
   }
 
   /** Leaves the ghost of an entry that is being evicted. */
   evicted(entry: number, hash: number): void {
-    this.ghosts.leave(hash, this.has(entry, onProbation) ? evictedFromProbation : evictedFromMain, this.takenBy(entry))
+    const isInMain = !this.has(entry, onProbation)
+    const share = this.takenBy(entry)
+    this.ghosts.leave(hash, isInMain ? evictedFromMain : evictedFromProbation, share)
+    if (isInMain) this.chances.evicted(share)
   }
 
   /** Notes that an entry is being deleted or has expired. If it had passed probation, its next value need not. */
@@ -197,6 +213,24 @@ export class EvictionOrder {
     this.newest.fill(0)
     this.lengths.fill(0)
     this.blocksOnProbation = 0
+  }
+
+  /** The first entry of the list that has to yield. */
+  private candidate(): number {
+    const { memory } = this
+    const unread = this.oldest[probation] ?? 0
+    const other = this.oldest[main] ?? 0
+    if (unread === 0 || other === 0) return unread || other
+    const share = this.flagsOf(other) === 0 ? Math.max(this.share, shareBesideUnread) : this.share
+    return this.takenByProbation > share || usedAtOf(memory, unread) < usedAtOf(memory, other) ? unread : other
+  }
+
+  /**
+   * Whether an entry has a use left to be spared for. What users `put` goes strictly in the order of its use, as
+   * sessions should. A tag version is spared whatever its origin, because its values are worthless without it.
+   */
+  private deservesChance(entry: number): boolean {
+    return (this.flagsOf(entry) & useBits) !== 0 && (this.has(entry, wasLoaded) || hasOwnKey(this.memory, entry))
   }
 
   private get isLimitedByCount(): boolean {

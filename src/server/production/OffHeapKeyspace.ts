@@ -19,11 +19,13 @@ import { EarliestExpiries } from "./EarliestExpiries.js"
 import {
   expiresAt,
   flagBits,
+  hasOwnKey,
   headerBytes,
   isCount,
   keyLengthAndFlags,
   keyLengthOf,
   nextInBucket,
+  ownMark,
   usedAt,
   usedAtOf
 } from "./EntryHeader.js"
@@ -51,9 +53,6 @@ export const bucketsAtOnce = 1024
  * entry was replaced or deleted, and a search through all of them would stall a large node.
  */
 const mostGroups = 256
-
-/** The first byte of the keys that this package adds to those of its users. */
-const ownMark = 1
 
 /** An entry as a snapshot holds it. */
 export interface PackedEntry {
@@ -349,9 +348,8 @@ export class OffHeapKeyspace implements Keyspace {
   /** Forgets an entry that has to go for others. The caller sees to its memory. */
   private evict(entry: number): void {
     const hash = this.hashOf(entry)
-    const isOwn = keyLengthOf(this.memory, entry) > 0 && this.otherKey[0] === ownMark
     this.evictions++
-    if (isOwn) this.onEvict?.(this.keyOf(entry), this.entryOf(entry).value)
+    if (hasOwnKey(this.memory, entry)) this.onEvict?.(this.keyOf(entry), this.entryOf(entry).value)
     this.order.evicted(entry, hash)
     this.forget(entry, hash)
   }

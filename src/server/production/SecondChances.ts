@@ -1,0 +1,50 @@
+/**
+ * The budget from which `EvictionOrder` spares entries that were used often. Hits on spared entries refill it.
+ *
+ * Second chances help where popular keys stay popular. Where a key is read a few times and then never again, they would
+ * keep dead entries in the place of live ones, and there the budget runs out. All amounts are shares of the node.
+ */
+
+/** How many chances a hit on a spared entry earns. So they go on while one in that many leads to a hit. */
+const earnedByHit = 6
+
+/** How many chances an eviction earns, by which a node finds out that they help again. */
+const earnedByEviction = 1 / 16
+
+/** The largest budget. It bounds the harm when the traffic changes. */
+const mostBudget = 0.25
+
+/** One write spares no more entries than this, so that it never walks a long list. */
+const mostPerWrite = 256
+
+export class SecondChances {
+  private budget = 0
+  private leftForWrite = 0
+
+  /** Notes that another write is about to make room. */
+  beginWrite(): void {
+    this.leftForWrite = mostPerWrite
+  }
+
+  /** Whether an entry may be spared. If so, it is paid for. */
+  grant(share: number): boolean {
+    if (this.leftForWrite === 0 || this.budget < share) return false
+    this.leftForWrite--
+    this.budget -= share
+    return true
+  }
+
+  /** Notes the first hit on an entry since it was spared. */
+  paidOff(share: number): void {
+    this.earn(earnedByHit * share)
+  }
+
+  /** Notes an eviction from the main list. */
+  evicted(share: number): void {
+    this.earn(earnedByEviction * share)
+  }
+
+  private earn(amount: number): void {
+    this.budget = Math.min(mostBudget, this.budget + amount)
+  }
+}
