@@ -2,6 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { FastCheck as fc } from "effect"
 import { goJson, goString } from "../../src/server/node/GoJson.js"
 import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.js"
+import { afterPlain, givenUp } from "../../src/server/node/PlainJson.js"
 
 const byCharacters = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
@@ -98,16 +99,17 @@ const fragments = [
 ]
 
 /** A JSON text in which up to three places were overwritten, so that it is often none. */
-const damaged = fc
-  .tuple(respelt, fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...fragments)), { maxLength: 3 }))
-  .map(([json, changes]) =>
-    changes
-      .reduce((text, [at, cut, fragment]) => {
-        const place = at % (text.length + 1)
-        return text.slice(0, place) + fragment + text.slice(place + cut)
-      }, json)
-      .toWellFormed()
-  )
+const damaged = (texts: fc.Arbitrary<string>) =>
+  fc
+    .tuple(texts, fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...fragments)), { maxLength: 3 }))
+    .map(([json, changes]) =>
+      changes
+        .reduce((text, [at, cut, fragment]) => {
+          const place = at % (text.length + 1)
+          return text.slice(0, place) + fragment + text.slice(place + cut)
+        }, json)
+        .toWellFormed()
+    )
 
 const jumbled = fc.array(fc.constantFrom(...fragments), { maxLength: 6 }).map((parts) => parts.join(""))
 
@@ -117,7 +119,7 @@ describe("a request's JSON", () => {
 
   it.prop(
     "is refused where JSON.parse refuses it, and has the same value otherwise",
-    [fc.oneof(damaged, jumbled)],
+    [fc.oneof(damaged(respelt), jumbled)],
     ([json]) => {
       const expected = portable(parsed(json))
       const bytes = Buffer.from(json)
@@ -163,6 +165,53 @@ describe("a request's JSON", () => {
     expect(document.parts).toBe(300_004)
     // The objects alone would take 17 MB.
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(4e6)
+  })
+})
+
+describe("the fast path", () => {
+  const document = new JsonDocument()
+
+  const outcome = (json: string, opening: string) =>
+    document.read(Buffer.from(`${opening}${json}]]]`)) ??
+    `${document.parts} ${textOf(document.json(0).subarray(opening.length))}`
+
+  /** The fast path begins at the third bracket, and leaves all to the full scan if a blank follows that. */
+  const disagrees = (json: string) => outcome(json, "[[[") !== outcome(json, "[[[ ")
+
+  const endOf = (json: string) => afterPlain(new DataView(new TextEncoder().encode(json).buffer), 0, { parts: 0 })
+
+  const sample = String.raw`{"a":[0,-0,-12.50,3e-7,true,false,null,{},[]],"":{"b":"é日😀 !#[]\n\"\\\u001f\ud7ff\uE000"},"c":1}`
+
+  it.prop(
+    "gives the verdict, the bytes and the count of the full scan",
+    [fc.oneof(damaged(value.map((one) => JSON.stringify(one))), damaged(fc.constant(sample)), jumbled)],
+    ([json]) => !disagrees(json),
+    seeded(5000)
+  )
+
+  it("agrees with the full scan on each ASCII character at each place of a value", () => {
+    const characters = ["", ...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code))]
+    for (let at = 0; at < sample.length; at++) {
+      const changed = characters.flatMap((one) =>
+        [0, 1].map((cut) => sample.slice(0, at) + one + sample.slice(at + cut))
+      )
+      expect(changed.filter(disagrees)).toEqual([])
+    }
+  })
+
+  it("agrees with the full scan on deep values and long numbers", () => {
+    const deep = [28, 29, 30, 31, 32, 33, 9996, 9997].flatMap((levels) =>
+      ["}", "]"].map((closing) => `{"a":${"[".repeat(levels)}1${"]".repeat(levels)}${closing}`)
+    )
+    expect([...deep, "9".repeat(308), "9".repeat(309), `${"9".repeat(320)}e-1`].filter(disagrees)).toEqual([])
+  })
+
+  it("takes a usual value, also as the last member of a request", () => {
+    expect(endOf(`${sample}}}`)).toBe(Buffer.byteLength(sample))
+  })
+
+  it("gives up wherever a text is cut off", () => {
+    for (let at = 0; at < sample.length; at++) expect(endOf(sample.slice(0, at))).toBe(givenUp)
   })
 })
 

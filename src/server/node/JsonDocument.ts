@@ -7,6 +7,7 @@
  */
 
 import type { JsonText } from "../../model/Wire.js"
+import { afterPlain, givenUp, hexValues, isEscape, safeDigits } from "./PlainJson.js"
 
 const space = 0x20
 const quote = 0x22
@@ -28,14 +29,7 @@ const encoder = new TextEncoder()
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
 
-const tableOf = (pattern: RegExp): Uint8Array =>
-  Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))))
-
-const isBlank = tableOf(/[ \t\r\n]/)
-const isEscape = tableOf(/["\\/bfnrt]/)
-const hexValues = Int8Array.from({ length: 256 }, (_, byte) =>
-  "0123456789abcdef".indexOf(String.fromCharCode(byte).toLowerCase())
-)
+const isBlank = Uint8Array.from({ length: 256 }, (_, byte) => Number(" \t\r\n".includes(String.fromCharCode(byte))))
 
 const trueWord = encoder.encode("true")
 const falseWord = encoder.encode("false")
@@ -47,9 +41,6 @@ const maxDepth = 10_000
 
 /** Members are found on this many levels: the request's own, and those of its `Gobj`. */
 const namedLevels = 2
-
-/** A number that has no more digits than this, and no positive exponent, fits a float. */
-const safeDigits = 308
 
 /** The columns of a member's row. */
 const parent = 0
@@ -125,6 +116,7 @@ export class JsonDocument {
   /** Returns what is wrong with the document, if anything is. Bytes must be valid UTF-8. */
   read(json: JsonText): "not JSON" | "too deep" | undefined {
     const text = this.load(json)
+    const view = new DataView(text.buffer, text.byteOffset, text.length)
     const { closing } = this
     let depth = 0
     let at = afterBlanks(text, 0)
@@ -134,7 +126,11 @@ export class JsonDocument {
       if (closing[depth] === closeBrace) at = this.afterName(text, at, depth)
       if (at === invalid || at === text.length) return "not JSON"
       const byte = text[at]!
-      if (byte === openBrace || byte === openBracket) {
+      // The fast path gets the outermost values that have no rows inside, so no byte is read more than twice.
+      const isWhole = depth === namedLevels || (depth < namedLevels && byte === quote)
+      const end = isWhole ? afterPlain(view, at, this) : givenUp
+      if (end !== givenUp) at = end
+      else if (byte === openBrace || byte === openBracket) {
         if (depth === maxDepth) return "too deep"
         // In ASCII, each closing bracket comes two after its opening one.
         closing[++depth] = byte + 2
