@@ -175,8 +175,8 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     const answer = (command: string, body: JsonText): Answer => {
       lookForPause()
       const reply = node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
-      const bytes = body.length + (reply instanceof FoundReply ? reply.value.length : 0)
-      if (bytes > longBytes) moved(bytes)
+      const sent = reply instanceof FoundReply ? reply.value.length : 0
+      if (body.length + sent > longBytes) moved(body.length, sent)
       return command === "ping" && "body" in reply ? { ...reply, server } : reply
     }
     const figures = (): Figures => ({

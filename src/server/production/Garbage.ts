@@ -1,37 +1,60 @@
 /**
- * Long values leave garbage outside the JavaScript heap, of which V8 lets hundreds of megabytes lie: it knows of no
- * limit. A node's heap is small, so that a collection takes a few milliseconds.
+ * Collects the garbage of long values. It lies outside the JavaScript heap, where V8 lets hundreds of megabytes pile up,
+ * because it knows of no limit. A node's heap is small, so a collection of all of it takes a few milliseconds.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 
-/** In bytes: after how much traffic it looks, and how much garbage is worth a collection. */
+/** In bytes: after how much traffic it looks, and how much garbage is worth a full collection. */
 const step = 1024 * 1024
 const worthwhile = 16 * 1024 * 1024
+
+/**
+ * After so many bytes of requests, the young objects are collected. Each read of a socket leaves a buffer, which takes
+ * too little of the heap to make V8 do that. After a few megabytes of such buffers V8 marks the whole heap instead,
+ * which costs more than the requests themselves. On Node.js 26, a step of 2 MiB is already too long to prevent that.
+ */
+const youngStep = 1024 * 1024
 
 const used = (): number => {
   const { external_memory, used_heap_size } = getHeapStatistics()
   return external_memory + used_heap_size
 }
 
-const collector = (): (() => void) => {
+type Collect = (options?: { readonly type: "minor" }) => void
+
+const exposeGc = (): Collect => {
   setFlagsFromString("--expose-gc")
   return runInNewContext("gc")
 }
 
-/** Returns what to tell of the bytes of long requests and replies. It collects while the process exceeds `limit`. */
-export const keepWithin = (limit: number): ((bytes: number) => void) => {
+let gc: Collect | undefined
+
+const collect: Collect = (options) => {
+  gc ??= exposeGc()
+  gc(options)
+}
+
+/**
+ * Returns what to tell of the bytes of each long request and reply. It collects the whole heap only while the process
+ * exceeds `limit`.
+ */
+export const keepWithin = (limit: number): ((received: number, sent: number) => void) => {
+  let young = 0
   let traffic = 0
   let least = 0
-  let collect: (() => void) | undefined
-  return (bytes) => {
-    traffic += bytes
+  return (received, sent) => {
+    young += received
+    if (young >= youngStep) {
+      young = 0
+      collect({ type: "minor" })
+    }
+    traffic += received + sent
     if (traffic < step) return
     traffic = 0
     const now = used()
     least = Math.min(least, now)
     if (now - least < worthwhile || process.memoryUsage.rss() < limit) return
-    collect ??= collector()
     collect()
     least = used()
   }
