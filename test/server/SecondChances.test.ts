@@ -7,13 +7,13 @@ const granted = (chances: SecondChances, share: number): number => {
   return Array.from({ length: 1000 }).filter(() => chances.grant(share)).length
 }
 
-it("16 evictions pay for one chance, and a hit on a spared entry for six", () => {
+it("64 evictions pay for one chance, and a hit on a spared entry for eight", () => {
   const chances = new SecondChances()
   expect(granted(chances, 1 / 1024)).toBe(0)
-  chances.evicted(16 / 1024)
+  chances.evicted(64 / 1024)
   expect(granted(chances, 1 / 1024)).toBe(1)
   chances.paidOff(1 / 1024)
-  expect(granted(chances, 1 / 1024)).toBe(6)
+  expect(granted(chances, 1 / 1024)).toBe(8)
 })
 
 it("earlier hits spare at most a quarter of the node", () => {

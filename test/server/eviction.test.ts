@@ -211,6 +211,12 @@ describe("beside LRU", () => {
     })
   }
 
+  it("third visits hit even if they need 97 % of the node", () => {
+    const trace = traces["third visits"] ?? []
+    const { lru, node } = inEntries(trace, 872)
+    expect((node - lru) / trace.length).toBeLessThan(0.03)
+  })
+
   it.each([
     { pageBytes: 20_000, hotBytes: 1, hotKeys: 150 },
     { pageBytes: 200, hotBytes: 60_000, hotKeys: 1 }

@@ -6,10 +6,13 @@
  */
 
 /** How many chances a hit on a spared entry earns. So they go on while one in that many leads to a hit. */
-const earnedByHit = 6
+const earnedByHit = 8
 
-/** How many chances an eviction earns, by which a node finds out that they help again. */
-const earnedByEviction = 1 / 16
+/**
+ * How many chances an eviction earns, by which a node finds out that they help again. Where they do not, dead entries
+ * take this share of the main list.
+ */
+const earnedByEviction = 1 / 64
 
 /** The largest budget. It bounds the harm when the traffic changes. */
 const mostBudget = 0.25
