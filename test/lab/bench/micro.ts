@@ -61,8 +61,14 @@ export const StalledResult = Schema.Struct({
 })
 export type StalledResult = typeof StalledResult.Type
 
-/** How long `records.ts` stores values of one size. */
-export const roundMillis = 1000
+/** What `records.ts` is asked to do. */
+export type RecordsTask =
+  /** Stores that many megabytes under keys of their own. */
+  | { readonly task: "fill"; readonly count: number }
+  /** Sends that many requests for a list of that size. A get needs an earlier put. */
+  | { readonly task: "get" | "put"; readonly bytes: number; readonly count: number }
+  /** Answers the 99th percentile of gets of 40 bytes, in milliseconds, while four other connections put 1 MB. */
+  | { readonly task: "latency" }
 
 export const MillionResult = Schema.Struct({
   entries: Schema.Number,

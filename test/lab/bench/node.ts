@@ -1,6 +1,7 @@
-/** What long values cost a server: the CPU time of a put of records, and how long small gets wait beside such puts. */
+/** What long values cost a full server: the CPU time of puts and gets, and how long small gets wait beside puts. */
 import { Effect, Schema, type Scope } from "effect"
 import { scriptIn } from "./compile.js"
+import type { RecordsTask } from "./micro.js"
 import { type ProcessError, script } from "./processes.js"
 import { median, table } from "./report.js"
 import * as Servers from "./servers.js"
@@ -14,13 +15,21 @@ export interface Peer {
 
 export const redis: Peer = { server: "Redis", kind: "redis", start: Servers.redisServer }
 
-/** Each request is one round trip. `bytes` is the message for `records.ts`. */
-const rows = [
-  { label: "put of 1 KB, CPU µs", bytes: 1000 },
-  { label: "put of 100 KB, CPU µs", bytes: 100_000 },
-  { label: "put of 1 MB, CPU µs", bytes: 1_000_000 },
-  { label: "p99 of small gets beside puts of 1 MB, ms", bytes: 0 }
+/** The rows of CPU time, with the requests of one turn. Each request is one round trip. */
+const costs = [
+  { label: "put of 1 KB, CPU µs", task: "put", bytes: 1000, count: 500 },
+  { label: "put of 100 KB, CPU µs", task: "put", bytes: 100_000, count: 100 },
+  { label: "put of 1 MB, CPU µs", task: "put", bytes: 1_000_000, count: 20 },
+  { label: "get of 1 MB between such puts, CPU µs", task: "get", bytes: 1_000_000, count: 10 }
 ] as const
+
+const labels = [...costs.map(({ label }) => label), "p99 of small gets beside puts of 1 MB, ms"]
+
+/** A round's figure is the mean of so many turns, because a collection of garbage falls into only some of them. */
+const turns = 8
+
+/** Each server first gets so many megabytes, which is more than the node holds. A full node collects more often. */
+const fillMegabytes = 200
 
 /** A server's figure in each round, for each row. */
 export interface Result {
@@ -36,27 +45,32 @@ export const measure = (
 ): Effect.Effect<ReadonlyArray<Result>, ProcessError> =>
   Effect.gen(function* () {
     const own: Peer = {
-      server: "the node for production",
+      server: "a full node",
       kind: "ghostdb",
-      start: Servers.one(scriptIn(directory, "server"), "standalone")
+      start: Servers.one(scriptIn(directory, "server"), "smallest")
     }
     const running = yield* Effect.forEach([own, ...peers], ({ kind, server, start }) =>
       Effect.gen(function* () {
         const { cpu, node } = yield* start
         const client = yield* script(scriptIn(directory, "records"), [kind, node.slice(node.indexOf(":") + 1)])
-        const sample = (bytes: number) =>
-          Effect.gen(function* () {
-            const before = yield* cpu
-            const answer = yield* Effect.orDie(Schema.decodeUnknown(Schema.Number)(yield* client.ask(bytes)))
-            return bytes === 0 ? answer : ((yield* cpu) - before) / answer
-          })
-        // The server's compiler warms up in this round.
-        yield* sample(100_000)
-        return { sample, server, rows: rows.map((row) => ({ ...row, samples: [] as Array<number> })) }
+        const run = (task: RecordsTask) =>
+          Effect.flatMap(client.ask(task), (answer) => Effect.orDie(Schema.decodeUnknown(Schema.Number)(answer)))
+        const turn = Effect.forEach(costs, (task) =>
+          Effect.map(Effect.all([cpu, run(task), cpu]), ([before, count, after]) => (after - before) / count)
+        )
+        yield* run({ task: "fill", count: fillMegabytes })
+        // The server's compiler warms up in these turns.
+        yield* Effect.replicateEffect(turn, turns)
+        return { run, turn, server, rows: labels.map((label) => ({ label, samples: [] as Array<number> })) }
       })
     )
     for (let round = 0; round < rounds; round++) {
-      for (const { rows, sample } of running) for (const { bytes, samples } of rows) samples.push(yield* sample(bytes))
+      const times = yield* Effect.replicateEffect(Effect.all(running.map(({ turn }) => turn)), turns)
+      for (const [server, { rows, run }] of running.entries()) {
+        const means = costs.map((_, row) => times.reduce((sum, turn) => sum + (turn[server]?.[row] ?? 0), 0) / turns)
+        const figures = [...means, yield* run({ task: "latency" })]
+        for (const [row, figure] of figures.entries()) rows[row]?.samples.push(figure)
+      }
     }
     return running.map(({ rows, server }) => ({ rows, server }))
   }).pipe(Effect.scoped)
@@ -67,6 +81,6 @@ export const tableOf = (results: ReadonlyArray<Result>): string => {
     median(rows[row]?.samples ?? []).toLocaleString("en-US", { maximumSignificantDigits: 3 })
   return table([
     ["lists of records, on the server", ...results.map(({ server }) => server)],
-    ...rows.map(({ label }, row) => [label, ...results.map((result) => figure(result, row))])
+    ...labels.map((label, row) => [label, ...results.map((result) => figure(result, row))])
   ])
 }

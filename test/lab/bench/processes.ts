@@ -41,7 +41,7 @@ export interface Script {
   /** Waits for its next message. */
   readonly receive: Effect.Effect<unknown, ProcessError>
   /** Sends a message and waits for the answer. */
-  readonly ask: (message: number | string) => Effect.Effect<unknown, ProcessError>
+  readonly ask: (message: number | object | string) => Effect.Effect<unknown, ProcessError>
 }
 
 /** Starts a script. */

@@ -1,14 +1,12 @@
 /**
  * Stores lists of records in a server, and reads beside it. Its arguments are `ghostdb` or `redis`, and the port. A
- * message is the size of the values, and the answer how many it has stored in {@link roundMillis}; a message of 0 is
- * answered by the 99th percentile of gets of 40 bytes, in milliseconds, while four other connections store 1 MB values.
+ * message is a {@link RecordsTask}, which is answered when it is done.
  */
 
 import { Buffer } from "node:buffer"
-import { once } from "node:events"
 import { connect } from "node:net"
 import { person, textOf } from "./load.js"
-import { roundMillis } from "./micro.js"
+import type { RecordsTask } from "./micro.js"
 
 const [kind = "", port = ""] = process.argv.slice(2)
 const node = `127.0.0.1:${port}`
@@ -18,14 +16,35 @@ const recordsOf = (bytes: number): string => {
   return JSON.stringify(Array.from({ length: count }, (_, id) => ({ ...person, id })))
 }
 
-/** A connection that sends a request and waits for an answer, which is shorter than a packet. */
+/** How long the latency is measured. */
+const latencyMillis = 2000
+
+/** The length of a reply, by its first bytes. It is undefined for a simple reply of Redis, which has one line. */
+const lengthOf = (start: string): number | undefined => {
+  const head = /^HTTP.*?content-length: (\d+).*?\r\n\r\n/is.exec(start) ?? /^\$(\d+)\r\n/.exec(start)
+  return head === null ? undefined : head[0].length + Number(head[1]) + (kind === "redis" ? 2 : 0)
+}
+
+/** A connection that sends a request and waits for the whole reply, whose start must be as expected. */
 const sender = (expected: RegExp) => {
+  let missing = 0
+  let done = () => {}
   const socket = connect(Number(port), "127.0.0.1").setNoDelay(true)
-  return async (request: Buffer) => {
-    socket.write(request)
-    const [reply] = await once(socket, "data")
-    if (!expected.test(String(reply))) throw new Error(`${kind} answers ${reply}`)
-  }
+  let start = ""
+  socket.on("data", (bytes) => {
+    if (start.length < 400) start += bytes.toString("latin1", 0, 400)
+    if (missing === 0) missing = lengthOf(start) ?? bytes.length
+    missing -= bytes.length
+    if (missing > 0) return
+    if (!expected.test(start)) throw new Error(`${kind} answers ${start}`)
+    start = ""
+    done()
+  })
+  return (request: Buffer) =>
+    new Promise<void>((resolve) => {
+      done = resolve
+      socket.write(request)
+    })
 }
 
 const stored = /"STORED|\+OK/
@@ -42,10 +61,10 @@ const put = (key: string, json: string) =>
 const get = (key: string) => (kind === "redis" ? ofRedis("GET", key) : ofNode("get", `{"Gobj":{"Key":"${key}"}}`))
 
 /** Sends a request again and again. Returns the latencies in milliseconds. */
-const repeat = async (request: Buffer, expected: RegExp, millis: number): Promise<Array<number>> => {
+const repeat = async (request: Buffer, expected: RegExp): Promise<Array<number>> => {
   const send = sender(expected)
   const latencies: Array<number> = []
-  const end = performance.now() + millis
+  const end = performance.now() + latencyMillis
   for (let start = performance.now(); start < end; start = performance.now()) {
     await send(request)
     latencies.push(performance.now() - start)
@@ -53,18 +72,30 @@ const repeat = async (request: Buffer, expected: RegExp, millis: number): Promis
   return latencies
 }
 
-const store = async (bytes: number): Promise<number> =>
-  (await repeat(put("records", recordsOf(bytes)), stored, roundMillis)).length
-
 const readMeanwhile = async (): Promise<number> => {
   await sender(stored)(put("small", `"${textOf(40)}"`))
   const large = ["a", "b", "c", "d"].map((key) => put(`records:${key}`, recordsOf(1_000_000)))
   const [latencies] = await Promise.all([
-    repeat(get("small"), new RegExp(textOf(40)), 2 * roundMillis),
-    ...large.map((request) => repeat(request, stored, 2 * roundMillis))
+    repeat(get("small"), new RegExp(textOf(40))),
+    ...large.map((request) => repeat(request, stored))
   ])
   return latencies.sort((a, b) => a - b)[Math.floor(latencies.length * 0.99)] ?? Number.NaN
 }
 
-process.on("message", async (bytes: number) => process.send?.(await (bytes === 0 ? readMeanwhile() : store(bytes))))
+const send = sender(/"STORED|\+OK|"email"/)
+
+const run = async (message: RecordsTask): Promise<number> => {
+  if (message.task === "latency") return readMeanwhile()
+  if (message.task === "fill") {
+    const json = recordsOf(1_000_000)
+    for (let at = 0; at < message.count; at++) await send(put(`filler:${at}`, json))
+  } else {
+    const key = `records:${message.bytes}`
+    const request = message.task === "get" ? get(key) : put(key, recordsOf(message.bytes))
+    for (let at = 0; at < message.count; at++) await send(request)
+  }
+  return message.count
+}
+
+process.on("message", async (message: RecordsTask) => process.send?.(await run(message)))
 process.on("disconnect", () => process.exit())

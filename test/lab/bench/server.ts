@@ -4,8 +4,9 @@
  */
 
 import { type AddressInfo, createServer, type Server } from "node:net"
-import { Duration, Effect } from "effect"
+import { Duration, Effect, Option } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import { memoryOf } from "../../../src/cli/commands/serve/settings.js"
 import { httpNode } from "../../support/httpNode.js"
 import { standalone } from "../../support/standalone.js"
 import { replies } from "./load.js"
@@ -56,12 +57,16 @@ const canned = (bytes: number) => {
 /** Accepts requests and never answers. */
 const silent = () => createServer((socket) => socket.on("error", () => {}).resume())
 
-/** The package's nodes; `http` is one behind `node:http` alone. */
+/** The package's nodes; `http` is one behind `node:http` alone, and `smallest` has `--memory 256m`. */
 const nodes = {
   embedded: Effect.map(NodeServer.make(), ({ port }) => port),
   http: httpNode("v2"),
   standalone: Effect.map(
     standalone({ entries: 65_536, entryBytes: 256 * 1024 * 1024, unfinishedBytes: 64 * 1024 * 1024 }),
+    ({ port }) => port
+  ),
+  smallest: Effect.map(
+    standalone(memoryOf({ entries: Option.none(), memory: Option.some(256 * 1024 * 1024) })),
     ({ port }) => port
   ),
   million: Effect.map(
@@ -88,6 +93,7 @@ switch (kind) {
   case "embedded":
   case "http":
   case "million":
+  case "smallest":
   case "standalone":
     await nodes[kind].pipe(
       Effect.tap((port) => Effect.sync(() => process.send?.([port]))),

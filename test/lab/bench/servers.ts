@@ -1,5 +1,5 @@
 /** The servers that contenders connect to. */
-import { mkdir, readFile, writeFile } from "node:fs/promises"
+import { mkdir, readdir, readFile, writeFile } from "node:fs/promises"
 import { homedir, userInfo } from "node:os"
 import { join } from "node:path"
 import { Effect, Schema, type Scope } from "effect"
@@ -81,11 +81,12 @@ export interface Server {
   readonly cpu: Effect.Effect<number, ProcessError>
 }
 
-/** The CPU time of a process, which Linux counts in hundredths of a second. */
+/** The CPU time of a process's threads, which Linux counts in nanoseconds. */
 const cpuOf = (id: number): Effect.Effect<number> =>
   Effect.promise(async () => {
-    const fields = (await readFile(`/proc/${id}/stat`, "utf8")).replace(/^.*\) /, "").split(" ")
-    return 10_000 * (Number(fields[11]) + Number(fields[12]))
+    const threads = await readdir(`/proc/${id}/task`)
+    const lines = await Promise.all(threads.map((thread) => readFile(`/proc/${id}/task/${thread}/schedstat`, "utf8")))
+    return lines.reduce((sum, line) => sum + Number.parseInt(line, 10), 0) / 1000
   })
 
 /**
@@ -110,7 +111,7 @@ const Cpu = Schema.Struct({ user: Schema.Number, system: Schema.Number })
  */
 export const one = (
   path: string,
-  kind: "canned" | "embedded" | "http" | "silent" | "standalone"
+  kind: "canned" | "embedded" | "http" | "silent" | "smallest" | "standalone"
 ): Effect.Effect<Server, ProcessError, Scope.Scope> =>
   Effect.gen(function* () {
     const { ports, server } = yield* portsOf(path, kind, [40])
