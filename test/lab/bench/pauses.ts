@@ -1,11 +1,13 @@
 /**
- * The longest pauses of a full node for production, without HTTP: `npm run lab -- pauses [MIB...]`, for a `--memory` of
- * 256 and 4096 MiB by default.
+ * The longest pauses of a full node for production, without HTTP: `npm run lab -- pauses [--tiny] [MIB...]`, for a
+ * `--memory` of 256 and 4096 MiB by default.
  *
  * The node is filled with entries of 100 bytes, and they are read in an order that has nothing to do with their places.
  * That is the worst start for large values: each evicts the most entries, whose gaps lie all over the memory.
+ * With `--tiny` the entries have 10 bytes, so more than twice as many fit.
  */
 import { existsSync, openSync, readSync } from "node:fs"
+import { parseArgs } from "node:util"
 import { Effect, Option } from "effect"
 import { memoryOf } from "../../../src/cli/commands/serve/settings.js"
 import * as CacheNode from "../../../src/server/CacheNode.js"
@@ -13,9 +15,10 @@ import { bucketsAtOnce, OffHeapKeyspace } from "../../../src/server/production/O
 import { randomOf } from "../../support/workloads.js"
 import { table } from "./report.js"
 
-const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [256, 4096]
+const { positionals, values } = parseArgs({ allowPositionals: true, options: { tiny: { type: "boolean" } } })
+const sizes = positionals.length > 0 ? positionals.map(Number) : [256, 4096]
 if (!sizes.every((size) => size >= 256)) {
-  console.error("usage: npm run lab -- pauses [MIB...], each 256 or more")
+  console.error("usage: npm run lab -- pauses [--tiny] [MIB...], each 256 or more")
   process.exit(2)
 }
 
@@ -61,7 +64,7 @@ const measure = (mebibytes: number) => {
     timed(label, () => node.unsafeAnswer(command, body, at))
   }
 
-  const entry = { value: Buffer.alloc(90, "1"), expiresAt: now + hour }
+  const entry = { value: Buffer.alloc(values.tiny ? 2 : 90, "1"), expiresAt: now + hour }
   let count = 0
   while (entries.evictions === 0) entries.apply({ _tag: "Put", key: `k${count++}`, entry }, now)
   for (let at = 0; at < count; at++) entries.use(`k${(at * 1_000_003) % count}`, now)
