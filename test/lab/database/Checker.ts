@@ -7,10 +7,11 @@ import { GhostDB, NodeServer } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as RedisServers from "../../redis/servers.js"
 import * as Postgres from "../../support/postgres.js"
+import type { Audit } from "../fresh/alarms.js"
 import { type Assignment, type Event, now, Row } from "./events.js"
 import * as Gates from "./Gates.js"
-import { judge } from "./judge.js"
-import { modes, rowsOf } from "./modes.js"
+import { judge, judgeAudits } from "./judge.js"
+import { modes, quietRows, rowsOf } from "./modes.js"
 import { rulesOf } from "./Repository.js"
 
 export interface Settings {
@@ -21,6 +22,7 @@ export interface Settings {
   readonly processes: number
   /** False takes the outbox away from the modes that have one. */
   readonly hasOutbox?: boolean
+  readonly audit?: Audit | undefined
   /** Multiplies the workers' pauses, so that a long run leaves the machine to other work. Default 1. */
   readonly pace?: number
   /** The checker replaces the schemas `public` and `ghostdb` of this server. */
@@ -87,7 +89,8 @@ export const start = (settings: Settings) =>
       yield* Layer.build(PgClient.layer({ url: Redacted.make(databaseUrl) })),
       SqlClient.SqlClient
     )
-    for (const statement of schemaOf(rowsOf(mode))) yield* sql.unsafe(statement)
+    const rows = rowsOf(mode) + (settings.audit === undefined ? 0 : quietRows)
+    for (const statement of schemaOf(rows)) yield* sql.unsafe(statement)
     const hasOutbox = (mode.grace !== undefined || mode.hasRulesOnly === true) && settings.hasOutbox !== false
     if (hasOutbox) yield* sql.unsafe(Outbox.migration(rulesOf(GhostDB.forSchema(Row, { key: Schema.Number }), mode)))
     const replicaUrl =
@@ -111,6 +114,7 @@ export const start = (settings: Settings) =>
           cache,
           isTracked: settings.isTracked,
           hasOutbox,
+          audit: settings.audit,
           pace: settings.pace ?? 1,
           replicaUrl
         }
@@ -146,7 +150,8 @@ export const start = (settings: Settings) =>
     const verdict = Effect.gen(function* () {
       if (failure !== undefined) return yield* Effect.die(failure)
       const soFar = events.slice()
-      return judge(soFar, yield* sql<Row>`select * from checker_commits`, mode.grace)
+      const committed = yield* sql<Row>`select * from checker_commits order by version`
+      return { ...judge(soFar, committed, mode.grace), audits: judgeAudits(soFar, committed) }
     })
     return { verdict }
   })

@@ -16,14 +16,26 @@ export interface Options {
   readonly hasRulesOnly?: boolean
   /** Whether readers get each row through a page, which is made of the row's entry and has a rule of its own. */
   readonly hasPages?: boolean
+  /** Whether the stores are those of `GhostDB.store`, and audit every hit. */
+  readonly isAudited?: boolean
 }
 
-const pages = GhostDB.forSchema(Row, { prefix: "page:", key: Schema.Number, expiry: "exact", ttl: "1 hour" })
+const storeOf = (name: "row" | "page", { hasTags, isAudited, reloads }: Options) => {
+  const options = {
+    key: Schema.Number,
+    transactional: true,
+    ...(reloads ? ({ ttl: "100 millis", staleFor: "1 hour" } as const) : ({ ttl: "1 hour" } as const)),
+    ...(hasTags && name === "row" && { tags: (_: Row, id: number) => [`row:${id}`] })
+  }
+  return isAudited
+    ? GhostDB.store(name, Row, { ...options, audit: 1 })
+    : GhostDB.forSchema(Row, { ...options, prefix: `${name}:`, expiry: "exact" })
+}
 
 const ofTable = { table: "checker_rows", columns: { id: Schema.NumberFromString } }
 
 /** The outbox's rules for the table. With `hasTags`, they reach the odd rows through their tags alone. */
-export const rulesOf = (store: Outbox.Target<number>, { hasPages, hasTags }: Options) => [
+export const rulesOf = (store: Outbox.Target<number>, { hasPages, hasTags, ...others }: Options) => [
   Outbox.rule({
     ...ofTable,
     name: "rows",
@@ -31,7 +43,9 @@ export const rulesOf = (store: Outbox.Target<number>, { hasPages, hasTags }: Opt
     keys: ({ id }) => (hasTags && id % 2 === 1 ? [] : [id]),
     tags: ({ id }) => (hasTags && id % 2 === 1 ? [`row:${id}`] : [])
   }),
-  ...(hasPages ? [Outbox.rule({ ...ofTable, name: "pages", store: pages, keys: ({ id }) => [id] })] : [])
+  ...(hasPages
+    ? [Outbox.rule({ ...ofTable, name: "pages", store: storeOf("page", others), keys: ({ id }) => [id] })]
+    : [])
 ]
 
 /** `below` returns a seeded random integer below its argument. `pool` is Drizzle's. Loads read from `replica`, if there is one. */
@@ -44,14 +58,7 @@ export const make = (
 ) =>
   Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
-    const store = yield* GhostDB.forSchema(Row, {
-      prefix: "row:",
-      key: Schema.Number,
-      expiry: "exact",
-      transactional: true,
-      ...(options.reloads ? { ttl: "100 millis", staleFor: "1 hour" } : { ttl: "1 hour" }),
-      ...(options.hasTags && { tags: (_: Row, id: number) => [`row:${id}`] })
-    }).bound
+    const store = yield* storeOf("row", options).bound
 
     const pause = (most: number) => Effect.suspend(() => Effect.sleep(below(most + 1)))
     const select = (id: number, from = sql) =>
@@ -74,7 +81,7 @@ export const make = (
           ? Effect.map(store.getOrElseMany([id], loader), (rows) => rows.get(id)!)
           : store.getOrElse(id, load(id))
       )
-    const boundPages = yield* pages.bound
+    const boundPages = yield* storeOf("page", options).bound
     const byId = (id: number) => (options.hasPages ? boundPages.getOrElse(id, rowById(id)) : rowById(id))
     const save = (id: number, token: string) =>
       Effect.tap(update(id, token), () => (options.hasRulesOnly ? Effect.void : Effect.asVoid(store.delete(id))))

@@ -1,9 +1,13 @@
 /** What the checker and its workers tell each other. */
 import { Schema } from "effect"
+import type { Alarm, Audit } from "../fresh/alarms.js"
 
 /** Each write raises a row's version and gives it a token that no other write has. */
 export const Row = Schema.Struct({ id: Schema.Number, version: Schema.Number, token: Schema.String })
 export type Row = typeof Row.Type
+
+/** Begins the token of a write that is left without its invalidation. */
+export const forgotten = "forgotten "
 
 /** What a worker is started with, as JSON in its first argument. */
 export interface Assignment {
@@ -15,6 +19,7 @@ export interface Assignment {
   readonly isTracked: boolean
   /** Whether the worker drains the outbox. */
   readonly hasOutbox: boolean
+  readonly audit: Audit | undefined
   /** The replica that loads read from, if the mode has one. */
   readonly replicaUrl: string | undefined
   /** The factor of the pauses between two reads or writes. */
@@ -36,6 +41,9 @@ export type Event =
   | { readonly kind: "load" }
   /** A lookup has found a value, fresh or stale. */
   | { readonly kind: "hit" }
+  /** So many more hits have been audited. */
+  | { readonly kind: "audited"; readonly count: number }
+  | { readonly kind: "alarm"; readonly alarm: Alarm }
   /** An operation has failed, or the package has logged something. */
   | { readonly kind: "trouble"; readonly what: string }
 

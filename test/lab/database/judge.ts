@@ -1,5 +1,6 @@
 /** Compares what the workers have read with what the database has committed. */
-import type { Event, Row } from "./events.js"
+import * as Alarms from "../fresh/alarms.js"
+import { type Event, forgotten, type Row } from "./events.js"
 
 export interface Verdict {
   /** All reads, in transactions and outside. */
@@ -48,8 +49,9 @@ const timesOfReplacement = (
 /** `committed` has every version of every row. It must have been read after the last of the events. */
 export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row>, grace = 0): Verdict => {
   const commits = new Map(committed.map((row) => [row.token, row]))
-  const replacedAt = timesOfReplacement(events, commits, "ended")
-  const drainedAt = timesOfReplacement(events, commits, "drained")
+  const invalidated = new Map([...commits].filter(([token]) => !token.startsWith(forgotten)))
+  const replacedAt = timesOfReplacement(events, invalidated, "ended")
+  const drainedAt = timesOfReplacement(events, invalidated, "drained")
   const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, lost: 0, late: 0, latest: 0, hits: 0, loads: 0 }
   const troubles: Record<string, number> = {}
   for (const event of events) {
@@ -72,4 +74,19 @@ export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row
   }
   const wrong = counts.uncommitted + counts.old + counts.inside + counts.lost
   return { ...counts, wrong, commits: committed.filter(({ version }) => version > 0).length, troubles }
+}
+
+/** Holds the alarms of audits against the commits, which must be in the order of their versions. */
+export const judgeAudits = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row>) => {
+  const replacedAt = timesOfReplacement(events, new Map(committed.map((row) => [row.token, row])), "ended")
+  const changes = committed.map(
+    (row): Alarms.Change => ({
+      key: row.id,
+      at: replacedAt({ ...row, version: row.version - 1 }),
+      invalidation: row.token.startsWith(forgotten) ? "forgotten" : "sent"
+    })
+  )
+  const alarms = events.flatMap((event) => (event.kind === "alarm" ? [event.alarm] : []))
+  const audited = events.reduce((sum, event) => sum + (event.kind === "audited" ? event.count : 0), 0)
+  return { audited, ...Alarms.judge(alarms, changes) }
 }

@@ -7,16 +7,19 @@
  *   --processes N        default 3
  *   --pace N             multiplies the pauses between reads and between writes, default 1
  *   --seed N             of what the processes do, default 1
+ *   --audit correct      audits every hit, which must raise no alarm
+ *   --audit forgetful    also leaves one write in a hundred without its invalidation: alarms must name those rows alone
  *   --without track      without `Transactions.track`, which must give wrong reads
  *   --without outbox     the same for the outbox, in the modes from `rules` on
  *
- * Exits with 1 if a read was wrong, and with 2 if the run says nothing.
+ * Exits with 1 if a read or an audit was wrong, and with 2 if the run says nothing.
  */
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect } from "effect"
 import * as Postgres from "../../support/postgres.js"
+import * as Alarms from "../fresh/alarms.js"
 import * as Checker from "./Checker.js"
 import { modes } from "./modes.js"
 
@@ -28,6 +31,7 @@ const { positionals, values } = parseArgs({
     processes: { type: "string", default: "3" },
     pace: { type: "string", default: "1" },
     seed: { type: "string", default: "1" },
+    audit: { type: "string" },
     without: { type: "string" }
   }
 })
@@ -53,6 +57,7 @@ const seconds = count("seconds")
 const settings = {
   cache: values.cache === "nodes" || values.cache === "redis" ? values.cache : refuse("--cache is nodes or redis"),
   isTracked: values.without !== "track",
+  audit: Alarms.auditOf(values.audit),
   seed: count("seed"),
   pace: count("pace"),
   processes: count("processes"),
@@ -63,13 +68,14 @@ const settings = {
 const check = (postgres: Postgres.Server, mode: string) =>
   Effect.gen(function* () {
     const { verdict } = yield* Checker.start({ ...settings, postgres, mode })
-    const { reads, troubles, wrong, ...counts } = yield* Effect.delay(verdict, seconds * 1000)
+    const { audits, reads, troubles, wrong, ...counts } = yield* Effect.delay(verdict, seconds * 1000)
     const isTooFew = counts.hits < 100 || counts.commits < 10
     const word = wrong > 0 ? "WRONG" : isTooFew ? "TOO FEW HITS OR COMMITS" : "right"
     const details = Object.entries(counts).map(([name, value]) => `${name}=${value}`)
     console.log(`${word} ${mode} on ${settings.cache}: ${wrong} of ${reads};`, ...details)
     for (const [what, times] of Object.entries(troubles)) console.log(`  ${times} times: ${what}`)
-    if (wrong > 0) process.exitCode = 1
+    const areAuditsRight = settings.audit === undefined || Alarms.report(settings.audit, audits.audited, audits)
+    if (wrong > 0 || !areAuditsRight) process.exitCode = 1
     else if (isTooFew) process.exitCode ??= 2
   }).pipe(Effect.scoped)
 

@@ -41,6 +41,9 @@ export interface Mode extends Options {
 
 export const rowsOf = (mode: Mode): number => mode.rows ?? 24
 
+/** The further rows of a run with audits. An alarm needs an entry that outlasts the audit's grace, which a busy row never has. */
+export const quietRows = 300
+
 type Writer = Mode["write"]
 
 /** Chooses one of the writers for each write. */
@@ -142,6 +145,16 @@ const byDrizzle: Writer =
         tx.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
       )
     )
+
+/** Tells neither the cache nor the outbox: the only uncommitted notes that a transaction sees are its own. */
+export const forgetting =
+  ({ sql, update }: Repository, hasOutbox: boolean): Write =>
+  (id, token) =>
+    Effect.gen(function* () {
+      yield* update(id, token)
+      if (hasOutbox)
+        yield* sql`delete from ghostdb.ghostdb_outbox where txid_status(xmin::text::bigint) = 'in progress'`
+    }).pipe(sql.withTransaction)
 
 const kills = ({ startWorker }: Scene) =>
   Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))

@@ -7,12 +7,13 @@ import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
-import { type Assignment, type Event, now } from "./events.js"
-import { modes, rowsOf } from "./modes.js"
+import { alarmIn } from "../fresh/alarms.js"
+import { type Assignment, type Event, forgotten, now } from "./events.js"
+import { forgetting, modes, quietRows, rowsOf } from "./modes.js"
 import * as Repository from "./Repository.js"
 
 const assignment: Assignment = JSON.parse(process.argv[2]!)
-const mode = modes[assignment.mode]!
+const mode = { ...modes[assignment.mode]!, isAudited: assignment.audit !== undefined }
 
 let state = assignment.seed
 const below = (limit: number) => {
@@ -20,9 +21,21 @@ const below = (limit: number) => {
   return Math.floor((state / 2 ** 32) * limit)
 }
 
+const anyRow = () => (mode.isAudited && below(2) === 0 ? rowsOf(mode) + below(quietRows) : below(rowsOf(mode)))
+
 const events: Array<Event> = []
 const note = (event: Event) => Effect.sync(() => void events.push(event))
-const logger = Logger.make(({ message }) => void events.push({ kind: "trouble", what: String(message).slice(0, 100) }))
+const logger = Logger.make(({ message }) => {
+  const alarm = alarmIn(String(message), now())
+  events.push(alarm === undefined ? { kind: "trouble", what: String(message).slice(0, 100) } : { kind: "alarm", alarm })
+})
+
+let audited = 0
+const noteAudits = Effect.flatMap(GhostDB.storeStats, (stores) => {
+  const before = audited
+  audited = stores.reduce((sum, store) => sum + (store.audited ?? 0), 0)
+  return note({ kind: "audited", count: audited - before })
+})
 
 // A busy machine must not look like an outage.
 const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
@@ -54,13 +67,15 @@ const work = Effect.gen(function* () {
 
   const read = Effect.suspend(() => {
     const began = now()
-    return Effect.flatMap(repository.byId(below(rowsOf(mode))), (row) => note({ kind: "read", began, row }))
+    return Effect.flatMap(repository.byId(anyRow()), (row) => note({ kind: "read", began, row }))
   })
   const write = Effect.suspend(() => {
-    const token = randomUUID()
-    return Effect.onExit(writeRow(below(rowsOf(mode)), token), () => note({ kind: "ended", at: now(), token }))
+    const forgets = assignment.audit === "forgetful" && below(100) === 0
+    const token = `${forgets ? forgotten : ""}${randomUUID()}`
+    const written = (forgets ? forgetting(repository, assignment.hasOutbox) : writeRow)(anyRow(), token)
+    return Effect.onExit(written, () => note({ kind: "ended", at: now(), token }))
   })
-  const repeated = (step: Effect.Effect<unknown, unknown>, longestPause: number) =>
+  const repeated = (step: Effect.Effect<unknown, unknown, GhostDB>, longestPause: number) =>
     step.pipe(
       Effect.catchAllCause((cause) => note({ kind: "trouble", what: Cause.pretty(cause).split("\n")[0]! })),
       Effect.zipRight(repository.pause(longestPause * assignment.pace)),
@@ -70,6 +85,7 @@ const work = Effect.gen(function* () {
 
   for (let count = 0; count < assignment.readers; count++) yield* repeated(read, 4)
   for (let count = 0; count < assignment.writers; count++) yield* repeated(write, 20)
+  if (mode.isAudited) yield* repeated(noteAudits, 200)
   setInterval(() => process.send!(events.splice(0)), 50)
   return yield* Effect.never
 })

@@ -9,6 +9,8 @@
  *   --beside ROOT   every second process uses the sources of another release, in this folder
  *   --instead ROOT  all of them do, to compare the loads
  *   --costs ROOT    judges nothing, and compares the CPU time of commands with that release's: for `nodes` and `redis`
+ *   --audit KIND    audits every hit: `correct` must raise no alarm, and `forgetful`, which leaves one write in a hundred
+ *                   without its invalidation, must raise alarms for those keys alone
  *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
  * Exits with 1 if a read was too old, if an entry was lost for nothing, or if a command failed without a fault or
@@ -31,8 +33,9 @@ import { Console, Effect, Fiber } from "effect"
 import { build, type Plugin } from "esbuild"
 import { sourcesWith } from "../simulation/plant.js"
 import * as Random from "../simulation/Random.js"
+import * as Alarms from "./alarms.js"
 import * as Costs from "./costs.js"
-import { describe, Judge, type Old, unexplained } from "./judge.js"
+import { describe, Judge, type Old, type Seen, unexplained } from "./judge.js"
 import { parts } from "./parts.js"
 import { type Place, places } from "./places.js"
 import { Recovery } from "./recovery.js"
@@ -43,6 +46,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: "string", default: "40" },
+    audit: { type: "string" },
     only: { type: "string" },
     seed: { type: "string", default: "1" },
     pace: { type: "string", default: "1" },
@@ -54,6 +58,7 @@ const { positionals, values } = parseArgs({
 })
 const [mode = ""] = positionals
 const [seconds, seed, pace] = [Number(values.seconds), Number(values.seed), Number(values.pace)]
+const audit = Alarms.auditOf(values.audit)
 const release = values.instead ?? values.beside
 
 const processes = 5
@@ -214,6 +219,20 @@ class Verdict {
   }
 }
 
+/** Prints what the audits of a run have found, and says whether that is right. */
+const judgeAudits = (audit: Alarms.Audit, reports: ReadonlyArray<Report>): boolean => {
+  const changesOf = (all: ReadonlyArray<Seen>, invalidation: Alarms.Change["invalidation"]) =>
+    all.map(([key, , , at]) => ({ key, at, invalidation }))
+  const changes = reports.flatMap(({ failed, forgotten, writes }) => [
+    ...changesOf(writes, "sent"),
+    ...changesOf(failed, "failed"),
+    ...changesOf(forgotten, "forgotten")
+  ])
+  const alarms = reports.flatMap(({ alarms }) => alarms)
+  const audited = reports.reduce((sum, { audited }) => sum + audited, 0)
+  return Alarms.report(audit, audited, Alarms.judge(alarms, changes))
+}
+
 const run = (start: (typeof places)[string][1]) =>
   Effect.gen(function* () {
     const dir = yield* folder
@@ -225,6 +244,7 @@ const run = (start: (typeof places)[string][1]) =>
     const judge = new Judge()
     const recovery = new Recovery()
     const verdict = new Verdict(place, recovery)
+    const reports: Array<Report> = []
     const episodes = place.episodes?.filter(({ name }) => values.only?.split(",").includes(name) ?? true)
     const end = performance.now() + (episodes === undefined ? seconds : 3600) * 1000
     const live = (me: number, random: Random.Random) =>
@@ -238,19 +258,23 @@ const run = (start: (typeof places)[string][1]) =>
           processes,
           pace,
           hasJobs: place.hasJobs === true,
-          flushes: place.lost === undefined,
+          // Flushes would end most entries before an audit could raise an alarm.
+          flushes: place.lost === undefined && audit === undefined,
+          audit,
           isOther: runsOther(me),
           // A process that ends takes the repair of its writes with it, and its near cache.
           seconds: episodes === undefined ? Math.min(left, random.between(lifetime / 6, lifetime)) : left
         }
         const child = fork(work.isOther ? other : own, [JSON.stringify(work)], {
           serialization: "advanced",
-          execArgv: []
+          execArgv: [],
+          env: { ...process.env, FRESH_AUDIT: audit }
         })
         all.add(child)
         child.on("message", (report: Report) => {
           verdict.count(report)
           judge.add(report)
+          if (audit !== undefined) reports.push(report)
           if (episodes !== undefined) recovery.add(report)
         })
         const [code] = yield* Effect.promise(() => once(child, "exit"))
@@ -291,6 +315,7 @@ const run = (start: (typeof places)[string][1]) =>
       Console.log(line)
     )
     yield* print
+    if (audit !== undefined && !judgeAudits(audit, reports)) process.exitCode = 1
     yield* Fiber.interrupt(troubles)
     const lost = yield* place.lost ?? Effect.succeed(0)
     if (place.lost !== undefined) yield* Console.log(`  ${lost} entries that nobody replaced are missing`)

@@ -5,6 +5,7 @@ import * as Package from "effect-ghostdb"
 import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.js"
+import { type Alarm, type Audit, alarmIn } from "./alarms.js"
 import { type History, type Seen, unexplained } from "./judge.js"
 import { familyOf, isComparable, isSweeping, keyCount } from "./ways.js"
 
@@ -30,6 +31,7 @@ export interface Work {
   readonly flushes: boolean
   /** Whether it runs another release, which promises nothing: a half is added to what it loads or reads. */
   readonly isOther: boolean
+  readonly audit: Audit | undefined
 }
 
 /** When a read began, how many milliseconds it took, and whether it has loaded; undefined for keys that nearly always do. */
@@ -40,6 +42,11 @@ export interface Report extends History {
   /** Why each failed command has failed. */
   readonly errors: ReadonlyArray<string>
   readonly timings: ReadonlyArray<Timing>
+  /** Changes of the source of which the cache was not told. */
+  readonly forgotten: ReadonlyArray<Seen>
+  readonly alarms: ReadonlyArray<Alarm>
+  /** How many hits it has audited since the last report. */
+  readonly audited: number
   /** The hits and all lookups of its near cache, since the last report. */
   readonly near?: readonly [hits: number, lookups: number]
 }
@@ -71,7 +78,7 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
 }
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
-const { flushes, hasJobs, isOther, me, pace, processes, seconds, seed, source } = work
+const { audit, flushes, hasJobs, isOther, me, pace, processes, seconds, seed, source } = work
 const random = Random.make(seed, `user ${me}`)
 /** Each run of a seed makes the same changes, however its reads go: one more `flush` is a hundred more loads. */
 const changes = Random.make(seed, `changes ${me}`)
@@ -89,6 +96,8 @@ const nothing = () => ({
   reads: Array.of<Seen>(),
   writes: Array.of<Seen>(),
   failed: Array.of<Seen>(),
+  forgotten: Array.of<Seen>(),
+  alarms: Array.of<Alarm>(),
   errors: Array.of<string>(),
   timings: Array.of<Timing>()
 })
@@ -104,10 +113,25 @@ const nearSinceLast = Effect.gen(function* () {
   return { near: [counted.hits - hits, counted.hits - hits + counted.misses - misses] as const }
 })
 
+let auditedSoFar = 0
+
+const auditedSinceLast = Effect.gen(function* () {
+  if (audit === undefined) return 0
+  const before = auditedSoFar
+  auditedSoFar = (yield* GhostDB.storeStats).reduce((sum, store) => sum + (store.audited ?? 0), 0)
+  return auditedSoFar - before
+})
+
+/** Keeps the alarms of audits, and drops all other lines. */
+const alarmLogger = Logger.make(({ message }) => {
+  const alarm = alarmIn(String(message), now())
+  if (alarm !== undefined) history.alarms.push(alarm)
+})
+
 /** Sends what was seen since the last time. */
-const tell = Effect.flatMap(nearSinceLast, (near) =>
+const tell = Effect.flatMap(Effect.all([nearSinceLast, auditedSinceLast]), ([near, audited]) =>
   Effect.async<void>((resume) => {
-    process.send?.({ ...history, ...near } satisfies Report, () => resume(Effect.void))
+    process.send?.({ ...history, ...near, audited } satisfies Report, () => resume(Effect.void))
     history = nothing()
   })
 )
@@ -153,21 +177,32 @@ const reading = Effect.gen(function* () {
   if (version !== undefined) history.reads.push([key, marked(version), way, begun, `process ${me}`])
 })
 
+/** Until when each key is left alone. An alarm needs an entry that outlasts an audit's grace, which a busy key never has. */
+const restsUntil = new Map<number, number>()
+const rest = (key: number) => restsUntil.set(key, now() + 12_000)
+
 const writing = Effect.gen(function* () {
   yield* Effect.sleep(changes.between(0, 200 / pace))
   const own = Array.from({ length: keyCount }, (_, key) => key).filter((key) => key % processes === me)
   const key = changes.pick(own)
+  if (now() < (restsUntil.get(key) ?? 0)) return
   // It empties the cache, and then there is nothing old for a while.
   if (isSweeping(key) && !(changes.chance(0.05) && flushes)) return
   // The others load the value after the first change, and the second may come meanwhile.
   for (const _ of ["first", "second"]) {
     yield* Effect.sleep(changes.between(0, 100))
     const version = yield* ask(key, "POST")
+    if (audit === "forgetful" && changes.chance(0.01)) {
+      history.forgotten.push([key, version, "nothing", now(), `process ${me}`])
+      rest(key)
+      return
+    }
     const [way, write] = changes.pick(Object.entries(familyOf(key).writes))
     const written = yield* Effect.either(Effect.tapError(perhapsAsJob(write(key, version), 0.2), note))
     const seen = written._tag === "Right" ? history.writes : history.failed
     seen.push([key, version, way, now(), `process ${me}`])
   }
+  if (audit !== undefined && changes.chance(0.2)) rest(key)
 })
 
 const program = Effect.suspend(() => {
@@ -185,7 +220,10 @@ const connected =
 await Effect.zipRight(connected, program).pipe(
   Effect.zipRight(tell),
   Effect.provide(layerOf(work.cache)),
-  Logger.withMinimumLogLevel(LogLevel.Error),
+  (all) =>
+    audit === undefined
+      ? all.pipe(Logger.withMinimumLogLevel(LogLevel.Error))
+      : Effect.provide(all, Logger.replace(Logger.defaultLogger, alarmLogger)),
   Effect.runPromise
 )
 process.disconnect?.()

@@ -48,18 +48,32 @@ const withSibling =
       (found) => found.get(`${key}`)
     )
 
-const exact = GhostDB.forSchema(version, { prefix: "exact:", ttl: long, expiry: "exact" })
-const brief = GhostDB.forSchema(version, { prefix: "brief:", ttl: short, expiry: "exact" })
-const plain = GhostDB.forSchema(version, { prefix: "plain:", ttl: long })
-const tagged = GhostDB.forSchema(version, { prefix: "tagged:", ttl: long, expiry: "exact" })
-const clearable = (key: number) =>
-  GhostDB.forSchema(version, { prefix: `clearable-${key}:`, ttl: long, expiry: "exact", clearable: true })
+/** The checker sets this for processes that audit every hit. Others keep to `forSchema`, which every release has. */
+const isAudited = process.env.FRESH_AUDIT !== undefined
+
+interface Options {
+  readonly ttl?: typeof short
+  readonly clearable?: true
+  readonly version?: string
+}
+
+const storeOf = (name: string, options: Options = {}) =>
+  isAudited
+    ? GhostDB.store(name, version, { ttl: long, audit: 1, ...options })
+    : GhostDB.forSchema(version, { prefix: `${name}:`, ttl: long, expiry: "exact", ...options })
+
+const exact = storeOf("exact")
+/** A failed load pauses the audits of its store, so the keys whose loads always fail then have their own. */
+const unstored = isAudited ? storeOf("unstored") : exact
+const brief = storeOf("brief", { ttl: short })
+const plain = GhostDB.forSchema(version, { prefix: "plain:", ttl: long, ...(isAudited && { audit: 1 }) })
+const tagged = storeOf("tagged")
+const clearable = (key: number) => storeOf(`clearable-${key}`, { clearable: true })
 
 /** Release 0.1.0, which processes beside this one may run, lacks some ways, and takes the nearest that it has. */
 const isRecent = "refresh" in exact
 
-const versioned = (name: string) =>
-  GhostDB.forSchema(version, { prefix: "versioned:", ttl: long, expiry: "exact", ...(isRecent && { version: name }) })
+const versioned = (name: string) => storeOf("versioned", isRecent ? { version: name } : {})
 const [first, second] = [versioned("1"), versioned("2")]
 
 /** A write that keeps stale values must not undo one that keeps none. */
@@ -204,7 +218,7 @@ const families = {
   unstored: {
     reads: {
       "getOrElse whose load fails": (key, load) =>
-        exact
+        unstored
           .getOrElse(
             `unstored-${key}`,
             Effect.flatMap(load(key), (version) => new Gone({ version }))
@@ -212,8 +226,8 @@ const families = {
           .pipe(Effect.catchTag("Gone", ({ version }) => Effect.succeed(version)))
     },
     writes: {
-      put: (key, version) => exact.put(`unstored-${key}`, version),
-      delete: (key) => exact.delete(`unstored-${key}`)
+      put: (key, version) => unstored.put(`unstored-${key}`, version),
+      delete: (key) => unstored.delete(`unstored-${key}`)
     }
   },
   flag: {
