@@ -50,6 +50,9 @@ const memoized = (row: string) =>
     schema: Schema.String
   })(7)
 
+const sets = GhostDB.store("roles", Schema.ReadonlySet(Schema.String), options)
+const roles = (...names: ReadonlyArray<string>) => sets.getOrElse("1", Effect.succeed(new Set(names)))
+
 type Read = Effect.Effect<unknown, unknown, GhostDB>
 
 /** A read before and after a change that nobody has invalidated, and a part of the report. */
@@ -61,6 +64,7 @@ const faults: Record<string, readonly [before: Read, after: Read, report: string
   ],
   "one key of a batch": [batch({ 1: "a", 2: "b" }), batch({ 1: "a", 2: "c" }), '"text:2"'],
   "a row that a batch no longer finds": [batch({ 1: "a", 2: "b" }), batch({ 1: "a" }), "leaves the key out"],
+  "an item of a Set": [roles("a", "b"), roles("c", "a"), '"roles:1"'],
   "an absence": [batch({ 1: "a" }), batch({ 1: "a", 2: "b" }), "It holds that there is no value"],
   "a cached failure": [failure, valueOrError(text("a")), "It holds a failure"],
   "a cached function": [memoized("a"), memoized("b"), '"f:[7]"'],
@@ -140,6 +144,7 @@ describe("there is no alarm", () => {
       })
     ])
   )
+  quiet("for a Set in another order", Effect.all([roles("a", "b"), roles("b", "a")]))
   quiet(
     "for a value that builds on the previous one",
     Effect.all([text("a"), texts.getOrElse("1", (previous) => Effect.succeed(`${Option.getOrNull(previous)}a`))])

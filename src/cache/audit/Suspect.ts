@@ -7,6 +7,8 @@ import * as JsonValue from "../../model/JsonValue.js"
 import type { Found, StoredEntry } from "../entry/EntryFormat.js"
 import type { Reader } from "../entry/Serve.js"
 import * as ValueCodec from "../entry/ValueCodec.js"
+import * as KeyContents from "../keys/KeyContents.js"
+import * as KeyOrder from "../keys/KeyOrder.js"
 import * as Compare from "./Compare.js"
 
 /** What a load has given for a key. A `"Failure"` is one that the store would cache, and any other is an `"Error"`. */
@@ -62,30 +64,45 @@ const contentOf = <A, E, R>(
 
 const whole: ReadonlyArray<Compare.Path> = [[]]
 
+/** The parts in which the entry differs from all loads so far. */
 const pathsOf = <A, E, R>(
+  store: Store<A, E, R>,
+  suspect: Suspect
+): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> => {
+  const { entry, loads } = suspect
+  const kind = loads[0]?._tag
+  if (loads.some(({ _tag }) => _tag !== kind)) return Effect.succeed([])
+  // A failure and an absence both say that there is no value.
+  if (kind !== entry._tag) return Effect.succeed(kind === "Value" || entry._tag === "Value" ? whole : [])
+  const paths = Compare.differences(
+    entry.json,
+    loads.map(({ json }) => json)
+  )
+  const mayDiffer = paths.length > 0 || store.settings.audit.equivalence !== undefined
+  return kind === "Value" && mayDiffer ? pathsOfDecoded(store, suspect) : Effect.succeed(paths)
+}
+
+/** Compares the values that callers get, which may be equal although their JSON is not. */
+const pathsOfDecoded = <A, E, R>(
   { entries, settings }: Store<A, E, R>,
   { entry, key, loads }: Suspect
 ): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> =>
   Effect.gen(function* () {
-    const kind = loads[0]?._tag
-    if (loads.some(({ _tag }) => _tag !== kind)) return []
-    // A failure and an absence both say that there is no value.
-    if (kind !== entry._tag) return kind === "Value" || entry._tag === "Value" ? whole : []
-    const paths = Compare.differences(
-      entry.json,
-      loads.map(({ json }) => json)
-    )
     const { equivalence } = settings.audit
-    if (kind !== "Value" || (paths.length === 0 && equivalence === undefined)) return paths
     const cached = yield* entries.decode(entry.json)
     const fresh = yield* Effect.forEach(loads, ({ json }) => entries.decode(json))
     if (equivalence !== undefined && fresh.some((value) => equivalence(cached, value))) return []
-    // Another program may have stored members that no caller gets, so what callers get is compared.
+    // Encoding the values again drops the members that another program has stored, and that no caller gets.
     const [own, ...others] = yield* Effect.forEach([cached, ...fresh], (value) =>
       Effect.map(entries.encode(key, value), JsonValue.copy)
     )
-    const seen = Compare.differences(own, others)
-    // An encoding that differs each time, as encryption does, hides where the values differ.
-    const isSteady = equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
-    return seen.length === 0 && isSteady ? whole : seen
+    // The order of a Set or a Map does not count. In JSON they are lists, which only their lengths tell from others.
+    const { sizes } = KeyContents.of(cached)
+    const sorted = (json: unknown) => KeyOrder.sorted(json, sizes, () => true)
+    const paths = Compare.differences(own, others)
+    if (paths.length > 0 && Compare.differences(sorted(own), others.map(sorted)).length > 0) return paths
+    // The equivalence may see a difference that the JSON hides, as when encryption changes all of it each time.
+    const loadsAgree =
+      equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
+    return loadsAgree ? whole : []
   })
