@@ -67,6 +67,7 @@ const faults: Record<string, readonly [before: Read, after: Read, report: string
   "an item of a Set": [roles("a", "b"), roles("c", "a"), '"roles:1"'],
   "an absence": [batch({ 1: "a" }), batch({ 1: "a", 2: "b" }), "It holds that there is no value"],
   "a cached failure": [failure, valueOrError(text("a")), "It holds a failure"],
+  "a deleted row whose failure the store would cache": [text("a"), failure, "It holds a value, and a fresh load fails"],
   "a cached function": [memoized("a"), memoized("b"), '"f:[7]"'],
   "a cached resolver": [request("a"), request("b"), '"text:1"'],
   "a tenant's entry": [
@@ -134,7 +135,7 @@ describe("there is no alarm", () => {
     "in a transaction",
     Effect.all([sessions.put("1", "a"), Transactions.around(sessions.getOrElse("1", Effect.succeed("b")))])
   )
-  quiet("for a load that fails", Effect.all([text("a"), failure]))
+  quiet("for a load that fails", Effect.all([text("a"), texts.getOrElse("1", Effect.fail("down"))]))
   quiet(
     "for values that are equivalent",
     Effect.all([

@@ -29,7 +29,7 @@ export interface Subject<A, E, R> extends Omit<Reader<A, E, R>, "loads"> {
 export interface Options
   extends Pick<Auditing.Auditing, "findings">,
     Pick<Auditing.AuditLoad, "reloadsNewer" | "visited"> {
-  /** This hears of each load that fails where no failure is cached, and says whether that counts as a difference. */
+  /** This hears of each failure that the store would not cache, and says whether that counts as a difference. */
   readonly onFailure: (key: string) => boolean
 }
 
@@ -54,8 +54,7 @@ export const run = <A, E, R>(
         const exit = exits.get(suspect.key)
         if (exit?._tag === "Failure" && Cause.isInterruptedOnly(exit.cause)) continue
         const differs = yield* differsAfter(subject, suspect, exit)
-        const isExpected = suspect.entry._tag === "Failure" && suspect.loads.at(-1)?._tag === "Failure"
-        if (exit?._tag === "Failure" && !isExpected && !options.onFailure(suspect.key)) continue
+        if (suspect.loads.at(-1)?._tag === "Error" && !options.onFailure(suspect.key)) continue
         if (isFirst) StoreStats.countAudit(backend.context, entries.name, "audited")
         if (differs) differing.push(suspect)
       }
