@@ -106,6 +106,14 @@ test("an alarm for a near hit has the age and the tags but no value, is counted,
     expect((yield* user("Bea")).name).toBe("Bea")
   }).pipe(Effect.provide(near)))
 
+test("requests for rows that do not exist hide no outdated entry", (logged) =>
+  Effect.gen(function* () {
+    const unknown = Effect.exit(texts.getOrElse("404", Effect.fail("not cached")))
+    yield* text("a")
+    for (let step = 0; step < 14; step++) yield* Effect.all([unknown, text("b"), pass(500)])
+    expect(logged("audit")).toHaveLength(1)
+  }))
+
 describe("there is no alarm", () => {
   const quiet = (title: string, body: Effect.Effect<unknown, unknown, GhostDB | TestCluster>) =>
     test(title, (logged) => Effect.map(Effect.zipRight(body, grace), () => expect(logged("audit")).toEqual([])))
@@ -208,9 +216,9 @@ describe("an audit does no harm", () => {
       const reads = Effect.forEach(keys, (key) =>
         Effect.zipRight(texts.getOrElse(key, Effect.zipRight(effect, Effect.die("down"))), GhostDB.awaitIdle)
       )
-      yield* Effect.all([fill, Effect.exit(texts.getOrElse("missing", Effect.fail("down"))), reads])
-      expect(state.runs).toBe(0)
-      yield* Effect.all([pass(1000), reads, pass(5000), reads])
+      yield* Effect.all([fill, reads, pass(4900), reads])
+      expect(state.runs).toBe(1)
+      yield* Effect.all([pass(100), reads])
       expect(state.runs).toBe(2)
     }))
 

@@ -20,8 +20,7 @@ const most = { loads: 4, audits: 256 }
 const pauses = {
   /** The second round comes late enough for a time stamp in seconds to have changed. */
   beforeSecondRound: 1100,
-  /** A store's audits stop for this long after one of its loads has failed, or one of an audit. */
-  afterFailedLoad: 1000,
+  /** A store's audits stop for this long after the load of one has failed. A caller's may fail for an unknown key. */
   afterFailedAudit: 5000,
   /** A popular key whose row is gone would otherwise keep the audits of its store stopped. */
   ofFailedKey: 60_000
@@ -45,8 +44,7 @@ const placeOf = ({ found, key }: Suspect): string => `${found.origin?.name ?? ""
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {
   const store = StoreStats.of(context, entries.name)
-  const ofLoads = (store.failedAt ?? -Infinity) + pauses.afterFailedLoad
-  return Fibers.now(clock) < Math.max(ofLoads, auditsOf(context).storesStoppedUntil.get(store) ?? -Infinity)
+  return Fibers.now(clock) < (auditsOf(context).storesStoppedUntil.get(store) ?? -Infinity)
 }
 
 /** Starts an audit of these hits, unless the client has no room for it. */

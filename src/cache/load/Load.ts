@@ -224,7 +224,6 @@ const loadAndStore = Effect.fnUntraced(function* <A, E, R>(
 
   const storing = (fill: Fill.Fill) => store(lookup, fill, { keys, exit, dependencies, took })
   const stored = awaitsStore ? yield* storing(fill) : yield* Effect.as(fill.inBackground(storing), undefined)
-  stats.failedAt = Exit.isFailure(exit) && (stored?.writes.size ?? 0) === 0 ? Fibers.now(clock) : undefined
   const outcomes: Array<Outcome<A, E>> = []
   for (const one of led) {
     const outcome = outcomeOf(lookup, one, exit, dependencies, stored)

@@ -48,8 +48,6 @@ export class Recorder {
   readonly numbers = { hits: 0, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
   /** This is set by the first audit. */
   audits: Record<keyof AuditStats, number> | undefined = undefined
-  /** If the store's last load has failed, and that is not cached, this is its end by the monotonic clock. */
-  failedAt: number | undefined = undefined
   readonly #metrics: ClientMetrics.StoreMetrics
   /** The mean time of a load, in milliseconds. */
   #saving = 0
