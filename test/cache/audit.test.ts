@@ -257,6 +257,13 @@ describe("auditAll", () => {
       expect(defectOf(exit)).toContain("It holds a value, and a fresh load fails")
     }))
 
+  test("takes no real query for failed because the timeout around it was shortened", () =>
+    Effect.gen(function* () {
+      const query = Effect.promise(() => new Promise<number>((resolve) => setTimeout(resolve, 600, 1)))
+      yield* plain.put("1", 1)
+      expect(yield* GhostDB.auditAll(plain.getOrElse("1", Effect.timeout(query, "5 seconds")))).toBe(1)
+    }))
+
   test("ends a load that sleeps on the test clock, and leaves out the stamps of both clocks", () =>
     Effect.gen(function* () {
       const loads = [

@@ -20,11 +20,20 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, 
     )
   })
 
-/** Before the later rounds, so many milliseconds of real time pass, which changes a time stamp from outside Effect. */
-const pauses = [2, 1100]
+/** A load's sleeps on a test clock take real time. They are shortened beyond this many milliseconds. */
+const briefSleep = 100
 
-/** The later loads see a wall clock that is this many milliseconds behind, unless the entry says when it was made. */
-const defaultShift = 1001
+/**
+ * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp from
+ * outside Effect. The last one sleeps longer, since the difference may come from a timeout that has cut a real query short.
+ */
+const laterRounds = [
+  { pause: 2, fullSleep: briefSleep },
+  { pause: 1100, fullSleep: 5000 }
+]
+
+/** An entry that does not record its time counts as this many milliseconds old, which changes a time stamp in seconds. */
+const defaultAge = 1001
 
 /** Adds the outdated entries among the hits to the findings. */
 export const check = <A, E, R>(
@@ -34,39 +43,45 @@ export const check = <A, E, R>(
   visited: Set<string>
 ): Effect.Effect<void, never, R> =>
   Effect.gen(function* () {
-    const { clock, settings } = subject
-    const round = (suspects: ReadonlyArray<Suspect>, shift: number, reloadsNewer: boolean) => {
-      const load: typeof subject.load = (keys) => Effect.withClock(subject.load(keys), forLoads(clock, shift))
+    const round = (suspects: ReadonlyArray<Suspect>, clock: Clock.Clock, reloadsNewer: boolean) => {
+      const load: typeof subject.load = (keys) => Effect.withClock(subject.load(keys), clock)
       return Round.run({ ...subject, load }, suspects, { findings, reloadsNewer, visited, onFailure: () => true })
     }
-    let suspects = yield* round(hits, 0, false)
-    suspects = yield* Effect.withClock(Round.afterOutboxes(subject, suspects), forLoads(clock, 0))
-    for (const pause of pauses) {
+    const present = forLoads(subject.clock, 0, briefSleep)
+    let suspects = yield* round(hits, present, false)
+    suspects = yield* Effect.withClock(Round.afterOutboxes(subject, suspects), present)
+    for (const { fullSleep, pause } of laterRounds) {
       if (suspects.length === 0) return
       yield* Clocks.real().sleep(Duration.millis(pause))
       // A test's clock stands still, so only a load at the time of the entry shows which parts are time stamps.
-      const madeAt = suspects.reduce(
-        (time, { entry }) =>
-          Math.min(time, Number.isFinite(entry.loadedAt) ? entry.loadedAt : Round.storedAtOf(entry, settings.longest)),
-        Infinity
-      )
-      const shift = Number.isFinite(madeAt) ? clock.unsafeCurrentTimeMillis() - madeAt : defaultShift
-      suspects = yield* round(suspects, shift, true)
+      const past = forLoads(subject.clock, ageOfOldest(subject, suspects), fullSleep)
+      suspects = yield* round(suspects, past, true)
     }
     for (const report of yield* Alarm.raise(subject, suspects)) findings.push(new Error(report))
   }).pipe(Fibers.interruptible)
 
+const ageOfOldest = <A, E, R>(
+  { clock, settings }: Round.Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>
+): number => {
+  const madeAt = ({ entry }: Suspect) =>
+    Number.isFinite(entry.loadedAt) ? entry.loadedAt : Round.storedAtOf(entry, settings.longest)
+  const earliest = suspects.reduce((time, suspect) => Math.min(time, madeAt(suspect)), Infinity)
+  return Number.isFinite(earliest) ? clock.unsafeCurrentTimeMillis() - earliest : defaultAge
+}
+
 /** The clock of an audit's loads. Its wall time is `shift` milliseconds behind. */
-const forLoads = (clock: Clock.Clock, shift: number): Clock.Clock =>
+const forLoads = (clock: Clock.Clock, shift: number, fullSleep: number): Clock.Clock =>
   Clocks.derive(
     clock,
     () => clock.unsafeCurrentTimeMillis() - shift,
     (duration) =>
       // A test does not move its clock for a hit, so a load that sleeps on it would never end.
       "adjust" in clock
-        ? Clocks.real().sleep(Duration.millis(shortened(Duration.toMillis(duration))))
+        ? Clocks.real().sleep(Duration.millis(shortened(Duration.toMillis(duration), fullSleep)))
         : clock.sleep(duration)
   )
 
-/** Shortens a sleep so that an hour takes about a second. Sleeps keep their order, so a timeout still ends after its work. */
-const shortened = (millis: number): number => (millis <= 100 ? millis : 100 * (1 + Math.log(millis / 100)))
+/** Shortens a sleep so that an hour beyond `full` takes about a second. The longer of two sleeps still ends later. */
+const shortened = (millis: number, full: number): number =>
+  millis <= full ? millis : full + 100 * Math.log(millis / full)
