@@ -13,7 +13,7 @@ import * as Alarm from "./Alarm.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
-/** A client runs this many loads of audits at a time, and has this many audits in all, with those that pause. */
+/** A client runs at most `loads` rounds at a time. `audits` also counts the audits that pause between two rounds. */
 const most = { loads: 4, audits: 256 }
 
 /** These times are in milliseconds. */
@@ -32,7 +32,8 @@ class Audits {
   /** This counts the rounds that run, or wait for their turn. */
   rounds = 0
   readonly inTurn = Effect.unsafeMakeSemaphore(most.loads).withPermits(1)
-  readonly keys = new Set<string>()
+  /** The entries that are being audited, so that a popular one has a single audit at a time. */
+  readonly places = new Set<string>()
   readonly keysStoppedUntil = new Lru<string, number>(1000)
   readonly storesStoppedUntil = new WeakMap<StoreStats.Recorder, number>()
 }
@@ -62,14 +63,14 @@ export const start = <A, E, R>(
     if (audits.rounds >= most.loads || audits.count >= most.audits || areLoadsFailing(subject)) return Effect.void
     const now = Fibers.now(clock)
     const suspects = hits.filter(
-      (hit) => !audits.keys.has(placeOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
+      (hit) => !audits.places.has(placeOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
     )
     return suspects.length === 0 ? Effect.void : new Audit(subject, audits, suspects, visited).start()
   }).pipe(Effect.uninterruptible)
 
 /** One audit. Its rounds are tasks of the client, which `awaitIdle` waits for, and its pauses are not. */
 class Audit<A, E, R> {
-  /** The rounds that are left are due at these times, which the first one sets. */
+  /** When the rounds that have not begun are due. It is undefined until the first round ends, and empty in the last. */
   #due: Array<number> | undefined
 
   constructor(
@@ -83,7 +84,7 @@ class Audit<A, E, R> {
     const { audits, subject } = this
     const { scope } = subject.backend.context
     audits.count++
-    for (const suspect of this.suspects) audits.keys.add(placeOf(suspect))
+    for (const suspect of this.suspects) audits.places.add(placeOf(suspect))
     return Effect.flatMap(this.#forkRounds(), (first) => {
       const rest = Effect.interruptible(this.#goOnAfter(first))
       return Effect.map(scope === undefined ? Effect.forkDaemon(rest) : Effect.forkIn(rest, scope), (fiber) => {
@@ -95,6 +96,7 @@ class Audit<A, E, R> {
     })
   }
 
+  /** Waits for the rounds that run, pauses until the next is due, and starts it, for as long as suspects are left. */
   #goOnAfter(task: Fiber.RuntimeFiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fibers.stay(Fiber.await(task)), (exit) => {
       const due = this.#due?.[0]
@@ -152,9 +154,10 @@ class Audit<A, E, R> {
     return false
   }
 
+  /** Releases all other suspects, whose next hits may then start audits. */
   #keep(left: ReadonlyArray<Suspect>): void {
     const kept = new Set(left)
-    for (const suspect of this.suspects) if (!kept.has(suspect)) this.audits.keys.delete(placeOf(suspect))
+    for (const suspect of this.suspects) if (!kept.has(suspect)) this.audits.places.delete(placeOf(suspect))
     this.suspects = this.suspects.filter((suspect) => kept.has(suspect))
   }
 }

@@ -24,6 +24,10 @@ export const operations = <A, R>(usual: Operations<A, R>, load: AuditLoad): Oper
   refresh: (_backend, _entries, _key, _id, effect) => effect
 })
 
+/**
+ * Serves the inner entries that the audited one may be made of, and loads the others. A newer entry of a store that may lag
+ * can differ without a fault, so the audit then ends without a verdict, as it does if the cache is away.
+ */
 const find = <A, E, R>(load: AuditLoad, caller: Caller<A, E, R>, keys: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const { backend, entries, settings, source } = caller

@@ -39,30 +39,41 @@ export const run = <A, E, R>(
   options: Options
 ): Effect.Effect<ReadonlyArray<Suspect>, never, R> =>
   Effect.gen(function* () {
-    const { backend, entries } = subject
     const isFirst = suspects[0]?.loads.length === 0
-    // Asking first saves the load if the entry has been invalidated since, or the cache is away.
-    const valid = isFirst && !backend.isNear ? suspects : yield* stillValid(subject, suspects)
+    // Unless the server has just given these entries, asking it first may save the load.
+    const valid = isFirst && !subject.backend.isNear ? suspects : yield* stillValid(subject, suspects)
     // A loader fails as a whole, so the keys of cached failures are loaded one by one.
     const failures = valid.filter(({ entry }) => entry._tag === "Failure")
     const groups = [valid.filter(({ entry }) => entry._tag !== "Failure"), ...failures.map((one) => [one])]
-    const differing: Array<Suspect> = []
-    for (const group of groups) {
-      const exits = group.length === 0 ? undefined : yield* load(subject, group, options)
-      if (exits === undefined) continue
-      for (const suspect of group) {
-        const exit = exits.get(suspect.key)
-        if (exit?._tag === "Failure" && Cause.isInterruptedOnly(exit.cause)) continue
-        const differs = yield* differsAfter(subject, suspect, exit)
-        if (suspect.loads.at(-1)?._tag === "Error" && !options.onFailure(suspect.key)) continue
-        if (isFirst) StoreStats.countAudit(backend.context, entries.name, "audited")
-        if (differs) differing.push(suspect)
-      }
-    }
-    return yield* stillValid(subject, differing)
+    const differing = yield* Effect.forEach(
+      groups.filter((group) => group.length > 0),
+      (group) => loadAndCompare(subject, group, options)
+    )
+    return yield* stillValid(subject, differing.flat())
   })
 
-/** Runs the load as one that gets no entry, so that its tags reach no other. It gives undefined if that proves nothing. */
+/** Runs one load for these suspects, and keeps those that differ from it. */
+const loadAndCompare = <A, E, R>(subject: Subject<A, E, R>, suspects: ReadonlyArray<Suspect>, options: Options) =>
+  Effect.gen(function* () {
+    const exits = yield* load(subject, suspects, options)
+    if (exits === undefined) return []
+    const differing: Array<Suspect> = []
+    for (const suspect of suspects) {
+      const exit = exits.get(suspect.key)
+      if (exit?._tag === "Failure" && Cause.isInterruptedOnly(exit.cause)) continue
+      const isFirst = suspect.loads.length === 0
+      const differs = yield* differsAfter(subject, suspect, exit)
+      if (suspect.loads.at(-1)?._tag === "Error" && !options.onFailure(suspect.key)) continue
+      if (isFirst) StoreStats.countAudit(subject.backend.context, subject.entries.name, "audited")
+      if (differs) differing.push(suspect)
+    }
+    return differing
+  })
+
+/**
+ * Runs the load with a scope and dependencies of its own, so that its resources are released and its tags reach no entry.
+ * It gives undefined if the result says nothing about the entries.
+ */
 const load = <A, E, R>(
   subject: Subject<A, E, R>,
   suspects: ReadonlyArray<Suspect>,
@@ -118,7 +129,7 @@ const isSame = (one: StoredEntry, other: StoredEntry): boolean =>
   one.loadedAt === other.loadedAt &&
   JsonValue.isSame([one._tag, one.seen, one.json], [other._tag, other.seen, other.json])
 
-/** Lets this process's outboxes apply what is committed. If they cannot, an invalidation may still come, and none is left. */
+/** Lets this process's outboxes apply what is committed. If they cannot, it drops all suspects, whose invalidations may still come. */
 export const afterOutboxes = <A, E, R>(
   { backend }: Subject<A, E, R>,
   suspects: ReadonlyArray<Suspect>

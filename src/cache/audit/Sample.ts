@@ -13,13 +13,14 @@ import * as Background from "./Background.js"
 import type { Subject } from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
+/** Decides whether a call is audited, and if so gives the sample that collects its hits. */
 export const of = <A>(
   { mayLag, share }: AuditSettings<A>,
   auditing: Auditing | undefined,
   fiber: Fiber.RuntimeFiber<unknown, unknown>
 ): Sample | undefined => {
   if (mayLag || (share === 0 && auditing?.findings === undefined)) return undefined
-  // An inner entry is audited with the outer one, since a hit of that hides it from all callers.
+  // Chance plays no part in a test, nor in an audit's load: while the outer entry hits, nobody else reads the inner ones.
   if (auditing === undefined && Math.random() >= share) return undefined
   // The load would run on the transaction's connection, and see rows that are not committed.
   return Transaction.of(Fibers.contextOf(fiber)) === undefined ? new Sample(auditing) : undefined
