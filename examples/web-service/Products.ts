@@ -5,11 +5,10 @@ import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Database, Product } from "./Database.js"
 
-const caching = { ttl: "10 minutes", expiry: "exact", version: "auto", onDecodeError: "miss" } as const
+const ttl = "10 minutes"
 
-const store = GhostDB.forSchema(Product, {
-  ...caching,
-  prefix: "product:",
+const store = GhostDB.store("product", Product, {
+  ttl,
   key: Schema.Number,
   absenceTtl: "1 minute",
   tags: (_, id) => [`product:${id}`]
@@ -21,9 +20,13 @@ const rules = [
     name: "products",
     table: "products",
     columns: { id: Schema.NumberFromString },
-    store,
-    keys: ({ id }) => [id],
-    tags: ({ id }) => [`product:${id}`, "lists"]
+    tags: ({ id }) => [`product:${id}`]
+  }),
+  Outbox.rule({
+    name: "categories",
+    table: "products",
+    columns: { category: Schema.String },
+    tags: ({ category }) => [`category:${category}`]
   })
 ]
 
@@ -37,27 +40,20 @@ export class Products extends Effect.Service<Products>()("Products", {
     const db = yield* Database
     const products = yield* store.bound
 
-    const inCategory = yield* GhostDB.cachedFunction(db.findByCategory, {
-      ...caching,
-      prefix: "category:",
-      args: Schema.Tuple(Schema.String),
-      schema: Schema.Array(Product),
-      tags: ["lists"]
-    }).bound
+    const inCategory = yield* GhostDB.memoize(
+      "category",
+      (name: string) => Effect.andThen(GhostDB.dependsOn([`category:${name}`]), db.findByCategory(name)),
+      { ttl, args: Schema.Tuple(Schema.String), schema: Schema.Array(Product) }
+    ).bound
 
     const byId = (id: number) => products.getOrElse(id, db.findById(id))
 
     /** A total is made of cached products and takes over their tags, so no writer has to know of it. */
-    const totalOf = yield* GhostDB.cachedFunction(
+    const totalOf = yield* GhostDB.memoize(
+      "total",
       (ids: ReadonlyArray<number>) =>
         Effect.map(Effect.forEach(ids, byId), (all) => all.reduce((sum, { price }) => sum + price, 0)),
-      {
-        ...caching,
-        prefix: "total:",
-        args: Schema.Tuple(Schema.Array(Schema.Number)),
-        schema: Schema.Number,
-        inheritTags: true
-      }
+      { ttl, args: Schema.Tuple(Schema.Array(Schema.Number)), schema: Schema.Number }
     ).bound
 
     return {
@@ -65,7 +61,7 @@ export class Products extends Effect.Service<Products>()("Products", {
       totalOf,
       byId,
       byIds: (ids: ReadonlyArray<number>) => products.getOrElseMany(ids, { rows: db.findByIds, key: ({ id }) => id }),
-      /** A transaction applies the rule before it returns, and an outage of the cache does not fail it. */
+      /** A transaction applies the rules before it returns, and an outage of the cache does not fail it. */
       save: (product: Product) => db.save(product).pipe(sql.withTransaction, Effect.orDie, Effect.asVoid),
       /** Changes all of the prices or, if one product does not exist, none. */
       setPrices: (prices: ReadonlyArray<{ readonly id: number; readonly price: number }>) =>

@@ -4,7 +4,7 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { SqlClient } from "@effect/sql"
 import { expect, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
-import { TestCluster } from "effect-ghostdb"
+import { GhostDB, TestCluster } from "effect-ghostdb"
 import { Server } from "./Api.js"
 import { Database } from "./Database.js"
 import { Products, ProductsOutbox } from "./Products.js"
@@ -36,19 +36,21 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
   const dropTables = Effect.flatMap(SqlClient.SqlClient, (sql) =>
     Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb cascade`]))
   )
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
+  const unaudited = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
+  /** Each hit is compared with the database, so a missing rule or tag fails the test and names the entry. */
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => GhostDB.auditAll(unaudited(test))
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
       const sql = yield* SqlClient.SqlClient
       expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
-      // Without its triggers, the table changes behind the cache's back.
+      // Without its triggers, the table changes behind the cache's back, which an audit would report.
       yield* sql`alter table products disable trigger user`
       yield* sql`update products set id = 4 where id = 1`
       expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
       expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
       expect(yield* request("/products/1e10")).toBe(400)
-    }).pipe(inShop)
+    }).pipe(unaudited)
   )
 
   it.effect("shows a saved product at once, in lists too", () =>
@@ -59,6 +61,8 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
       expect(yield* put("/products", matcha)).toBe(204)
       expect(yield* request("/products?id=1&id=4")).toContainEqual(matcha)
       expect(yield* request("/categories/tea")).toContainEqual(matcha)
+      expect(yield* put("/products", { ...matcha, category: "powder" })).toBe(204)
+      expect(yield* request("/categories/tea")).toHaveLength(2)
     }).pipe(inShop)
   )
 

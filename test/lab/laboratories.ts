@@ -18,6 +18,7 @@ export const laboratories: ReadonlyArray<{ readonly name: string; readonly file:
   { name: "soak-near", file: "soak/lateness.ts", purpose: "how late a near cache hears of writes" },
   { name: "soak-requests", file: "soak/requests.ts", purpose: "random requests, answered as by node:http" },
   { name: "database", file: "database/main.ts", purpose: "transactions on PostgreSQL: is a row ever wrong?" },
+  { name: "omissions", file: "database/omissions.ts", purpose: "does auditAll notice each rule that a service lacks?" },
   { name: "outbox", file: "database/backlog.ts", purpose: "the outbox with a large statement and a backlog" },
   { name: "outbox-cost", file: "database/cost.ts", purpose: "what a rule costs the writers of its table" },
   { name: "smoke", file: "package/main.ts", purpose: "README's first steps with npm, pnpm and Bun" },
