@@ -3,6 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Layer, Schema, TestClock } from "effect"
 import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import { backendOf } from "../../src/backend/Service.js"
 import { conclusionOf } from "../../src/cli/stores.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
@@ -102,6 +104,29 @@ for (const [name, start, isSkipped] of kinds) {
     )
   })
 }
+
+live("stores shows what audits have found, beside a report of release 0.3.0, which has no such numbers", () =>
+  Effect.gen(function* () {
+    const { client, ghostdb } = yield* onNodes({})
+    const numbers = { hits: 10, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+    const earlier = { process: "earlier", until: Number.MAX_SAFE_INTEGER, stores: [{ store: "user", ...numbers }] }
+    const reads = Effect.forEach([1, 1, 2], (row) => users.getOrElse("1", Effect.succeed(row)))
+    const context = yield* Layer.build(client)
+    yield* Effect.gen(function* () {
+      yield* backendOf(yield* GhostDB).put([
+        { key: ReservedKeys.report("earlier"), value: earlier, ttl: 3600 },
+        { key: ReservedKeys.report(""), value: ["earlier"], ttl: 3600 }
+      ])
+      yield* Effect.exit(GhostDB.auditAll(reads))
+      yield* Layer.build(Stats.layer({ interval: "1s" }))
+    }).pipe(Effect.provide(context))
+    const table = yield* Effect.repeat(ghostdb(["stores"]), { until: ({ stdout }) => stdout.includes("missing") })
+    assert.match(table.stdout, /AUDITED +OUTDATED +CONCLUSION\nuser .* 12 .* 2 +1 +An invalidation is missing/)
+    const { stdout } = yield* ghostdb(["stores", "--prometheus"])
+    assert.match(stdout, /_audited_total\{store="user",process="earlier"\} 0\n.*\} 2$/m)
+    assert.match(stdout, /_outdated_total\{store="user",process="earlier"\} 0\n.*\} 1$/m)
+  })
+)
 
 describe("get --explain", () => {
   it.scoped("knows stale values, failures, absences, versions and missing keys, and writes nothing", () =>
