@@ -84,6 +84,22 @@ const lookUp = Effect.fnUntraced(function* (
 })
 
 describe("the page", () => {
+  live("a store shows what its audits have found", () =>
+    Effect.gen(function* () {
+      const { address } = yield* NodeServer.make({ port: 0 })
+      const client = Client.layer({ nodes: [address], attemptTimeout: "1m", deadline: "1m" })
+      const context = yield* Layer.build(Layer.provide(client, SocketTransport.layer))
+      const store = GhostDB.forSchema(Schema.Number, { name: "user" })
+      const reads = Effect.forEach([1, 1, 2], (row) => store.getOrElse("1", Effect.succeed(row)))
+      yield* Effect.provide(Effect.exit(GhostDB.auditAll(reads)), context)
+      yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
+      const { page } = yield* open((yield* ui([address])).url)
+      yield* run(() => page.getByText("An invalidation is missing").waitFor())
+      const cells = yield* run(() => page.locator("#stores-rows td").allTextContents())
+      assert.deepStrictEqual(cells.slice(-3), ["2", "1", "1"])
+    })
+  )
+
   live("stores are summed over processes, with what to conclude; without any, it says how to get them", () =>
     Effect.gen(function* () {
       const nodes = (yield* NodeServer.cluster({ nodes: 2 })).map(({ address }) => address)
@@ -100,7 +116,7 @@ describe("the page", () => {
       })
       const [name, ...numbers] = yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" })
       assert.strictEqual(name, "<img src=x>Reloads hardly ever found a new value: a longer TTL would do")
-      assert.match(numbers.join(), /^65\.6 %,80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,2$/)
+      assert.match(numbers.join(), /^65\.6 %,80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,0,–,2$/)
       yield* run(() => page.getByText(/^65\.6 % of the stores' lookups hit · 2 of 2 live/).waitFor())
       assert.strictEqual(yield* run(() => page.locator("h2").first().textContent()), "Stores")
       assert.isTrue(yield* run(() => page.evaluate("document.documentElement.scrollWidth <= innerWidth")))
