@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Checker from "../lab/database/Checker.js"
 import { judge, type Verdict } from "../lab/database/judge.js"
+import * as Alarms from "../lab/fresh/alarms.js"
 import * as Redis from "../redis/programs.js"
 import * as Postgres from "../support/postgres.js"
 import { program } from "../support/program.js"
@@ -72,4 +73,32 @@ it("the checker's judge grants no grace to a read that began after the note was 
   const reads = [150, 250].map((began) => ({ kind: "read", began, row: first! }) as const)
   const events = [{ kind: "ended", at: 100, token: "b" } as const, { kind: "drained", at: 200, token: "b" } as const]
   expect(judge([...events, ...reads], [first!, second!], 1000)).toMatchObject({ late: 1, lost: 1, wrong: 1 })
+})
+
+it.scopedLive.skipIf(!Postgres.isInstalled)("audits name a row whose invalidation was left out, and no other", () =>
+  Effect.gen(function* () {
+    const { verdict } = yield* Checker.start({
+      postgres: yield* Postgres.start(),
+      cache: "nodes",
+      audit: "forgetful",
+      isTracked: true,
+      mode: "others",
+      seed: 1,
+      processes: 1,
+      pace: 3,
+      worker: program("database-worker")
+    })
+    const { audits } = yield* Effect.repeat(Effect.delay(verdict, 500), { until: ({ audits }) => audits.found > 0 })
+    expect(audits.unfounded).toEqual([])
+  })
+)
+
+it("the judge of alarms accepts none for another key, or after a later invalidation", () => {
+  const changes = [
+    { key: 1, at: 0, invalidation: "forgotten" },
+    { key: 1, at: 10_000, invalidation: "sent" }
+  ] as const
+  const alarm = (key: number, at: number) => ({ key, at, text: "" })
+  const unfounded = [alarm(2, 7000), alarm(1, 17_000)]
+  expect(Alarms.judge([alarm(1, 7000), ...unfounded], changes)).toMatchObject({ found: 1, unfounded })
 })

@@ -146,15 +146,22 @@ const byDrizzle: Writer =
       )
     )
 
-/** Tells neither the cache nor the outbox: the only uncommitted notes that a transaction sees are its own. */
+/**
+ * Tells neither the cache nor the outbox. The transaction deletes its notes, which are the only uncommitted ones that it
+ * sees. It is not tracked, since a tracked one would apply them all the same.
+ */
 export const forgetting =
-  ({ sql, update }: Repository, hasOutbox: boolean): Write =>
+  ({ orm }: Repository, hasOutbox: boolean): Write =>
   (id, token) =>
-    Effect.gen(function* () {
-      yield* update(id, token)
-      if (hasOutbox)
-        yield* sql`delete from ghostdb.ghostdb_outbox where txid_status(xmin::text::bigint) = 'in progress'`
-    }).pipe(sql.withTransaction)
+    Effect.promise(() =>
+      orm.transaction(async (tx) => {
+        await tx.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
+        if (!hasOutbox) return
+        await tx.execute(
+          ormSql`delete from ghostdb.ghostdb_outbox where txid_status(xmin::text::bigint) = 'in progress'`
+        )
+      })
+    )
 
 const kills = ({ startWorker }: Scene) =>
   Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
