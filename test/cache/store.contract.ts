@@ -259,7 +259,7 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
         const later = TestClock.adjust("1 second")
         yield* Effect.all([read("a"), read("a"), read("a"), later, read("a"), later, read("b")])
         yield* Effect.all([users.expireTags("counted"), read("b")])
-        const counts = { hits: 2, misses: 4, loads: 4, reloads: 2, unchanged: 1 }
+        const counts = { hits: 2, misses: 4, loads: 4, reloads: 2, unchanged: 1, audited: 0, outdated: 0 }
         expect(yield* GhostDB.storeStats).toContainEqual({ store: own, ...counts, loadMillis: 1000, savedMillis: 500 })
         const metrics = Object.entries(ClientMetrics.store(own))
         const values = yield* Effect.forEach(metrics, ([name, one]) =>

@@ -135,11 +135,15 @@ it.scoped("a request that is too large is not sent over the other's transport", 
 
 it.effect("the durations of both copies' clients are one series", () =>
   Effect.gen(function* () {
-    for (const copy of [One, Two]) yield* Effect.provide(copy.GhostDB.delete("a"), copy.GhostDBTest)
-    const series = (yield* Series.all).filter(({ name }) => name === "db.client.operation.duration")
-    const labels = series.map(({ labels }) => JSON.stringify(labels))
-    expect(labels).not.toEqual([])
-    expect(labels).toEqual([...new Set(labels)])
+    const countsAfterDeletes = Effect.gen(function* () {
+      for (const copy of [One, Two]) yield* Effect.provide(copy.GhostDB.delete("a"), copy.GhostDBTest)
+      return (yield* Series.all)
+        .filter(({ labels, name }) => name === "db.client.operation.duration" && labels["db.operation.name"] === "delete")
+        .map(({ count }) => count)
+    })
+    // Earlier releases, which other tests load into this process, have series of their own.
+    const [before, after] = [yield* countsAfterDeletes, yield* countsAfterDeletes]
+    expect(after.map((count, at) => count - before[at]!).filter((gain) => gain !== 0)).toEqual([2])
   })
 )
 

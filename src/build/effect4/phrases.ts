@@ -18,7 +18,6 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
     [/^Only npm builds a git URL.*\n\n/m, ""],
     [/\/v4" \/\/.*/g, '"'],
     [/v4\/Redis"` \(.*\)/, 'Redis"`'],
-    ["For a record of 1 KB on Redis,", "In the edition for Effect 3, for a record of 1 KB on Redis,"],
     [/, or 3\.17\.1 or a later 3\.x: .*?\)/, ""]
   ],
   "CHANGELOG.md": [[/(?<=^## )0(?=\.)/m, "1"]],
@@ -35,7 +34,6 @@ const phrases: Readonly<Record<string, ReadonlyArray<readonly [text: string | Re
   "examples/guide/rate-limits.md": [
     [/It needs `effect\/persistence` .* or newer\./, "The adaptive limits of `HttpClient` stay within each process."]
   ],
-  "examples/guide/speed.md": [["## Results\n\n", "## Results\n\nThese figures are of the edition for Effect 3.\n\n"]],
   "examples/guide/upgrading.md": [[/^- With Effect 3, npm .*\n.*separate package.*\n/m, ""]],
   "examples/guide/adapters.md": [["`layerResult`", "`layerGhostDB`"]],
   "examples/guide/runtimes.md": [

@@ -47,7 +47,7 @@ const describe = <A, E, R>(
   const age = Number.isFinite(millis)
     ? `is ${Math.round(Math.max(millis, 0) / 100) / 10} s old`
     : "does not record its age"
-  const tags = [...new Set(entry.tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))]
+  const tags = Owners.given(entry.tags)
   const more = tags.length > namedTags ? ` and ${tags.length - namedTags} more` : ""
   const named = tags.length === 0 ? "no tags" : `the tags ${tags.slice(0, namedTags).map(shown).join(", ")}${more}`
   const where = Owners.isTenant(entries.owner) ? " in that namespace" : ""

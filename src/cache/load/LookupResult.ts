@@ -1,9 +1,6 @@
 /** What `lookup` says about a value besides the value itself. */
-import type * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
-import * as Either from "effect/Either"
-import * as Option from "effect/Option"
-import type { Found } from "../entry/EntryFormat.js"
+import type * as Duration from "effect/Duration"
+import type * as Option from "effect/Option"
 
 /**
  * A value, and where it came from.
@@ -14,8 +11,8 @@ import type { Found } from "../entry/EntryFormat.js"
 export interface LookupResult<A> {
   readonly value: A
   /**
-   * A `"hit"` or a `"stale"` value came from the cache. For a `"miss"`, the caller has waited for a load, its own or
-   * another caller's. That includes loads in an outage or in a transaction.
+   * A `"hit"` or a `"stale"` value was read from the cache. A `"miss"` has the result of a load, the caller's own or one
+   * that it has shared. That includes loads in an outage or in a transaction.
    */
   readonly outcome: "hit" | "stale" | "miss"
   /** The time since the value's load began, and zero for a miss. Entries of `GhostDB.forSchema` may not record it. */
@@ -23,31 +20,3 @@ export interface LookupResult<A> {
   /** The time until its TTL ends, and zero if it is stale. There is none if the value has no entry that records an end. */
   readonly timeLeft: Option.Option<Duration.Duration>
 }
-
-/** A caller notes here where its value comes from. */
-export interface Provenance {
-  readonly clock: Clock.Clock
-  /** This is the entry that was found, or the load that gave the value, or undefined if no cache was involved. */
-  answeredBy: Found | { readonly _tag: "Loaded"; readonly expiresAt?: number | undefined } | undefined
-  /** True if the entry that was found is stale. */
-  isStale: boolean
-}
-
-export const of = <A>({ answeredBy, clock, isStale }: Provenance, value: A): LookupResult<A> => {
-  const now = clock.unsafeCurrentTimeMillis()
-  if (answeredBy?._tag !== "Found" || Either.isLeft(answeredBy.entry)) {
-    const expiresAt = answeredBy?._tag === "Loaded" ? answeredBy.expiresAt : undefined
-    return { value, outcome: "miss", age: known(0), timeLeft: known((expiresAt ?? Infinity) - now) }
-  }
-  const { expiresAt, loadedAt } = answeredBy.entry.right
-  return {
-    value,
-    outcome: isStale ? "stale" : "hit",
-    age: known(now - loadedAt),
-    timeLeft: known(isStale ? 0 : expiresAt - now)
-  }
-}
-
-/** The clock of another process may be ahead, which must not make a time negative. */
-const known = (millis: number): Option.Option<Duration.Duration> =>
-  Number.isFinite(millis) ? Option.some(Duration.millis(Math.max(Math.round(millis), 0))) : Option.none()

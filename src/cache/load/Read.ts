@@ -31,7 +31,7 @@ import * as PendingRead from "../tags/PendingRead.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Hits, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
-import type { Provenance } from "./LookupResult.js"
+import type { Provenance } from "./Provenance.js"
 import * as ReloadPauses from "./ReloadPauses.js"
 
 /**

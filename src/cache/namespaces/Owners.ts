@@ -16,6 +16,7 @@ export type Owner = string
 
 export const nobody: Owner = ""
 
+/** An entry of this owner is common to all tenants. A caller of this owner may work for any of them. */
 export const everybody: Owner = "*"
 
 /** Different names give different owners. It throws on what is no name, since `undefined` must not become a tenant. */

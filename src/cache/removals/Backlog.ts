@@ -1,6 +1,6 @@
 /** The keys of one back end that wait for a retry, and the steps that wait for those keys. */
 import type { Kind, Removal } from "./Removals.js"
-import type { Holder, Unsent } from "./Unsent.js"
+import type { Sender, Unsent } from "./Unsent.js"
 
 /** At most this many distinct keys and tags of a client wait for a retry, and about as many for those to be confirmed. */
 const capacity = 100_000
@@ -20,7 +20,7 @@ const sizeOf = (steps: ReadonlyArray<Removal>): number => steps.reduce((sum, { k
 /** A program repeats its small transactions all through an outage, and they must not fill the backlog. */
 const longestNamed = 100
 
-export class Backlog implements Holder {
+export class Backlog implements Sender {
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /** A batch leaves `waiting` before it is sent, so that a later failure of one of its keys is not forgotten with it. */
   private inFlight: Keys = new Map()

@@ -5,9 +5,9 @@
 import type { ClientContext } from "../../backend/ClientContext.js"
 import { perOwner } from "../../model/perProcess.js"
 
-/** A holder retries the removals of some keys. */
-export interface Holder {
-  /** Equal keys stand for the same entry if their holders have the same place. */
+/** A sender retries the removals of some keys. */
+export interface Sender {
+  /** Equal keys stand for the same entry if their senders have the same place. */
   readonly place: string
   /** A later write has done what the retry would do. */
   cancel(key: string): void
@@ -16,9 +16,9 @@ export interface Holder {
 export class Unsent {
   /** Failed removals are numbered, and this is the number of the last. */
   count = 0
-  /** The keys that wait, once for each holder. */
+  /** The keys that wait, once for each sender. */
   size = 0
-  readonly #keys = new Map<string, Map<Holder, number>>()
+  readonly #keys = new Map<string, Map<Sender, number>>()
 
   has(key: string): boolean {
     return this.size > 0 && this.#keys.has(key)
@@ -31,22 +31,22 @@ export class Unsent {
     return waiting.length === 0 ? undefined : new Set(waiting)
   }
 
-  add(key: string, holder: Holder): void {
-    const holders = this.#keys.get(key) ?? new Map<Holder, number>()
-    if (!holders.has(holder)) this.size++
-    this.#keys.set(key, holders.set(holder, ++this.count))
+  add(key: string, sender: Sender): void {
+    const senders = this.#keys.get(key) ?? new Map<Sender, number>()
+    if (!senders.has(sender)) this.size++
+    this.#keys.set(key, senders.set(sender, ++this.count))
   }
 
-  delete(key: string, holder: Holder): void {
-    const holders = this.#keys.get(key)
-    if (holders?.delete(holder) === true) this.size--
-    if (holders?.size === 0) this.#keys.delete(key)
+  delete(key: string, sender: Sender): void {
+    const senders = this.#keys.get(key)
+    if (senders?.delete(sender) === true) this.size--
+    if (senders?.size === 0) this.#keys.delete(key)
   }
 
   /** A server has confirmed a write that began at this {@link count}, so a retry would only remove the new entry. */
   overwritten(key: string, place: string, began: number): void {
-    for (const [holder, number] of this.#keys.get(key) ?? []) {
-      if (holder.place === place && number <= began) holder.cancel(key)
+    for (const [sender, number] of this.#keys.get(key) ?? []) {
+      if (sender.place === place && number <= began) sender.cancel(key)
     }
   }
 }

@@ -6,7 +6,7 @@ import { fromEither } from "../../model/fromEither.js"
 import * as Sample from "../audit/Sample.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import { EffectSource } from "../load/EffectSource.js"
-import * as LookupResult from "../load/LookupResult.js"
+import * as Provenance from "../load/Provenance.js"
 import * as Read from "../load/Read.js"
 import * as Namespaces from "../namespaces/Namespaces.js"
 import * as Settings from "../options/Settings.js"
@@ -85,7 +85,7 @@ export const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
           const found = access.operations.getOrElse(caller, fixed.key)
           const read = sample?.after(caller, found) ?? found
           const value = caller.pending?.run([fixed], read, () => true) ?? read
-          return name === "getOrElse" ? value : Effect.map(value, (value) => LookupResult.of(caller, value))
+          return name === "getOrElse" ? value : Effect.map(value, (value) => Provenance.resultOf(caller, value))
         })
       )
   return {

@@ -65,7 +65,7 @@ export class Views<A, R, K> {
     return view
   }
 
-  /** Whether it is unknown which entries a caller of this owner means. Its view then only tells their tags. */
+  /** Whether it is unknown which entries a caller of this owner means. Such a caller must not use the cache. */
   isAmbiguous(owner: Owners.Owner): boolean {
     return owner === Owners.everybody && this.rule !== "common"
   }

@@ -90,8 +90,8 @@ export const bugs: ReadonlyArray<Bug> = [
       },
       {
         file: "src/client/Failover.ts",
-        find: "Effect.matchEffect(started, {",
-        put: "Effect.matchEffect(Effect.timeoutFail(started, {\n      duration: Math.max(command.deadline - now(env), 0),\n      onTimeout: () => new NoMoreServers({ failures: [] })\n    }), {"
+        find: "Effect.matchEffect(ended, {",
+        put: "Effect.matchEffect(Effect.timeoutFail(ended, {\n      duration: Math.max(command.deadline - now(env), 0),\n      onTimeout: () => new NoMoreServers({ failures: [] })\n    }), {"
       }
     ]
   },
