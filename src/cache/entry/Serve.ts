@@ -107,6 +107,9 @@ const hit = <A, F, R>(
   needsRefresh: boolean
 ): Effect.Effect<Served<A, F>, ParseError, R> => {
   const previous = needsRefresh ? entry : undefined
+  // A near cache that shares values has a slot for each. If this store has filled it, the value has the store's type.
+  if (found.decoded?.store === entries.decode)
+    return Fibers.succeed({ _tag, value: found.decoded.value as A, previous })
   const decoded = decode(entries, found, entry)
   if (settings.onDecodeError === "fail" || Eager.valueOf(decoded) !== undefined)
     return Eager.map(decoded, (value) => ({ _tag, value, previous }))
@@ -115,14 +118,12 @@ const hit = <A, F, R>(
   )
 }
 
-/** Decodes a value, or takes it from the slot of a near cache that shares values. */
+/** Decodes a value, and leaves it in the slot of a near cache that shares values. */
 const decode = <A, R>(
   entries: Entries<A, R>,
   { decoded }: Found,
   { json }: StoredEntry
 ): Effect.Effect<A, ParseError, R> => {
-  // The slot was filled by this store, so its value has the store's type.
-  if (decoded?.store === entries.decode) return Fibers.succeed(decoded.value as A)
   const value = entries.decode(json)
   // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
   const result = decoded === undefined ? undefined : Fibers.resultOf(value)

@@ -22,8 +22,10 @@ const mostOthers = 2
 
 /** The entries of one version. Whatever else lies under a key is a miss. */
 export const format = (version: () => string): Format => {
+  let name: string | undefined
   const own = (json: Json): Json => {
-    const [versions, name] = [versionsIn(json), version()]
+    name ??= version()
+    const versions = versionsIn(json)
     return (Object.hasOwn(versions, name) ? versions[name] : undefined) ?? nothing
   }
   const { expiresAt, failure } = nothing

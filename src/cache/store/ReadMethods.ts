@@ -78,7 +78,8 @@ export const loads = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
       withOptions(parts, name, id, call, (settings) =>
         reading(parts, (access): Effect.Effect<unknown, unknown, R> => {
           const { entries } = access.view
-          const [fixed, own] = [access.fix(id), Settings.ofOwner(settings, entries.owner)]
+          const fixed = access.fix(id)
+          const own = Settings.ofOwner(settings, entries.owner)
           const source = new EffectSource(fixed.key, fixed.id, entries, own, effect)
           const sample = Sample.of(own.audit, access.auditing, access.fiber)
           const caller = new Read.Caller(access.backend, entries, own, source, access.fiber, sample)
