@@ -112,9 +112,7 @@ const fail = (message: string) => {
 }
 
 const runTable = Effect.gen(function* () {
-  if (args.json || args.generations !== undefined) {
-    return yield* fail("--json and --generations need --all or --only")
-  }
+  if (args.json) return yield* fail("--json needs --all or --only")
   if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
@@ -126,6 +124,7 @@ const runTable = Effect.gen(function* () {
   const table = yield* Calls.make({
     caller: yield* callerOf(root),
     against,
+    generations: Number(args.generations ?? 1),
     rounds,
     millis,
     warmUpMillis: 1.5 * warmUpMillis

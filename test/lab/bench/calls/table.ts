@@ -10,6 +10,8 @@ export interface Options {
   readonly caller: string
   /** The same for another checkout, which then gets a column. */
   readonly against: string | undefined
+  /** Each row gets new processes this often, because V8 makes one in several a quarter slower than the others. */
+  readonly generations: number
   readonly rounds: number
   /** The CPU time of a round, and that of a warm-up, in milliseconds. */
   readonly millis: number
@@ -65,7 +67,9 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   const columns = [...others, "forSchema", ...(options.against === undefined ? [] : [otherCheckout])]
   const lines = [["call", "round trips", "CPU µs", ...columns.map((column) => `÷ ${column}`)]]
   for (const row of rows) {
-    const [own, ...results] = yield* measure(row, options)
+    const [own, ...results] = (yield* Effect.replicateEffect(measure(row, options), options.generations)).reduce(
+      (all, next) => Arr.zipWith(all, next, (one, { micros }) => ({ ...one, micros: [...one.micros, ...micros] }))
+    )
     const compared = columns.map((name) => {
       const other = results.find(({ column }) => column === name)
       if (other === undefined) return ""
