@@ -138,7 +138,9 @@ it.effect("the durations of both copies' clients are one series", () =>
     const countsAfterDeletes = Effect.gen(function* () {
       for (const copy of [One, Two]) yield* Effect.provide(copy.GhostDB.delete("a"), copy.GhostDBTest)
       return (yield* Series.all)
-        .filter(({ labels, name }) => name === "db.client.operation.duration" && labels["db.operation.name"] === "delete")
+        .filter(
+          ({ labels, name }) => name === "db.client.operation.duration" && labels["db.operation.name"] === "delete"
+        )
         .map(({ count }) => count)
     })
     // Earlier releases, which other tests load into this process, have series of their own.
