@@ -48,6 +48,9 @@ export const around = (scene: Scene, action: Read, own: Load | undefined, call: 
   let result: Exit.Exit<ReadonlyArray<Thing>, unknown> | undefined
   const loaded: Array<number> = []
 
+  const cachesFailures = (keys: ReadonlyArray<number>) =>
+    keys.some((key) => scene.entryOf(action.store, key, scene.namespace).options.failure !== undefined)
+
   const ofAudit: Load = (keys) =>
     Effect.gen(function* () {
       for (const key of keys) {
@@ -61,8 +64,10 @@ export const around = (scene: Scene, action: Read, own: Load | undefined, call: 
       if (action.dependsOn !== undefined) yield* scene.code.GhostDB.dependsOn([action.dependsOn])
       for (const inner of action.inner ?? []) if (inner.do !== "transaction") yield* innerRead(scene, inner)
       yield* Effect.sleep(action.takes ?? 1)
-      if (action.gives === "failure" || (result !== undefined && Exit.isFailure(result)))
-        return yield* Effect.fail(new Failed({ ids: [-scene.moment()] }))
+      const failure = new Failed({ ids: [-scene.moment()] })
+      if (result !== undefined && Exit.isFailure(result)) return yield* Effect.fail(failure)
+      // A failure that the store caches would say that the row is gone, which no program does without an invalidation.
+      if (action.gives === "failure") return yield* cachesFailures(keys) ? Effect.die(failure) : Effect.fail(failure)
       // A call that has not ended is one inside an audit, and has missed these keys.
       const things = result?.value.filter(({ key }) => keys.includes(key)) ?? keys.map(placeholder)
       return things.map((thing) => current(scene, thing))
