@@ -14,7 +14,6 @@ export const slow: ReadonlyArray<string> = [
   "test/entry-points.",
   "test/examples.",
   "test/client/misuse.",
-  "test/docs/effect4.",
   "test/docs/readme.",
   "test/docs/reference.",
   "test/lab/effect4/",

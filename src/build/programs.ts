@@ -1,23 +1,43 @@
-/** Finds the programs in a page of the manual. The generator translates them, and the tests run them. */
+/** Finds the programs in a page of the manual, for the tests that run them. */
 
 /** The line of a position in a text, from 1. */
 export const lineOf = (text: string, index: number): number => text.slice(0, index).split("\n").length
 
-/** A TypeScript block of a document; its group is the code. */
-export const block = /^```ts\n(.*?)^```$/gms
+/** A TypeScript block. The first group is there if the block is folded, and the second is the code. */
+const block = /^(<summary>With Effect 3<\/summary>\n\n)?```ts\n(.*?)^```$/gms
 
-/** The programs of a document, as their blocks. One that imports nothing from the package continues the one before. */
-export const programsOf = (
-  text: string
-): ReadonlyArray<{ readonly line: number; readonly blocks: ReadonlyArray<string> }> => {
-  const programs: Array<{ readonly line: number; readonly blocks: Array<string> }> = []
-  for (const { 1: code = "", index } of text.matchAll(block)) {
-    const last = programs.at(-1)
-    if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
-    else programs.push({ line: lineOf(text, index) + 1, blocks: [code] })
-  }
-  return programs
+/** A file that a reader pastes together. */
+interface Pasted {
+  readonly line: number
+  readonly blocks: Array<string>
 }
+
+/**
+ * The files of a page. A block that imports nothing from the package continues the one before it. A reader with Effect 3
+ * drops `/v4`, and takes a folded block in place of the one above it.
+ */
+const filesOf = (text: string, edition: 3 | 4): ReadonlyArray<Pasted> => {
+  const files: Array<Pasted> = []
+  for (const { 1: fold, 2: written = "", index } of text.matchAll(block)) {
+    const last = files.at(-1)
+    const code = edition === 3 ? importingRoot(written) : written
+    if (fold !== undefined) {
+      if (edition === 3) last?.blocks.splice(-1, 1, written)
+    } else if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
+    else files.push({ line: lineOf(text, index) + 1, blocks: [code] })
+  }
+  return files
+}
+
+const isSuite = ({ blocks }: Pasted) => blocks.some((code) => code.includes('from "@effect/vitest"'))
+
+/** The files of a page that run by themselves. */
+export const programsOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
+  filesOf(text, edition).filter((file) => !isSuite(file))
+
+/** The files of a page that vitest runs. */
+export const suitesOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
+  filesOf(text, edition).filter(isSuite)
 
 /** A program that imports the package's edition for Effect 4. */
 export const importingV4 = (code: string): string => code.replace(/(?<= from "effect-ghostdb)(?=["/])/g, "/v4")

@@ -3,7 +3,7 @@ import { join, relative } from "node:path"
 import ts from "typescript"
 import { root, snippets, write } from "./snippets.js"
 
-const written = write("docs-check", [...snippets.readme(), ...snippets.comments()])
+const written = write("docs-check", [...snippets.readme(), ...snippets.suites(), ...snippets.comments()])
 const config = ts.getParsedCommandLineOfConfigFile(
   join(root, "tsconfig.json"),
   { noEmit: true, noUnusedLocals: false },

@@ -1,31 +1,29 @@
-/** Each page of the guide says under its title what to write with Effect 4. The codemod knows what that is. */
+/** The guide is written for Effect 4, and its first five pages need only `GhostDB.store`. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { describe, expect, it } from "@effect/vitest"
-import { document } from "../../src/build/effect4/codemod/Rewrite.js"
-import * as Surface from "../../src/build/effect4/codemod/Surface.js"
-import { programsOf } from "../../src/build/programs.js"
+import { expect, it } from "@effect/vitest"
+import { programsOf, suitesOf } from "../../src/build/programs.js"
 import { published, root } from "./snippets.js"
 
-const surface = Surface.ofEffect(join(root, "node_modules", "effect4"))
+const text = (file: string) => readFileSync(join(root, file), "utf8")
 
-/** The modules that a page's programs import, their members (with a bracket if they take a list), and changed words. */
-const namesIn = (page: string): ReadonlySet<string> => {
-  const code = programsOf(page).flatMap(({ blocks }) => blocks)
-  const names = /(?<=from ")effect\/[^"]+|\b[A-Z]\w+\.\w+(?:\(\[)?|concurrency: "unbounded"/g
-  return new Set([...(code.join("\n").match(names) ?? []), ...(page.match(/\bSchemaError\b/) ?? [])])
-}
-
-describe("with Effect 4, a reader knows what to write", () => {
-  for (const file of published().filter((file) => file.includes("guide") && !file.endsWith("effect4.md"))) {
-    it(file, () => {
-      const page = readFileSync(join(root, file), "utf8")
-      const [, line = ""] = page.split("\n\n")
-      expect(line).toMatch(/^> \*\*Effect 4:\*\* import from \[`effect-ghostdb\/v4`\]\(effect4\.md\)\./)
-      const body = page.replace(line, "")
-      const before = namesIn(body)
-      const after = namesIn(document(file, body, surface).text)
-      expect([...after].filter((name) => !before.has(name) && !line.includes(name))).toEqual([])
-    })
-  }
+it.each([3, 4] as const)("a reader with Effect %i pastes only imports of that edition", (edition) => {
+  const imports = published()
+    .flatMap((file) => [...programsOf(text(file), edition), ...suitesOf(text(file), edition)])
+    .flatMap(({ blocks }) => blocks.join("").match(/from "effect-ghostdb.*?"/g) ?? [])
+  expect(imports.length).toBeGreaterThan(30)
+  expect(imports.filter((name) => name.includes("/v4") !== (edition === 4))).toEqual([])
 })
+
+it("no page has TypeScript in a block that the tests do not run", () => {
+  expect(published().filter((file) => text(file).includes("```typescript"))).toEqual([])
+})
+
+it.each(["getting-started", "stores", "invalidation", "testing", "consistency"])(
+  "%s.md teaches GhostDB.store, without the options for experts",
+  (page) => {
+    const content = text(`examples/guide/${page}.md`)
+    expect(content).toContain("GhostDB.store(")
+    expect(content).not.toMatch(/forSchema|expiry|version[`:]|replicas|wrapper/)
+  }
+)

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { importingRoot } from "../../src/build/programs.js"
 import { published, root } from "./snippets.js"
 
 const below = (folder: string) =>
@@ -36,13 +35,6 @@ describe("the guide", () => {
 })
 
 describe("the README", () => {
-  it("shows a test that runs", () => {
-    assert.include(
-      importingRoot(text("README.md")),
-      `\`\`\`typescript\n${text("examples/vitest/prices.test.ts")}\`\`\``
-    )
-  })
-
   it("shows pictures that exist", () => {
     const pictures = [...text("README.md").matchAll(/ src(?:set)?="(.*?)"/g)].map(([, file = ""]) => file)
     assert.isNotEmpty(pictures)

@@ -1,8 +1,9 @@
 /** The code in the documentation: TypeScript blocks of the documents and the examples of doc comments. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { importingRoot, lineOf, programsOf } from "../../src/build/programs.js"
+import { importingRoot, lineOf, programsOf, suitesOf } from "../../src/build/programs.js"
 
 /** The project's folder. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))
@@ -22,9 +23,13 @@ export const published = (): ReadonlyArray<string> => [
   ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md") && !file.startsWith(join("src", "build")))
 ]
 
-const readme = (): ReadonlyArray<Snippet> =>
+/** The version of Effect that this suite runs on. */
+const edition = createRequire(import.meta.url)("effect/package.json").version.startsWith("3.") ? 3 : 4
+
+/** In the project, the edition under test is always at the package's root. */
+const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =>
   published().flatMap((document) =>
-    programsOf(readFileSync(join(root, document), "utf8")).map(({ blocks, line }) => ({
+    filesOf(readFileSync(join(root, document), "utf8"), edition).map(({ blocks, line }) => ({
       source: `${document}:${line}`,
       code: importingRoot(blocks.join("\n"))
     }))
@@ -41,8 +46,8 @@ const comments = (): ReadonlyArray<Snippet> =>
     }))
   })
 
-/** Every program of the documents, and every example of a doc comment. */
-export const snippets = { readme, comments }
+/** Every program and test file of the documents, and every example of a doc comment. */
+export const snippets = { readme: inDocuments(programsOf), suites: inDocuments(suitesOf), comments }
 
 /** Writes snippets as modules into a folder within the project, so that their imports resolve as in the project. */
 export const write = (

@@ -8,12 +8,11 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { compile, node } from "../run.js"
-import { document, type Problem, rewrite } from "./codemod/Rewrite.js"
+import { type Problem, rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
 import { manifest } from "./manifest.js"
 import { replacing, root, target } from "./paths.js"
-import { onBothEditions, rephrase } from "./phrases.js"
 
 const run = (command: string, ...args: ReadonlyArray<string>) => {
   const { status } = spawnSync(command, args, { cwd: target, stdio: "inherit" })
@@ -43,21 +42,17 @@ const files = ["src", "test", "examples"].flatMap((folder) =>
     .filter((file) => !Object.keys(excluded.files).some((start) => file.startsWith(start)))
 )
 
-/** Writes the rewritten version of a file. */
+/** Writes the translation of a module, or a copy of any other file. */
 const translate = (file: string, surface: Surface.Surface): ReadonlyArray<Problem> => {
   if (existsSync(join(replacing, file))) return []
   const content = readFileSync(join(root, file))
-  if (!/\.(ts|md)$/.test(file) || file === onBothEditions) {
+  if (!file.endsWith(".ts")) {
     write(file, content)
     return []
   }
-  const translated = (file.endsWith(".md") ? document : rewrite)(file, content.toString("utf8"), surface)
-  const missing: Array<Problem> = []
-  write(
-    file,
-    rephrase(file, translated.text, (message) => missing.push({ file, line: 1, message }))
-  )
-  return [...translated.problems, ...missing]
+  const { problems, text } = rewrite(file, content.toString("utf8"), surface)
+  write(file, text)
+  return problems
 }
 
 /** Escapes a text for a regular expression. */

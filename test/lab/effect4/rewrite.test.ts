@@ -1,6 +1,6 @@
 /** Tests the codemod on snippets. `npm run test:effect4` checks that the whole package compiles and passes its tests. */
 import { describe, expect, it } from "@effect/vitest"
-import { document, rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
+import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import type { Surface } from "../../../src/build/effect4/codemod/Surface.js"
 
 const exports: Readonly<Record<string, string>> = {
@@ -222,7 +222,7 @@ describe("code without a rule", () => {
   })
 })
 
-describe("comments and documents", () => {
+describe("comments", () => {
   it("examples in comments are rewritten like modules", () => {
     expect(
       rewritten(`/**
@@ -236,42 +236,5 @@ describe("comments and documents", () => {
 export const a = 1
 `)
     ).toContain(` * const a = Effect.callback(f)`)
-  })
-
-  it("a block that continues a program is rewritten with it, and the first gets the imports of all", () => {
-    const page = (...blocks: ReadonlyArray<string>) =>
-      blocks.map((code) => `\`\`\`ts\n${code}\n\`\`\`\n`).join("Text\n")
-    const three = page(
-      'import { Effect } from "effect"',
-      'class A extends Effect.Service<A>()("A", { effect }) {}',
-      "A.Default"
-    )
-    expect(document("README.md", three, surface)).toEqual({
-      text: page(
-        'import { Context, Layer } from "effect"',
-        'class A extends Context.Service<A>()("A", {\n  make: effect\n}) {}',
-        "Layer.effect(A, A.make)"
-      ),
-      problems: []
-    })
-  })
-
-  it("programs in documents are rewritten, and problems name the document's line", () => {
-    const { problems, text } = document(
-      "README.md",
-      `# A
-
-\`\`\`ts
-import { Effect } from "effect"
-Effect.fork(a)
-Effect.gone(a)
-\`\`\`
-`,
-      surface
-    )
-    expect(text).toContain("Effect.forkChild(a)")
-    expect(problems).toEqual([
-      { file: "README.md", line: 6, message: "no rule for Effect.gone, which Effect 4 does not have" }
-    ])
   })
 })

@@ -4,15 +4,15 @@
  * tries the package of this edition alone. It needs `npm run build` and `npm run build:effect4`.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { build } from "esbuild"
 import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { root, target } from "../../../src/build/effect4/paths.js"
-import { onBothEditions } from "../../../src/build/effect4/phrases.js"
-import { importingRoot, importingV4, programsOf } from "../../../src/build/programs.js"
+import { importingRoot, importingV4, programsOf, suitesOf } from "../../../src/build/programs.js"
+import { published } from "../../docs/snippets.js"
 import * as support from "../package/support.js"
 import * as tools from "../package/tools.js"
 
@@ -48,11 +48,15 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
 
 await install(alone, `./${filename}`)
 const [, first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
-writeFileSync(join(alone, "quote.ts"), first?.blocks[0] ?? "")
-await support.compile(alone, ["quote.ts"])
-await support.serving(alone, ["--port", "0"], async () =>
-  match(await support.succeed(process.execPath, ["quote.js"], alone), support.firstOutput)
-)
+const pasted = first?.blocks[0] ?? ""
+writeFileSync(join(alone, "pasted.ts"), pasted)
+writeFileSync(join(alone, "root.ts"), importingRoot(pasted))
+await support.compile(alone, ["pasted.ts", "root.ts"])
+await support.serving(alone, ["--port", "0"], async () => {
+  for (const file of ["pasted.js", "root.js"]) {
+    match(await support.succeed(process.execPath, [file], alone), support.firstOutput)
+  }
+})
 console.log(`${filename}: README's program with a store runs`)
 
 /** What the guide's programs import besides Effect. */
@@ -78,59 +82,60 @@ const { metafile } = await build({
 const bundled = Object.keys(metafile.inputs).filter((path) => path.includes("node_modules/effect-ghostdb/"))
 ok(bundled.length > 100 && bundled.every((path) => path.includes("/dist/v4/")), "a bundle has both editions")
 
-/** Words of Effect 3 that someone who knows only Effect 4 would look for in vain. */
-const foreign =
-  /@effect\/(platform(?!-node)|experimental|schema)|ghostdb\/v4|Effect 3\.\d|Effect\.(fork|async|catchAll|zipRight)\b/
-
 /** The programs in the package, by the name under which they are written into the folder. */
 const programs = new Map<string, string>()
+/** The files that `@effect/vitest` runs. */
+const suites = new Map<string, string>()
 /** Those that only have to compile: the examples of comments, and a Worker. */
 const compiled = new Map<string, string>()
-for (const { path } of files as ReadonlyArray<{ readonly path: string }>) {
-  if (!/^(README|src\/.*|examples\/.*)\.(md|ts)$/.test(path)) continue
-  const text = readFileSync(join(target, path), "utf8")
-  if (path !== onBothEditions) ok(!text.includes("ParseError"), `${path} names an error of Effect 3`)
-  const name = path.replace(/\W/g, "-")
-  if (path.endsWith(".md")) {
-    if (path !== onBothEditions) deepStrictEqual(text.match(foreign), null, path)
-    for (const { blocks } of programsOf(text)) programs.set(`${name}-${programs.size}`, blocks.join("\n"))
-  } else if (path.startsWith("src/")) {
-    for (const [, code = ""] of text.matchAll(/^ *\* @example\n(.*?)(?=^ *\*\/$|^ *\* @)/gms)) {
-      compiled.set(`${name}-${compiled.size}`, `${code.replace(/^ *\* ?/gm, "")}\nexport {}\n`)
-    }
-  } else if (path === "examples/edge-worker.ts") compiled.set(name, text)
-  // Those in folders have tests, which the suite runs.
-  else if (dirname(path) === "examples") programs.set(name, text)
+const nameOf = (path: string) => path.replace(/\W/g, "-")
+const translated = (path: string) => importingV4(readFileSync(join(target, path), "utf8"))
+
+// The blocks of the documents are pasted as they stand.
+for (const path of published()) {
+  const text = readFileSync(join(root, path), "utf8")
+  for (const { blocks, line } of programsOf(text)) programs.set(`${nameOf(path)}-${line}`, blocks.join("\n"))
+  for (const { blocks, line } of suitesOf(text)) suites.set(`${nameOf(path)}-${line}.test`, blocks.join("\n"))
+}
+for (const path of readdirSync(join(target, "src"), { recursive: true, encoding: "utf8" })) {
+  if (!path.endsWith(".ts")) continue
+  const text = translated(join("src", path))
+  ok(!text.includes("ParseError"), `${path} names an error of Effect 3`)
+  for (const [, code = ""] of text.matchAll(/^ *\* @example\n(.*?)(?=^ *\*\/$|^ *\* @)/gms)) {
+    compiled.set(`${nameOf(path)}-${compiled.size}`, `${code.replace(/^ *\* ?/gm, "")}\nexport {}\n`)
+  }
+}
+// The examples in folders have tests, which the suite runs.
+for (const file of readdirSync(join(target, "examples")).filter((file) => file.endsWith(".ts"))) {
+  const kind = file === "edge-worker.ts" ? compiled : programs
+  kind.set(nameOf(file), translated(join("examples", file)))
 }
 const surface = Surface.make(target)
 for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e", "0.3.0-7b125c3"]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
   deepStrictEqual(problems, [])
-  programs.set(`released-${release.replace(/\W/g, "-")}`, `${text}\nEffect.runPromise(program)\n`)
-  // A program for this edition alone needs no translation. Its imports get their `/v4` again below, as all others do.
+  programs.set(`released-${release.replace(/\W/g, "-")}`, `${importingV4(text)}\nEffect.runPromise(program)\n`)
+  // A program for this edition alone needs no translation.
   const own = join(root, "test/released", release, "program-v4.ts")
   if (!existsSync(own)) continue
-  const code = importingRoot(readFileSync(own, "utf8"))
+  const code = readFileSync(own, "utf8")
   programs.set(`released-${release.replace(/\W/g, "-")}-v4`, `${code}\nEffect.runPromise(program)\n`)
 }
 ok(programs.size > 20 && compiled.size > 10)
-const suites = ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts", "test/json-codecs.test.ts"]
-for (const path of suites) compiled.set(path.replace(/^.*\/|\.ts$/g, ""), readFileSync(join(target, path), "utf8"))
-for (const [name, code] of [...programs, ...compiled]) writeFileSync(join(folder, `${name}.ts`), importingV4(code))
-// The guide has one program that is written for this edition alone.
-const [, row = ""] = /^```typescript\n(.*?)^```$/ms.exec(readFileSync(join(root, onBothEditions), "utf8")) ?? []
-ok(row.includes("forSchema("))
-writeFileSync(join(folder, "row.ts"), row)
-programs.set("row", row)
-const written = [...programs.keys(), ...compiled.keys()].map((name) => `${name}.ts`)
+for (const path of ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts", "test/json-codecs.test.ts"]) {
+  suites.set(`${nameOf(path)}.test`, translated(path))
+}
+const all = [...programs, ...suites, ...compiled]
+for (const [name, code] of all) writeFileSync(join(folder, `${name}.ts`), code)
+const written = all.map(([name]) => `${name}.ts`)
 await support.compile(folder, ["--exactOptionalPropertyTypes", "false", ...written])
 
 const effect = `Effect ${support.versionOf(folder, "effect")}`
 const tested = await support.succeed(node, ["node_modules/vitest/vitest.mjs", "run", ".test.ts"], folder, {
   NO_COLOR: "1"
 })
-match(tested, new RegExp(`Test Files +${suites.length} passed`))
+match(tested, new RegExp(`Test Files +${suites.size} passed`))
 console.log(`${effect}: ${/(?<=Tests +)\d+/.exec(tested)} tests pass with @effect/vitest`)
 
 await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () => {
@@ -142,9 +147,9 @@ await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () =>
   console.log(
     `${effect}: ${programs.size} programs run, of the documents, the examples and releases, and ${compiled.size} more compile`
   )
-  // README's program with a store runs once more, since its entry may have ended. The command needs the same ring.
-  const [quote] = [...programs].find(([name, code]) => name.startsWith("README") && code.includes('"quote:"')) ?? []
+  // README's program with a store runs once more, since its entry may have ended.
+  const [quote] = [...programs].find(([name, code]) => name.startsWith("README") && code.includes('"quote"')) ?? []
   await succeed(process.execPath, [`${quote}.js`])
-  match(await succeed("npx", ["ghostdb", "get", "quote:AMZN", "--replicas", "40"]), /"price":3107\.3/)
-  match(await succeed("npx", ["ghostdb", "delete", "quote:AMZN", "--replicas", "40"]), /^REMOVED$/m)
+  match(await succeed("npx", ["ghostdb", "get", "quote:AMZN"]), /"price":3107\.3/)
+  match(await succeed("npx", ["ghostdb", "delete", "quote:AMZN"]), /^REMOVED$/m)
 })

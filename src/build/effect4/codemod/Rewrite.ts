@@ -4,7 +4,6 @@
  */
 import { posix } from "node:path"
 import ts from "typescript"
-import { block, programsOf } from "../../programs.js"
 import { calls } from "./calls.js"
 import * as rules from "./rules.js"
 import type { Surface } from "./Surface.js"
@@ -353,10 +352,10 @@ class Rewriter implements Context {
     return `${path.startsWith(".") ? path : `./${path}`}.js`
   }
 
-  /** Rewrites the text between two nodes: comments with Effect 4's terms, and their examples as modules. */
+  /** Rewrites the text between two nodes. The examples in its comments are rewritten as modules. */
   private comments(text: string): string {
     if (!text.includes("//") && !text.includes("/*")) return text
-    return rules.words(this.examples(text))
+    return this.examples(text)
   }
 
   private examples(text: string): string {
@@ -379,23 +378,4 @@ export const rewrite = (
   const rewriter = new Rewriter(file, code, surface)
   const text = rewriter.run()
   return { text, problems: rewriter.problems }
-}
-
-/** Rewrites a document: its programs as modules, and its text with Effect 4's terms. */
-export const document = (
-  file: string,
-  text: string,
-  surface: Surface
-): { readonly text: string; readonly problems: ReadonlyArray<Problem> } => {
-  const problems: Array<Problem> = []
-  const border = "// next block\n"
-  const blocks = programsOf(text).flatMap(({ blocks, line }) => {
-    const rewritten = rewrite(file, blocks.join(border), surface)
-    problems.push(...rewritten.problems.map((problem) => ({ ...problem, line: problem.line + line - 1 })))
-    const parts = rewritten.text.split(border)
-    if (parts.length !== blocks.length) problems.push({ file, line, message: "only the first block may import Effect" })
-    return parts
-  })
-  const programs = text.replace(block, () => `\`\`\`ts\n${blocks.shift()}\`\`\``)
-  return { text: rules.words(programs), problems }
 }

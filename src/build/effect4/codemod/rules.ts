@@ -1,4 +1,4 @@
-/** Names that have changed in Effect 4: modules, members, properties and words. Calls whose shape has changed are in calls.ts. */
+/** Names that have changed in Effect 4: modules, members and properties. Calls whose shape has changed are in calls.ts. */
 
 /** Modules whose members are not checked: one of another package, and one of the tests. */
 export const unchecked: ReadonlySet<string> = new Set([
@@ -241,11 +241,3 @@ export const results: Names = { left: "failure", right: "success" }
 
 /** Options of its functions and members of literals, in the same files. */
 export const resultOptions: Names = { left: "failure", right: "success", onLeft: "onFailure", onRight: "onSuccess" }
-
-/** Replaces Effect 3's terms in comments. */
-export const words = (comment: string): string =>
-  comment
-    .replaceAll("@effect/platform`", "effect`")
-    .replaceAll("@effect/experimental", "effect/persistence")
-    .replaceAll("ParseError", "SchemaError")
-    .replaceAll("Effect.async", "Effect.callback")

@@ -1,0 +1,9 @@
+/** Runs the tests that the documents show. */
+import { describe } from "@effect/vitest"
+import { snippets, write } from "./snippets.js"
+
+for (const { file, snippet } of write("docs-suites", snippets.suites())) {
+  describe(snippet.source, async () => {
+    await import(file)
+  })
+}
