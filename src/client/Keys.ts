@@ -107,11 +107,10 @@ export const commands = (
           toRequest: (protocol, index) => protocol.get(fenced[index]?.key ?? "", fenced[index])
         }),
         (results) =>
-          results.map((result, index) => {
-            const text = Either.isRight(result) && result.right._tag === "Miss" ? result.right.fence?.text : undefined
-            // An older node ignores the question. It hands out the same fence again if nothing at all was written.
-            return text === Fence.stillHolds || text === fenced[index]?.fence.text
-          })
+          results.map(
+            (result) =>
+              Either.isRight(result) && result.right._tag === "Miss" && result.right.fence?.text === Fence.stillHolds
+          )
       )
   }
 }

@@ -163,14 +163,13 @@ export const make = (
   const handOff = Effect.fnUntraced(function* (owner: string, terms: Terms) {
     if (ref.current.nodes.get(owner)?.fences === false) return
     const absence = absences.of(owner)
-    const { awaits, isBehind } = yield* send(owner, { _tag: "Status", away: absences.awayFor(owner) })
+    const { isBehind } = yield* send(owner, { _tag: "Status", away: absences.awayFor(owner) })
     const peers = ref.current.nodes.states.filter(
       ({ dialect, fences, node }) =>
         node !== owner && fences !== false && dialect !== "raft" && (isBehind || absence.fallbacks.has(node))
     )
-    // Commands wait for the handoff, so it leaves them half their time. A node of 0.1.0 gets the full timeout, because
-    // it drops its entries if a peer does not answer.
-    const timeout = isBehind && awaits !== undefined ? Math.min(attemptTime, commandTime / 2) : attemptTime
+    // Commands wait for the handoff, so it leaves them half their time.
+    const timeout = isBehind ? Math.min(attemptTime, commandTime / 2) : attemptTime
     const tryVisit = (peer: ClusterState.NodeState) => {
       if (!hasTimedOut(peer)) return visit(peer, owner, timeout, terms)
       // A silent peer would hold up the others. But if it fell silent after the owner, this client may have been cut off.

@@ -14,26 +14,7 @@
  * | `error`     | why it is set aside                                                                                |
  */
 import * as Names from "./Names.js"
-import { body, literal, qualified } from "./Quote.js"
-
-/** A process of 0.2.0 leases a note by an update. It cannot read a packed one, so it gets a note for each row instead. */
-const unpacking = (schema: string) => {
-  const notes = Names.notes(schema)
-  const unpack = `${qualified(schema, "ghostdb_unpack")}()`
-  const code = `    begin
-      delete from ${notes} where id = old.id and noted = old.noted;
-      insert into ${notes} (rule, data, noted, xid, postponed)
-      select old.rule, value, old.noted, old.xid, old.postponed from jsonb_array_elements(old.data);
-      return null;
-    end`
-  return `
-    create or replace function ${unpack} returns trigger language plpgsql
-    security definer set search_path = pg_catalog, pg_temp as ${body(code)};
-    revoke all on function ${unpack} from public;
-    create trigger ghostdb_unpack before update on ${notes} for each row
-    when (current_setting(${literal(Names.readsPacks)}, true) is distinct from 'on' and jsonb_typeof(old.data) = 'array')
-    execute function ${unpack};`
-}
+import { literal, qualified } from "./Quote.js"
 
 export const create = (schema: string): string => `
   if to_regclass(${literal(Names.notes(schema))}) is null then
@@ -73,7 +54,6 @@ export const upgrade = (schema: string): string => {
     create index ghostdb_outbox_new on ${notes} (rule, xid, id) where error is null and postponed is null;
     create index ghostdb_outbox_postponed on ${notes} (rule, postponed, id) where error is null and postponed is not null;
     create index ghostdb_outbox_rejected on ${notes} (rule) where error is not null;
-    drop trigger if exists ghostdb_unpack on ${notes};${unpacking(schema)}
   end if;
   if to_regclass(${literal(Names.lastLoss(schema))}) is null then
     create sequence ${Names.lastLoss(schema)};

@@ -32,8 +32,8 @@ begin
   select member, true as is_exclusive from to_regclass('"ghostdb"."ghostdb_outbox"') as member
   where member is not null and to_regclass('"ghostdb"."ghostdb_outbox_new"') is null
 $ghostdb$;
-  works[1] := $ghostdb__$
-do $ghostdb_$
+  works[1] := $ghostdb_$
+do $ghostdb$
 declare
   root regclass;
   packs boolean;
@@ -83,28 +83,14 @@ begin
     create index ghostdb_outbox_new on "ghostdb"."ghostdb_outbox" (rule, xid, id) where error is null and postponed is null;
     create index ghostdb_outbox_postponed on "ghostdb"."ghostdb_outbox" (rule, postponed, id) where error is null and postponed is not null;
     create index ghostdb_outbox_rejected on "ghostdb"."ghostdb_outbox" (rule) where error is not null;
-    drop trigger if exists ghostdb_unpack on "ghostdb"."ghostdb_outbox";
-    create or replace function "ghostdb"."ghostdb_unpack"() returns trigger language plpgsql
-    security definer set search_path = pg_catalog, pg_temp as $ghostdb$
-    begin
-      delete from "ghostdb"."ghostdb_outbox" where id = old.id and noted = old.noted;
-      insert into "ghostdb"."ghostdb_outbox" (rule, data, noted, xid, postponed)
-      select old.rule, value, old.noted, old.xid, old.postponed from jsonb_array_elements(old.data);
-      return null;
-    end
-$ghostdb$;
-    revoke all on function "ghostdb"."ghostdb_unpack"() from public;
-    create trigger ghostdb_unpack before update on "ghostdb"."ghostdb_outbox" for each row
-    when (current_setting('ghostdb.reads_packs', true) is distinct from 'on' and jsonb_typeof(old.data) = 'array')
-    execute function "ghostdb"."ghostdb_unpack"();
   end if;
   if to_regclass('"ghostdb"."ghostdb_outbox_last_loss"') is null then
     create sequence "ghostdb"."ghostdb_outbox_last_loss";
     grant select on "ghostdb"."ghostdb_outbox_last_loss" to public;
   end if;
 end
-$ghostdb_$
-$ghostdb__$;
+$ghostdb$
+$ghostdb_$;
 
   locks[2] := $ghostdb$
 

@@ -119,11 +119,11 @@ it("generated arguments have the same key exactly when they are equal", () => {
       const [one, other] = [first.sample(), random.chance(0.5) ? second.sample() : undefined]
       const name = `${one.name};${other?.name}`
       for (const isShort of [true, false]) {
-        const { formerKey, id, key } = fix(isShort && !other ? [one.build()] : [one.build(), other?.build()])
+        const { id, key } = fix(isShort && !other ? [one.build()] : [one.build(), other?.build()])
         expect(key, `seed ${seed}: equal arguments`).toBe(keys.get(name) ?? key)
         expect(name, `seed ${seed}: different arguments`).toBe(names.get(key) ?? name)
         expect(fix(id).key, `seed ${seed}: the copy`).toBe(key)
-        expect(`${key}${formerKey}`, `seed ${seed}`).not.toContain("hunter")
+        expect(key, `seed ${seed}`).not.toContain("hunter")
         keys.set(name, key)
         names.set(key, name)
       }
@@ -163,8 +163,8 @@ describe("a Set", () => {
 
   it("is sorted in the key alone: not in the copy, and not in the caller's lists", () => {
     const list = ["d", "c"]
-    const { formerKey, id, key } = fix([new Set(["b", "a"]), list])
-    expect([key, formerKey]).toEqual(['f:[["a","b"],["d","c"]]', 'f:[["b","a"],["d","c"]]'])
+    const { id, key } = fix([new Set(["b", "a"]), list])
+    expect(key).toBe('f:[["a","b"],["d","c"]]')
     expect([[...id[0]], list]).toEqual([
       ["b", "a"],
       ["d", "c"]
@@ -172,7 +172,7 @@ describe("a Set", () => {
   })
 
   it("that is in order keeps the key that it had", () => {
-    expect(fix([new Set(["a", "b"]), null])).toMatchObject({ key: 'f:[["a","b"],null]', formerKey: undefined })
+    expect(fix([new Set(["a", "b"]), null])).toMatchObject({ key: 'f:[["a","b"],null]' })
   })
 })
 

@@ -34,9 +34,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run(
           "drop schema ghostdb cascade",
           "create schema ghostdb",
-          ...["unpack", "note_names"].map(
-            (name) => `create function ghostdb.ghostdb_${name}() returns trigger language plpgsql as 'begin end'`
-          ),
+          "create function ghostdb.ghostdb_note_names() returns trigger language plpgsql as 'begin end'",
           ...statementsOf("src/outbox/README.md")
         )
         assert.deepStrictEqual(yield* catalog, installed)

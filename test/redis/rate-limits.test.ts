@@ -142,7 +142,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
       const { client, url } = yield* server()
       // The edition for Effect 4 has no releases on record, and leaves this test out.
       const released = yield* Effect.promise(() =>
-        import("../released/releases.js").then(({ load }) => load("0.2.0-8f2ed6e"))
+        import("../released/releases.js").then(({ load, previous }) => load(previous))
       )
       const db = yield* released.Redis.make({ url, deadline: "1 hour" })
       const earlier = yield* Effect.replicateEffect(inProcess(db)(built(released.RateLimiter.layer())), 10)
@@ -152,8 +152,6 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
       expect(yield* fromMany(client, entry)).toEqual(replies)
       const limiter = yield* limiterOn(yield* Redis.make({ url }))
       expect(yield* limiter.consume(large)).toMatchObject({ remaining: 939 })
-      // Its own receipts are where that release looks for them.
-      expect(JSON.parse((yield* Effect.promise(() => client.get(entry)))!).receipts).toHaveLength(4 + 10 + 1)
       expect(yield* earlier[0]!.consume(large)).toMatchObject({ remaining: 938 })
     })
   )

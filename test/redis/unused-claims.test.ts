@@ -179,7 +179,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     Effect.gen(function* () {
       const { db, options } = yield* setUp
       const release = yield* Effect.promise(() =>
-        import("../released/releases.js").then(({ load }) => load("0.1.0-7e3bb5f"))
+        import("../released/releases.js").then(({ load, previous }) => load(previous))
       )
       const old = yield* release.Redis.make(options)
       const theirs = release.GhostDB.forSchema(Schema.String, { prefix: "s:", ttl: 60 })

@@ -1,6 +1,6 @@
 /**
- * Entries of earlier releases and of the current sources: each reads what the other stored, while nodes of either serve them, or
- * Redis.
+ * The sources read the entries of every release, and their nodes serve its clients. The previous release also reads the
+ * sources' entries on its own nodes and on Redis.
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
@@ -8,7 +8,18 @@ import { Context, Effect, Exit, Layer, Option, Record, Schedule, TestClock } fro
 import { isInstalled } from "../redis/programs.js"
 import { inProcess } from "../support/clusters.js"
 import { type Kind, type Kinds, kindsOf } from "./entries.js"
-import { type Entry, isSince, load, nodesOf, type Place, type Release, redis, releases, sources } from "./releases.js"
+import {
+  type Entry,
+  isSince,
+  load,
+  nodesOf,
+  type Place,
+  previous,
+  type Release,
+  redis,
+  releases,
+  sources
+} from "./releases.js"
 
 /** The entries of each kind. */
 type Entries = Readonly<Record<string, ReadonlyArray<Entry>>>
@@ -90,6 +101,7 @@ for (const name of releases) {
   ]
 
   for (const { at, entries, make } of places) {
+    const isBothWays = name === previous || at === "nodes of the sources"
     const adapted = make === redis ? countedNow : portable(name)
     describe.skipIf(make === redis && !isInstalled)(`${name}, on ${at}`, () => {
       it.scoped("the sources read what was recorded", () =>
@@ -110,6 +122,7 @@ for (const name of releases) {
         ["it reads what the sources stored", sources, before],
         ["the sources read what it stored", before, sources]
       ] as const) {
+        if (reader === before && !isBothWays) continue
         it.scoped(who, () =>
           Effect.gen(function* () {
             yield* TestClock.setTime(recorded.at)
@@ -125,7 +138,7 @@ for (const name of releases) {
         )
       }
 
-      if (!isSince("0.1.0-7e3bb5f", name)) return
+      if (!isBothWays || !isSince("0.1.0-7e3bb5f", name)) return
       // Nodes tell of writes by a command. On Redis, the near caches leave notices for each other in an entry.
       for (const [who, writer, reader] of [
         ["its near cache hears what one of the sources writes", sources, before],

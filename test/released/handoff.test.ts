@@ -3,17 +3,14 @@ import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule, TestClock } from "effect"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { overflow } from "../support/overflow.js"
-import { load, sources } from "./releases.js"
+import { load, previous, sources } from "./releases.js"
 
 for (const [name, earlier] of [
   ["0.1.0-7e3bb5f", "client"],
-  ["0.1.0-7e3bb5f", "owner"],
   ["0.2.0-8f2ed6e", "client"],
-  ["0.2.0-8f2ed6e", "owner"],
-  ["0.2.0-8f2ed6e", "stand-in"],
   ["0.3.0-7b125c3", "client"],
-  ["0.3.0-7b125c3", "owner"],
-  ["0.3.0-7b125c3", "stand-in"]
+  [previous, "owner"],
+  [previous, "stand-in"]
 ] as const) {
   it.scoped(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of ${name}`, () =>
     Effect.gen(function* () {

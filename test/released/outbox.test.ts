@@ -1,4 +1,4 @@
-/** The outbox of a release, with its notes, is upgraded while processes of both releases run. */
+/** The outbox of each release is upgraded with its notes. Processes of the previous release may run meanwhile. */
 import { readFileSync } from "node:fs"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
@@ -39,25 +39,18 @@ const oldRules = [
   })
 ]
 
-/** A process of 0.2.0, which runs its migration at its start. */
-const startOld = (options: Outbox.LayerOptions = {}) =>
-  Effect.zipRight(
-    run(old.Outbox.migration(oldRules, options)),
-    Layer.build(old.Outbox.layer(oldRules, { pollInterval: "10 millis", ...options }))
-  )
-
 const isEmpty = (schema: string) => until(Effect.map(count("true", `${schema}.ghostdb_outbox`), (left) => left === 0))
 
 const ids = [1, 2, 700, 1200]
 
-/** Writes single rows, a few rows and many, and waits until the outboxes of these schemas have removed their entries. */
-const expectRemovals = (...schemas: ReadonlyArray<string>) =>
+/** Writes single rows, a few rows and many, and waits until the outbox of this schema has removed their entries. */
+const expectRemovals = (schema: string) =>
   Effect.gen(function* () {
     yield* fill(users, ids)
     yield* run("insert into users values (1) on conflict (id) do update set name = ''")
     yield* run("insert into users values (2), (3) on conflict (id) do update set name = ''")
     yield* run("insert into users select generate_series(4, 1200) on conflict (id) do update set name = ''")
-    yield* Effect.forEach(schemas, isEmpty)
+    yield* isEmpty(schema)
     assert.isEmpty(yield* cached(users, ids))
   })
 
@@ -138,26 +131,20 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
 
-      it.effect("is drained by a process of 0.2.0 alone after the upgrade, packed notes included", () =>
+      it.effect("is warned of, and removed with its rule, if its triggers were added to an upgraded one", () =>
         Effect.gen(function* () {
-          yield* Effect.all([startOld(), run(Outbox.migration([ofUsers()])), expectRemovals("public")])
-        }).pipe(isolated())
-      )
-
-      it.effect("loses nothing while both releases start and migrate in turns", () =>
-        Effect.gen(function* () {
-          yield* Effect.scoped(Effect.all([startOld(), start([ofUsers()]), expectRemovals("public")]))
-          yield* Effect.scoped(Effect.all([startOld(), expectRemovals("public")]))
+          yield* run(old.Outbox.migration(oldRules))
           const logs = yield* startLogged([ofUsers()])
-          yield* Effect.all([Effect.scoped(startOld()), expectRemovals("public"), logs(/0.2.0 has installed triggers/)])
+          yield* run(old.Outbox.migration(oldRules))
+          yield* Effect.all([expectRemovals("public"), logs(/0.2.0 has installed triggers/)])
           yield* run(Outbox.removal("users"))
           assert.strictEqual(yield* count("tgrelid = 'users'::regclass", "pg_trigger"), 0)
         }).pipe(isolated())
       )
 
-      it.effect("works beside a new one, whose next migration takes its notes over", () =>
+      it.effect("that was left beside a new one gives its notes to the next migration", () =>
         Effect.gen(function* () {
-          yield* Effect.scoped(Effect.all([start([ofUsers()]), startOld(), expectRemovals("public", "ghostdb")]))
+          yield* run(Outbox.migration([ofUsers()]), "insert into users values (1)", old.Outbox.migration(oldRules))
           yield* run(
             "delete from users where id = 1",
             "delete from ghostdb.ghostdb_outbox",
@@ -214,6 +201,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           }).pipe(isolated())
         )
       }
+
+      it.effect("0.3.0 migrates and drains an outbox that the sources have made", () =>
+        Effect.all([run(currentSql, recordedSql), drain(packing), expectRemovals("ghostdb")]).pipe(isolated())
+      )
 
       it.effect("is upgraded beside an open transaction, and is waited for and warned of until then", () =>
         Effect.gen(function* () {

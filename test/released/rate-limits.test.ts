@@ -18,8 +18,6 @@ for (const [name, before, make] of [
   ["0.1.0, on its nodes", first, nodesOf(first)],
   ["0.1.0, on Redis", first, redis],
   ["0.2.0, on nodes of the sources", second, nodesOf(sources)],
-  ["0.2.0, on its nodes", second, nodesOf(second)],
-  ["0.2.0, on Redis", second, redis],
   ["0.3.0, on nodes of the sources", third, nodesOf(sources)],
   ["0.3.0, on its nodes", third, nodesOf(third)],
   ["0.3.0, on Redis", third, redis]

@@ -31,6 +31,9 @@ export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2
 /** The folder of a release on record. */
 export type ReleaseName = (typeof releases)[number]
 
+/** The last release on record. Only this one must run beside the sources under the guarantee. */
+export const previous: ReleaseName = releases[releases.length - 1]!
+
 /** Whether a release has what came with `first`. A release that is not on record yet is the newest, and has all. */
 export const isSince = (first: ReleaseName, release: string): boolean =>
   !releases.slice(0, releases.indexOf(first)).some((earlier) => earlier === release)

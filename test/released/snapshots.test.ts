@@ -10,7 +10,7 @@ import { build, start, until } from "../cli/support.js"
 import { freePort } from "../redis/servers.js"
 import * as Machine from "../support/Machine.js"
 import { defaults, standalone } from "../support/standalone.js"
-import { fileOf, releases } from "./releases.js"
+import { fileOf, previous, releases } from "./releases.js"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {
@@ -76,16 +76,16 @@ const current: Node = {
     })
 }
 
-const bothWays = async (release: string, sources: Node) => {
+/** Writers and readers. Only a rollback to the previous release is promised. */
+const pairsOf = async (release: string, sources: Node) => {
   const released = await nodeOf(release)
-  return [
-    [`the sources read what ${release} wrote`, released, sources],
-    [`${release} reads what the sources wrote`, sources, released]
-  ] as const
+  const upgrade = [`the sources read what ${release} wrote`, released, sources] as const
+  const rollback = [`${release} reads what the sources wrote`, sources, released] as const
+  return release === previous ? [upgrade, rollback] : [upgrade]
 }
 
 // The oldest release has no snapshots.
-const pairs = await Promise.all(releases.slice(1).map((release) => bothWays(release, current)))
+const pairs = await Promise.all(releases.slice(1).map((release) => pairsOf(release, current)))
 
 for (const [who, writer, reader] of pairs.flat()) {
   for (const dialect of ["v1", "v2"] as const) {
@@ -111,7 +111,7 @@ const inProcess: Node = {
 }
 
 // The two oldest releases keep no record of writes.
-const recording = await Promise.all(releases.slice(2).map((release) => bothWays(release, inProcess)))
+const recording = await Promise.all(releases.slice(2).map((release) => pairsOf(release, inProcess)))
 
 for (const [who, writer, reader] of recording.flat()) {
   it.scopedLive(`the record of writes of a node that was killed: ${who}`, () =>

@@ -1,4 +1,4 @@
-/** Release 0.2.0 takes a missing tag version for one that was never expired. It shares servers with this one. */
+/** Tags beside the previous release, and the entries of 0.2.0, to which a missing tag version means "never expired". */
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Layer, Option, Schema, type Scope } from "effect"
 import * as Current from "effect-ghostdb"
@@ -7,12 +7,13 @@ import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { ownPrefix } from "../redis/observed.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
-import { load } from "./releases.js"
+import { load, previous } from "./releases.js"
 
 type Package = Pick<typeof Current, "Client" | "GhostDB" | "SocketTransport"> & { Redis: typeof Redis }
 type Connect = (release: Package) => Effect.Effect<Current.GhostDBService, unknown, Scope.Scope>
 
-const earlier = (await load("0.2.0-8f2ed6e")) as unknown as Package
+const second: Package = await load("0.2.0-8f2ed6e")
+const neighbour: Package = await load(previous)
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
 const onNode = Effect.map(
@@ -48,16 +49,17 @@ for (const [name, server, isSkipped] of [
   ["a node", onNode, false],
   ["Redis", onRedis, !isInstalled]
 ] as const) {
-  const both = Effect.gen(function* () {
-    const connect = yield* server as Effect.Effect<Connect, unknown, Scope.Scope>
-    const current = { ...Current, Redis }
-    return [processOf(earlier, yield* connect(earlier)), processOf(current, yield* connect(current))] as const
-  })
+  const beside = (earlier: Package) =>
+    Effect.gen(function* () {
+      const connect = yield* server as Effect.Effect<Connect, unknown, Scope.Scope>
+      const current = { ...Current, Redis }
+      return [processOf(earlier, yield* connect(earlier)), processOf(current, yield* connect(current))] as const
+    })
 
-  describe.skipIf(isSkipped)(`tags beside 0.2.0 on ${name}`, () => {
+  describe.skipIf(isSkipped)(`tags of 0.2.0 on ${name}`, () => {
     it.scopedLive("after one entry of 0.2.0, an expiry outlasts others that live much longer", () =>
       Effect.gen(function* () {
-        const [old, current] = yield* both
+        const [old, current] = yield* beside(second)
         yield* old.load("short")
         yield* current.valid("short")
         yield* current.expire()
@@ -66,8 +68,35 @@ for (const [name, server, isSkipped] of [
       })
     )
 
+    it.scopedLive("its entries are hits until their tag is expired", () =>
+      Effect.gen(function* () {
+        const [old, current] = yield* beside(second)
+        // In the first round the tag has no version, and in the second it has one.
+        for (let round = 0; round < 2; round++) {
+          yield* Effect.all([old.load("old"), current.load("new")])
+          expect(yield* current.valid("old", "new")).toEqual(["old", "new"])
+          yield* current.expire()
+          expect(yield* current.served("old")).toBe(false)
+        }
+      })
+    )
+
+    it.scopedLive("its expireTags ends an entry of the sources, also with keepStale", () =>
+      Effect.gen(function* () {
+        const [old, current] = yield* beside(second)
+        for (const keepStale of [true, false]) {
+          yield* Effect.all([current.load(`${keepStale}`), old.expire(keepStale)])
+          expect(yield* current.valid(`${keepStale}`)).toEqual([])
+        }
+      })
+    )
+  })
+
+  describe.skipIf(isSkipped)(`tags beside ${previous} on ${name}`, () => {
+    const both = beside(neighbour)
+
     for (const writer of [0, 1] as const) {
-      const who = writer === 0 ? "0.2.0" : "this release"
+      const who = writer === 0 ? previous : "this release"
       it.scopedLive(`entries of both are hits for both, until ${who} expires their tag`, () =>
         Effect.gen(function* () {
           const sides = yield* both
@@ -101,13 +130,13 @@ for (const [name, server, isSkipped] of [
       })
     )
 
-    it.scopedLive("inherited tags are ordinary ones to 0.2.0", () =>
+    it.scopedLive("inherited tags are ordinary ones to the previous release", () =>
       Effect.gen(function* () {
         const [old, current] = yield* both
         const options = { prefix: "outer:", expiry: "exact" } as const
         const outer = Current.GhostDB.forSchema(Schema.String, { ...options, inheritTags: true })
         yield* current.run(outer.getOrElse("home", current.load("new")))
-        const read = old.run(earlier.GhostDB.forSchema(Schema.String, options).get("home"))
+        const read = old.run(neighbour.GhostDB.forSchema(Schema.String, options).get("home"))
         expect(yield* read).toEqual(Option.some("new"))
         yield* old.expire()
         expect([yield* read, yield* current.run(outer.get("home"))]).toEqual([Option.none(), Option.none()])

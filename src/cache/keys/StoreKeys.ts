@@ -15,11 +15,6 @@ export interface Fixed<K> {
   readonly key: string
   /** A copy of it for loads and options, which run later: by then the caller may have changed the original. */
   readonly id: K
-  /**
-   * The text that version 0.1.0 gives the key, if that is another one and shows no secret. A write removes the entry
-   * there too, because processes of that version read it during a deploy and after a rollback.
-   */
-  readonly formerKey?: string | undefined
 }
 
 /** Makes keys that are the user's strings behind the prefix. Any other is left unchanged, so that the client rejects it. */
@@ -84,8 +79,7 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
     const normal = trimmed(id, KeyOrder.sorted(defined, sizes, isDecodedFrom))
     // In a union with numbers, the bigint 5n is encoded as "5", and must not get the entry of 5.
     const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? given : KeyText.of(normal)
-    if (hasSecret) return { key: inCluster(KeyText.digest(start, text)), id: copy }
-    return { key: inCluster(text), id: copy, formerKey: text === given ? undefined : inCluster(given) }
+    return { key: inCluster(hasSecret ? KeyText.digest(start, text) : text), id: copy }
   }
 }
 

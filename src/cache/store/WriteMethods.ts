@@ -6,7 +6,6 @@ import * as misuse from "../../model/misuse.js"
 import { illegal } from "../../model/shown.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
-import type { Fixed } from "../keys/StoreKeys.js"
 import * as Namespaces from "../namespaces/Namespaces.js"
 import * as Owners from "../namespaces/Owners.js"
 import { keepsStale, ofWrite } from "../options/checkOptions.js"
@@ -17,20 +16,6 @@ import * as PendingRead from "../tags/PendingRead.js"
 import * as Rule from "../transactions/Rule.js"
 import { type Parts, shownKey, type WriteAccess, withClient, withOptions, writing } from "./Access.js"
 import * as Writes from "./Writes.js"
-
-/**
- * After a write, removes the entries that version 0.1.0 keeps for the same keys under other texts. The result is that
- * of the write alone, because no process of this version reads those entries.
- */
-const withFormerKeys = <A, R, K, B, F, S>(
-  { backend, operations }: WriteAccess<A, R, K>,
-  keys: ReadonlyArray<Fixed<unknown>>,
-  write: Effect.Effect<B, F, S>
-): Effect.Effect<B, F, S> => {
-  if (keys.every(({ formerKey }) => formerKey === undefined)) return write
-  const formerKeys = keys.flatMap(({ formerKey }) => formerKey ?? [])
-  return Effect.tap(write, () => operations.delete(backend, formerKeys))
-}
 
 /** The methods that store values. */
 export const puts = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
@@ -50,8 +35,7 @@ export const puts = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
         run((pairs) => {
           const { backend, entries, fix, operations } = access
           const values = Array.from(pairs, ([id, value]) => ({ ...fix(id), value }))
-          const written = operations[command](backend, entries, values, Settings.ofOwner(own, entries.owner))
-          return withFormerKeys(access, values, written)
+          return operations[command](backend, entries, values, Settings.ofOwner(own, entries.owner))
         })
       )
     })
@@ -72,7 +56,7 @@ export const puts = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
         if (Owners.isTenant(entries.owner)) Namespaces.readBy(Namespaces.of(fiber), loads)
         const pending = PendingRead.of(loads, backend, entries, own)
         const refreshed = operations.refresh(backend, entries, fixed.key, fixed.id, effect, own)
-        const value = Effect.flatMap(withFormerKeys(access, [fixed], refreshed), (value) => {
+        const value = Effect.flatMap(refreshed, (value) => {
           pending?.loaded(() => Entries.tagKeysOf(entries, own, [value], fixed.id))
           return Entries.delivered(entries, value)
         })
@@ -86,9 +70,8 @@ export const puts = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
 export const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
   const { views } = parts
   const remove = (access: WriteAccess<A, R, K>, ids: ReadonlyArray<K>) => {
-    const fixed = ids.map(access.fix)
-    const keys = fixed.map(({ key }) => key)
-    return withFormerKeys(access, fixed, access.operations.delete(access.backend, keys))
+    const keys = ids.map((id) => access.fix(id).key)
+    return access.operations.delete(access.backend, keys)
   }
   /** A caller who is no single tenant reaches all of them by versions, so this needs no namespace. */
   const expireVersions = (keysOf: (owner: Owners.Owner) => ReadonlyArray<string>, options: ExpireOptions | undefined) =>
@@ -115,8 +98,7 @@ export const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     expire: (id: K, options?: ExpireOptions) =>
       writing(parts, (access) => {
         if (!keepsStale(options)) return Effect.asVoid(Batch.only(remove(access, [id])))
-        const fixed = access.fix(id)
-        return withFormerKeys(access, [fixed], access.operations.makeStale(access.backend, access.entries, fixed.key))
+        return access.operations.makeStale(access.backend, access.entries, access.fix(id).key)
       }),
     expireTags: (given: Iterable<string>, options?: ExpireOptions) => {
       const tags = Batch.repeatable(given)

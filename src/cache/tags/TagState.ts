@@ -181,8 +181,7 @@ const byName = ([name = "", , ownerName]: Fields, loadedAt: number, current: Ver
   if (current._tag === "Missing") return "invalid"
   if (name === nameOf(current) || ownerName === nameOf(current)) return "valid"
   const [, token] = name.split("~")
-  // A `keepStale` of an earlier release drops the token.
-  return (current.token ?? token) === token ? staleSince(name, loadedAt, current) : "invalid"
+  return current.token === token ? staleSince(name, loadedAt, current) : "invalid"
 }
 
 const byId = ([id = "", ownerId]: Fields, loadedAt: number, current: Version | Missing): Verdict => {
