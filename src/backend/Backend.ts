@@ -99,7 +99,9 @@ export interface Options {
   readonly readTimeout?: number | undefined
   /**
    * If a user's wrapper passes the command on to a client, it goes to the back end that this gives for the client's. A
-   * near cache above the wrapper answers in this way in the client's place. That of release 0.3.0 needs `isRenamed`.
+   * near cache above the wrapper answers in this way in the client's place.
+   *
+   * COMPAT(0.3.0, programs): Only the near cache of a copy of that release reads `isRenamed`.
    */
   readonly beneathWrapper?: ((client: Backend, isRenamed: boolean) => Backend) | undefined
 }

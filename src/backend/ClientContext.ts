@@ -15,7 +15,7 @@ export interface ClientContext {
   readonly scope: Scope.Scope | undefined
   /** Starts a write in the background. Closing the client waits for it. */
   readonly forkWrite: BackgroundWrites.ForkWrite
-  /** What {@link fork} has started. A client of version 0.2.0 has none: see {@link tasksOf}. */
+  /** What {@link fork} has started. Read it through {@link tasksOf}. */
   readonly tasks?: Tasks | undefined
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
@@ -95,6 +95,7 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
 
 type Place = Pick<ClientContext, "scope" | "tasks">
 
+/** COMPAT(0.2.0, programs): The tasks of clients that a copy of that release has made, which keep none themselves. */
 const ofOlderClients = /* @__PURE__ */ new WeakMap<Place, Tasks>()
 
 /** The background work that `GhostDB.awaitIdle` waits for. */
@@ -107,7 +108,7 @@ export const tasksOf = (context: Place): Tasks => {
 
 /** Whether work in the background will be ended, by the client's scope or with the clients behind a wrapper. */
 export const willClose = (context: Place): boolean =>
-  // The context of a wrapper may be one of release 0.3.0, which lacks the method.
+  // COMPAT(0.3.0, programs): A wrapper's context lacks the method if a copy of that release has made it.
   context.scope !== undefined || tasksOf(context).hasOpenClient?.() === true
 
 /**

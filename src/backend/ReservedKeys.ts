@@ -103,7 +103,7 @@ export const isOfRateLimit = (key: string): boolean => typeof key === "string" &
 
 export const isOverwritten = (key: string): boolean => has(key, "overwritten")
 
-/** Whether the key holds the version of a tag or of a store. Entries of earlier releases are valid without one. */
+/** Whether the key holds the version of a tag or of a store. */
 export const isTagVersion = (key: string): boolean => kindOf(key) === "tag" || kindOf(key) === "prefix"
 
 const afterKind = (key: string): string => key.slice(key.indexOf(":") + 1)

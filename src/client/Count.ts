@@ -1,4 +1,4 @@
-/** Counts rate limits on the nodes that can: those of this package, unless they are of an earlier release. */
+/** Counts rate limits on the nodes that take the command `count`, and remembers which do not. */
 import * as Effect from "effect/Effect"
 import type { Counter } from "../model/Counter.js"
 import { count } from "../protocol/Count.js"

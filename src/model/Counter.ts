@@ -9,8 +9,7 @@
  *
  * A request that is sent again gets its first reply, from the **receipt** of its sender. A few receipts lie in the
  * count's entry. With more senders, each has an entry of its own, so that a call does not read and write those of all
- * others. A receipt of the sender {@link elsewhere} then says until when there may be such entries. Release 0.2.0 keeps
- * all its receipts in the count's entry, and leaves that one there like any other.
+ * others. A receipt of the sender {@link elsewhere} then says until when there may be such entries.
  */
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.js"

@@ -34,12 +34,13 @@ export const decodeAbsent = (text: string): ReadonlyArray<Absent> =>
     return { owner: one.slice(0, at).slice(0, maxAddressLength), term: Number(one.slice(at + 1)) }
   })
 
-/** The member `Seen`, in the order of `Absent`. Clients of 0.1.0 send none. */
+/** The member `Seen`, in the order of `Absent`. */
 export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
   sightings
     .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)
     .join(",")
 
+/** COMPAT(0.1.0, requests): The member is optional, because clients of that release send none. */
 export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
   (text?.split(",", maxOwners) ?? []).map((one) => {
     const [heard, lost, down] = one.split(" ", 3)
@@ -50,7 +51,7 @@ export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
 export type Redirect =
   /** The node has been away, and needs a handoff before it serves. */
   | { readonly _tag: "Returning" }
-  /** The node awaits the hints of peers, which the client may be able to reach. Clients of 0.1.0 just ask again. */
+  /** The node awaits the hints of peers, which the client may be able to reach. */
   | { readonly _tag: "Quarantined" }
   /** The node has hints that nobody has passed on to this owner. */
   | { readonly _tag: "HasHints"; readonly owner: string }

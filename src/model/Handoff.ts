@@ -88,14 +88,15 @@ export const encode = (message: Message): Document => {
     case "Invalidate":
       return { Written: message.keys, Renews: message.renewsVersions }
     case "InvalidateMatching":
-      // A node of 0.1.0 knows of no filter, and drops all keys.
+      // `Written: null` marks both this message and the next.
       return { Written: null, Filter: message.filter }
     case "InvalidateAll":
       return { Written: null }
     case "Confirm":
       return { Told: message.owner, Id: message.id }
     case "Settle": {
-      // A node of 0.1.0 reads only `Known`, which is one age for all peers.
+      // COMPAT(0.1.0, programs): `Known` marks the message. Only nodes of that release read its value, as one age for
+      // all peers.
       const Known = Math.min(Number.MAX_SAFE_INTEGER, ...message.peers.map(({ age }) => age))
       return { Known, Away: message.away, ...agesOf(message.peers) }
     }
@@ -128,7 +129,7 @@ export const decode = (document: unknown): Message | Malformed => {
   }
   if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
   if (Known !== undefined) {
-    // A client of 0.1.0 sends one age for all peers, whether they have answered or not.
+    // COMPAT(0.1.0, requests): Its clients send one age for all peers, whether they have answered or not.
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
     return { _tag: "Settle", peers, away }
   }
@@ -142,7 +143,7 @@ export const decode = (document: unknown): Message | Malformed => {
 export interface Status {
   /** Whether no client has settled the node since it started, or since the asking client lost it. */
   readonly isBehind: boolean
-  /** The peers whose hints the node awaits. A node of 0.1.0 names none, because it drops its entries instead. */
+  /** The peers whose hints the node awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
 }
 
@@ -192,7 +193,7 @@ const isHints = Schema.is(HintsDocument)
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {
   if (hints === busy) return { Busy: true }
   const { age, awaits, filter, id, keys, term } = hints
-  // A client of 0.1.0 knows of no filter, and must take all keys for written.
+  // COMPAT(0.1.0, requests): Its clients know of no filter, so `Written: null` tells them that all keys were written.
   const written = filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter }
   return { Term: term, Id: id, Known: age, ...written, Awaits: awaits }
 }

@@ -25,7 +25,11 @@ export interface Plan {
  */
 const [shortestWait, longestWait] = [100, 1600]
 
-/** Makes migrations take turns, also those of earlier releases. */
+/**
+ * Takes the advisory lock by which migrations run one at a time.
+ *
+ * COMPAT(0.3.0, neighbour): The migration of 0.3.0 takes the same lock.
+ */
 const takeTurn = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
 
 const tableLocks =

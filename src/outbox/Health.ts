@@ -102,7 +102,6 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
             yield* alarm(`changes are not noted for ${names(broken)}: a table, column or trigger is missing`, remedy)
           }
           for (const [release, some] of Object.entries(outdated)) {
-            if (some.length === 0) continue
             yield* warn(`${release} has installed triggers for ${names(some)}`, "run the SQL of Outbox.migration")
           }
           if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossMemory) {

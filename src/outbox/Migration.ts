@@ -1,5 +1,6 @@
 /** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
 import * as Attempts from "./Attempts.js"
+import * as Compat from "./Compat.js"
 import * as Names from "./Names.js"
 import * as Noter from "./Noter.js"
 import { array, body, identifier, literal } from "./Quote.js"
@@ -89,7 +90,7 @@ export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notif
   )
 
 const drop = (schema: string, name: string) => `
-  drop function if exists ${Names.noter(schema, name)}, ${Names.formerNoter(schema, name)} cascade;
+  drop function if exists ${Names.noter(schema, name)}, ${Compat.noter(schema, name)} cascade;
   if to_regclass(${literal(Names.notes(schema))}) is not null then
     delete from ${Names.notes(schema)} where rule = ${literal(name)};
   end if;`
@@ -97,9 +98,8 @@ const drop = (schema: string, name: string) => `
 /** Drops the triggers and the notes of a rule. */
 export const down = (schema: string | undefined, name: string): string =>
   statement(schema, [name], (home) => {
-    // A process of 0.2.0 may have installed the rule a second time.
-    const second = schema === undefined ? [Names.formerNoter("public", name)] : []
-    const noters = [Names.noter(home, name), Names.formerNoter(home, name), ...second]
+    const second = Compat.strayNoters(schema, name)
+    const noters = [Names.noter(home, name), Compat.noter(home, name), ...second]
     const locks = `
   select tgrelid::regclass as member, true as is_exclusive from pg_trigger join pg_class on pg_class.oid = tgrelid
   where tgfoid in (${noters.map((noter) => `to_regprocedure(${literal(noter)})`).join(", ")}) order by relispartition`

@@ -34,7 +34,7 @@ const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpcha
 /** JSON writes dates in ISO 8601, and as a text a bigint keeps its digits. */
 const textOf = (row: string, column: string) => `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
 
-/** Texts that the source of a trigger function has if it notes all columns of the rule. That also holds for 0.2.0's. */
+/** Texts that the source of a trigger function has if it notes all columns of the rule. */
 export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", column))
 
 const objectOf = ({ columns }: Rule, value: (column: string, at: number) => string) =>
@@ -99,7 +99,7 @@ const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) =
  */
 const [tableTimeout, stallTimeout] = ["250ms", "5s"]
 
-/** Only the function of this release has this text. */
+/** COMPAT(0.3.0, data): A declaration that its trigger function lacks, by which `Compat.ts` tells the two apart. */
 export const markOfRelease = "packs refcursor"
 
 /**

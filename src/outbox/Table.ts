@@ -1,6 +1,8 @@
 /**
- * The SQL that makes the table of notes. A new table is made as 0.2.0 made it and is then upgraded like any other, so
- * that an upgrade keeps the notes, the rights, and the processes of 0.2.0 that still run.
+ * The SQL that makes the table of notes.
+ *
+ * COMPAT(0.2.0, data): `create` makes the table of 0.2.0 and `upgrade` completes it, so that new and old tables take
+ * the same path.
  *
  * | column      | meaning                                                                                            |
  * | ----------- | -------------------------------------------------------------------------------------------------- |

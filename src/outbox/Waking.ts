@@ -1,7 +1,9 @@
 /**
- * Lets commits wake the layer, and says so where they cannot. A program of 0.2.0 was woken without asking, and may have
- * a long `pollInterval` for that reason. So such a layer listens if its triggers notify, which costs the writers nothing
- * more. The migration adds `NOTIFY` only when asked to, since that makes commits wait for each other.
+ * Lets commits wake the layer, and says so where they cannot. The migration adds `NOTIFY` only when asked to, since
+ * that makes commits wait for each other.
+ *
+ * COMPAT(0.2.0, programs): Its layer listened by default, so a program may have a long `pollInterval` and no `listen`.
+ * Such a layer listens if its triggers notify, which costs the writers nothing more.
  */
 import type * as SqlClient from "@effect/sql/SqlClient"
 import * as Duration from "effect/Duration"

@@ -24,7 +24,7 @@ import {
   type ServerDialect,
   withTimeLeft
 } from "./node/ServerDialect.js"
-import { isForPut, isOfTag, isTagVersion, madeAt, nextVersion } from "./node/TagEpochs.js"
+import { isForPut, isOfTag, isTagVersion, madeAt, nextVersion } from "./node/TagVersions.js"
 import type { Membership } from "./RaftGroup.js"
 
 /** The parts of a node that its commands use. */
@@ -77,7 +77,7 @@ export const make = (parts: NodeParts): Commands => {
   /** Records a write, as opposed to the storing of a loaded value: it breaks fences, and may leave a hint. */
   const recordWrite = (request: NodeRequest, key: string, now: number) => {
     fences.written(key)
-    fences.epochs.written(request.key)
+    fences.tagLosses.written(request.key)
     if (request.absent !== undefined) handoff.fallback.written(request.absent, request.key, now)
     if (request.fence === undefined) handoff.fallback.writtenPlainly(request.key, now)
   }
@@ -89,7 +89,7 @@ export const make = (parts: NodeParts): Commands => {
   const fenceOf = (request: NodeRequest, key: string, place: Place | undefined): string => {
     const interim = place ?? handoff.quarantine
     if (!isTagVersion(request.key)) return fences.next(interim?.since)
-    return `${fences.next(interim?.since, key)}-${fences.epochs.of(key)}${interim?.name ?? ""}`
+    return `${fences.next(interim?.since, key)}-${fences.tagLosses.epochs.of(key)}${interim?.name ?? ""}`
   }
 
   const get: OnKey = (request, now, key, place) => {
@@ -114,7 +114,8 @@ export const make = (parts: NodeParts): Commands => {
       if (place === undefined) handoff.beforeWrite(key, now)
       const at = _tag === "Put" && !isImitation ? madeAt(request.key, value) : undefined
       const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now, true)?.value) ?? at)
-      // Release 0.1.0 writes tag versions again that it remembers. Others mean a new one, whatever their clocks say.
+      // COMPAT(0.1.0, requests): Its clients send no fence, and write old tag versions again, which must be ignored. A
+      // client with a fence means a new version, whatever its clock says.
       if (isOlder && request.fence === undefined) return reply(request)
       const isFill = fence !== "" && !isForWrite(fence)
       if (!isFill) recordWrite(request, key, now)
@@ -153,7 +154,7 @@ export const make = (parts: NodeParts): Commands => {
       if (place === undefined) handoff.beforeWrite(key, now)
       recordWrite(request, key, now)
       const done = membership.commit({ _tag: "Delete", key }, now)
-      if (done) fences.epochs.removed(request.key, key)
+      if (done) fences.tagLosses.removed(request.key, key)
       // A near cache may still hold an entry that was evicted here.
       writes.written(request.key, now)
       metrics.record(done ? "removed" : "notFound")

@@ -24,7 +24,7 @@ describe("fences", () => {
     fences.restarted(2000)
     expect(fences.holds("a", flushed)).toBe(false)
     expect(fences.holds("a", fences.next())).toBe(true)
-    expect(fences.epochs.saved.since).toBe(2000)
+    expect(fences.tagLosses.saved.since).toBe(2000)
   })
 
   it("hold on no other node, and not if a client made them up", () => {
@@ -36,12 +36,12 @@ describe("fences", () => {
   it("keep the epoch of a missing tag version that is read, until that version itself is lost", () => {
     const fences = new Fences(0)
     const hot = Array.from({ length: 300 }, (_, i) => `hot:${i}`)
-    const names = () => hot.map((key) => fences.epochs.of(key))
+    const names = () => hot.map((key) => fences.tagLosses.epochs.of(key))
     const before = names()
-    for (let i = 0; i < 30_000; i++) fences.epochs.lost(`other:${i}`, 0)
+    for (let i = 0; i < 30_000; i++) fences.tagLosses.lost(`other:${i}`, 0)
     // One in 500 runs has two keys with the same hash.
     expect(names().filter((name, at) => name !== before[at]).length).toBeLessThan(3)
-    for (const key of hot) fences.epochs.lost(key, 0)
+    for (const key of hot) fences.tagLosses.lost(key, 0)
     expect(names().filter((name, at) => name === before[at])).toEqual([])
   })
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import { HintStore } from "../../src/server/handoff/HintStore.js"
-import { madeAt } from "../../src/server/node/TagEpochs.js"
+import { madeAt } from "../../src/server/node/TagVersions.js"
 
 const put = (Key: string, Value: unknown) => JSON.stringify({ Gobj: { Key, Value, TTL: -1 } })
 

@@ -143,7 +143,7 @@ export const wrap = <A, R>(
   })
 }
 
-/** The tags of an entry. The versions of other stores are no tags to earlier releases, and so are kept apart. */
+/** The tags of an entry. The versions of other stores are kept apart, because its member `tags` holds only tags. */
 interface Tags {
   readonly tags: ReadonlyArray<string>
   readonly ownKeys: ReadonlyArray<string>

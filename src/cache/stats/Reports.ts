@@ -27,7 +27,7 @@ export interface Report {
   readonly stores: ReadonlyArray<StoreStats.StoreStats & StoreStats.AuditStats>
 }
 
-/** The reports of release 0.3.0 and earlier have no audits. */
+/** COMPAT(0.3.0, data): A count of audits, which is 0 for the reports of that release. */
 const countOrNone = Schema.optionalWith(Schema.Finite, { nullable: true, default: () => 0 })
 
 const Numbers = Schema.Struct({

@@ -141,7 +141,11 @@ export const of = (context: ClientContext.ClientContext, { isChosen, text }: Nam
   return recorder
 }
 
-/** This is no method, because the recorder may be one that release 0.3.0 has made. */
+/**
+ * Counts audited or outdated entries of a store.
+ *
+ * COMPAT(0.3.0, programs): This is not a method, because a copy of that release may have made the recorder.
+ */
 export const countAudit = (
   context: ClientContext.ClientContext,
   name: Name,

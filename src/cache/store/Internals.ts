@@ -9,7 +9,7 @@ import type { Views } from "./Views.js"
 export interface Internals<A, R, K> {
   readonly entries: Entries<A, R>
   readonly fix: (id: K) => Fixed<K>
-  /** A store of release 0.3.0 or earlier knows no namespaces, and has none. */
+  /** COMPAT(0.3.0, programs): The views are missing if a copy of that release has made the store. */
   readonly views?: Views<A, R, K> | undefined
   /** This is the store's option of that name. */
   readonly transactional?: boolean | undefined

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Backend, KeyResult } from "../../backend/Backend.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as Compat from "./Compat.js"
 import * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"
 
@@ -57,11 +58,7 @@ const validityOf = (backend: Backend, entry: Tagged, states: TagVersions.States)
     const verdict = TagState.compare(record, entry.loadedAt, state)
     if (typeof verdict === "number") staleSince = Math.min(staleSince, verdict)
     isInvalidated ||= verdict === "invalid"
-    if (entry.expiresAt !== undefined && TagState.isOfAbsence(record)) {
-      const known = TagVersions.knownOf(backend.context)
-      // One such entry shows that there are others, which may live much longer.
-      known.earlierEntriesUntil = Math.max(known.earlierEntriesUntil, entry.expiresAt + TagVersions.longestLife)
-    }
+    Compat.noteEntry(backend.context, record, entry.expiresAt)
   }
   return Either.right({ isInvalidated, staleSince, compared: { entry, states } })
 }

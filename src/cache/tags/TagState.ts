@@ -1,15 +1,13 @@
 /**
- * What is known of a tag's version, and what an entry records of it. The punctuation of ids and records is part of the
- * stored format, and only this module reads and writes it.
- *
- * Up to release 0.2.0, a tag without a version counted as never expired, and entries recorded that absence by an id
- * that begins with `?`. Those releases share servers with this one. So a version that a load makes keeps such an id,
- * under which their entries stay valid, and is told from all others by a `token`, which they ignore.
+ * What is known of a tag's version, and what an entry records of it. Versions and records are part of the stored format.
+ * `TagIds.ts` explains their ids.
  */
 import type { CommandError } from "../../backend/Backend.js"
 import { epochOf, type Fence } from "../../model/Fence.js"
 import type { Json } from "../../model/Json.js"
 import { isRecord } from "../../model/JsonCodec.js"
+import * as Compat from "./Compat.js"
+import { baseOf, isAbsence, random, shortened } from "./TagIds.js"
 
 /** Times are in milliseconds since 1970. */
 export interface Version {
@@ -20,6 +18,7 @@ export interface Version {
   readonly at: number
   /** The server keeps the version at least until then. */
   readonly until: number
+  /** A random text that tells a first version from an earlier one with the same id. A `keepStale` keeps it. */
   readonly token: string | undefined
   readonly ends: Ends | undefined
 }
@@ -48,18 +47,6 @@ type Ends = ReadonlyArray<readonly [id: string, at: number]>
 
 const maxEnds = 8
 
-const shortened = (id: string) => id.slice(-8)
-
-const baseOf = (id: string): string => id.split("~", 1)[0] ?? ""
-
-const isAbsence = (id: string) => id.startsWith("?") && !id.includes("~")
-
-/** Entries hold up to three ids for each tag, so these are short: 64 random bits. */
-const random = () => {
-  const uuid = crypto.randomUUID()
-  return uuid.slice(0, 8) + uuid.slice(-8)
-}
-
 // States
 
 export const unknown: Unknown = { _tag: "Unknown" }
@@ -70,7 +57,11 @@ export const missing = (fence?: Fence): Missing => {
   return { _tag: "Missing", id: `?${node?.epoch ?? ""}`, at: node === undefined ? -Infinity : node.since - 1, fence }
 }
 
-/** The version that a load makes for a tag without one. */
+/**
+ * The version that a load makes for a tag without one.
+ *
+ * COMPAT(0.2.0, data): It keeps the id and the time of the absence, so that entries which recorded that stay valid.
+ */
 export const first = ({ at, id }: Missing, until: number): Version => {
   const token = random()
   return { _tag: "Version", id: id === "?" ? `?${token}` : id, at: Math.max(at, -1), until, token, ends: undefined }
@@ -137,16 +128,10 @@ const isEnds = (ends: unknown): ends is Ends =>
 export const noRecord = ""
 
 /**
- * What an entry records of a version. Earlier releases take each of the first two fields for an id.
+ * The text by which an entry records a version: its id if it has no token, and otherwise `<name> <id>`.
  *
- * | record                   | written                                                                          |
- * | ------------------------ | -------------------------------------------------------------------------------- |
- * | `id`                     | for a version without a token, and by earlier releases                           |
- * | `id ownerId`             | by earlier releases on a fallback node, with the id that the tag's owner had     |
- * | `name id`                | for a version with a token, whose name is `base~token~id`                        |
- * | `name id ownerName`      | the same, with the name of the version that the `replaced` entry had on the owner |
- *
- * A version with a token may be a substitute for one whose owner is away. The entry stays valid if that returns.
+ * A version with a token may have been made on a fallback node while the tag's owner is away. So a third field keeps the
+ * name of the owner's version, taken from the record of the `replaced` entry. The entry stays valid if that returns.
  */
 export const recordOf = (state: TagState | undefined, replaced?: string): string => {
   if (state?._tag !== "Version") return noRecord
@@ -158,9 +143,6 @@ export const recordOf = (state: TagState | undefined, replaced?: string): string
   const isNamed = ownerName !== own && ownerName !== noRecord && !isAbsence(ownerName)
   return isNamed ? `${own} ${state.id} ${ownerName}` : `${own} ${state.id}`
 }
-
-/** Whether an earlier release has written the record, for a tag that had no version. */
-export const isOfAbsence = (record: string | undefined): boolean => record === undefined || isAbsence(record)
 
 /** The fields of a record, which {@link recordOf} lists. */
 type Fields = ReadonlyArray<string>
@@ -174,27 +156,27 @@ export const compare = (record: string | undefined, loadedAt: number, current: V
   if (record === undefined) return byTime(loadedAt, current)
   const fields = record.split(" ")
   const hasToken = (fields[0] ?? "").split("~").length > 2
-  return hasToken ? byName(fields, loadedAt, current) : byId(fields, loadedAt, current)
+  return hasToken ? byName(fields, loadedAt, current) : byId(Compat.recordedId(fields, current.id), loadedAt, current)
 }
 
 const byName = ([name = "", , ownerName]: Fields, loadedAt: number, current: Version | Missing): Verdict => {
   if (current._tag === "Missing") return "invalid"
   if (name === nameOf(current) || ownerName === nameOf(current)) return "valid"
   const [, token] = name.split("~")
-  return current.token === token ? staleSince(name, loadedAt, current) : "invalid"
+  // COMPAT(0.2.0, data): A version that its `keepStale` has written has no token.
+  return (current.token ?? token) === token ? staleSince(name, loadedAt, current) : "invalid"
 }
 
-const byId = ([id = "", ownerId]: Fields, loadedAt: number, current: Version | Missing): Verdict => {
-  if (id === current.id || ownerId === current.id) return "valid"
-  // Of two absences, one from a server without epochs says nothing about the other.
-  if (isAbsence(id) && isAbsence(current.id) && (id === "?" || current.id === "?")) return byTime(loadedAt, current)
+const byId = (id: string | undefined, loadedAt: number, current: Version | Missing): Verdict => {
+  if (id === undefined) return byTime(loadedAt, current)
+  if (id === current.id) return "valid"
   return current._tag === "Missing" ? "invalid" : staleSince(id, loadedAt, current)
 }
 
 /** An entry whose version has been replaced is stale if only `keepStale` has done that, and otherwise invalid. */
 const staleSince = (recorded: string, loadedAt: number, { at, ends, id }: Version): Verdict => {
   if (!id.startsWith(`${baseOf(recorded)}~`)) return "invalid"
-  // Release 0.1.0 lists no ends, so the latest expiry is the only time that is known.
+  // COMPAT(0.1.0, data): Its versions list no ends, so the latest expiry is the only time that is known.
   if (ends === undefined) return at
   // If the end of the recorded version is forgotten, the entry's load is the earliest time that it can have been.
   return ends.find(([end]) => end === shortened(recorded))?.[1] ?? Math.min(loadedAt, at)

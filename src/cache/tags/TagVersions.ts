@@ -16,6 +16,7 @@ import { Lru } from "../../runtime/Lru.js"
 import * as Fill from "../flight/Fill.js"
 import * as SingleFlight from "../flight/SingleFlight.js"
 import * as Unsent from "../removals/Unsent.js"
+import * as Compat from "./Compat.js"
 import * as TagState from "./TagState.js"
 
 /** The states of tags, by the keys of their versions. */
@@ -23,12 +24,12 @@ export type States = ReadonlyMap<string, TagState.TagState>
 
 /**
  * The version of an expiry stays for at least this many milliseconds, even if no entry has recorded one. A load that
- * learns its tags from its value has to find it, and so do the entries of earlier releases.
+ * learns its tags from its value has to find it.
  */
 export const shortestLife = 10 * 60_000
 
 /** No entry has recorded the version of an expiry yet, so it lives no longer than this until one does. */
-export const longestLife = 30 * 86_400_000
+const longestLife = 30 * 86_400_000
 
 /** A version is written this often while others write its key. */
 export const attempts = 3
@@ -38,8 +39,6 @@ class Known {
   /** The client numbers its expiries, by their ids: a clock cannot tell which of two things in a millisecond was first. */
   readonly expiries = new Lru<string, number>(1000)
   count = 0
-  /** Entries of earlier releases may live until this time, and need versions to stay invalid. */
-  earlierEntriesUntil = 0
 }
 
 export const knownOf: (context: ClientContext.ClientContext) => Known = /* @__PURE__ */ perOwner(
@@ -166,7 +165,10 @@ const successor = (
   { keepStale = false, until = 0 }: { readonly keepStale?: boolean; readonly until?: number }
 ): TagState.Version => {
   const known = knownOf(context)
-  const needed = Math.max(before._tag === "Version" ? before.until : 0, known.earlierEntriesUntil)
+  const needed = Math.max(
+    before._tag === "Version" ? before.until : 0,
+    Compat.versionsNeededUntil(context, longestLife)
+  )
   const end = Math.max(Math.min(needed, now + longestLife), now + shortestLife, until)
   const version =
     keepStale && before._tag !== "Unknown" ? TagState.keptStale(before, now, end) : TagState.expired(before, now, end)

@@ -7,7 +7,7 @@ import { busy, type Hints } from "../../model/Handoff.js"
 import type { Fences } from "../node/Fences.js"
 import type { Keyspace } from "../node/Keyspace.js"
 import type { RecentWrites } from "../node/RecentWrites.js"
-import { isTagVersion } from "../node/TagEpochs.js"
+import { isTagVersion } from "../node/TagVersions.js"
 import { HintStore } from "./HintStore.js"
 import type { Past } from "./Past.js"
 import { fallbackPrefix, type Place, Terms } from "./Terms.js"
@@ -63,7 +63,7 @@ export class Fallback {
     for (const [place, owners] of this.#terms.placesOf(key)) {
       fences.written(place)
       if (!entries.apply({ _tag: "Delete", key: place }, now)) continue
-      if (isTagVersion(key)) fences.epochs.lost(place, now)
+      if (isTagVersion(key)) fences.tagLosses.lost(place, now)
       this.#addHint(owners, key, now)
     }
   }

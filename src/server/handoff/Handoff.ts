@@ -11,7 +11,7 @@ import type { OnDrop, Reason } from "../node/Drops.js"
 import type { Fences } from "../node/Fences.js"
 import type { Keyspace, Write } from "../node/Keyspace.js"
 import type { RecentWrites } from "../node/RecentWrites.js"
-import { isGeneration, isTagVersion, nextVersion } from "../node/TagEpochs.js"
+import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.js"
 import { Fallback } from "./Fallback.js"
 import * as HandoffState from "./HandoffState.js"
 import { KeyFilter } from "./KeyFilter.js"
@@ -81,7 +81,7 @@ export class Handoff {
   /** What the node's next run has to know, if this one ends now. */
   pastAt(now: number): Past.Past {
     const leftAt = HandoffState.behindSince(this.#state) ?? now
-    return { leftAt, ...this.fallback.saved, ...this.node.fences.epochs.saved }
+    return { leftAt, ...this.fallback.saved, ...this.node.fences.tagLosses.saved }
   }
 
   // A client brings it up to date.
@@ -147,7 +147,7 @@ export class Handoff {
   beforeWrite(key: string, now: number): void {
     const { quarantine } = this
     if (quarantine === undefined || !quarantine.hides(key)) return
-    if (this.node.entries.apply({ _tag: "Delete", key }, now)) this.node.fences.epochs.removed(key)
+    if (this.node.entries.apply({ _tag: "Delete", key }, now)) this.node.fences.tagLosses.removed(key)
     quarantine.verify(key)
     if (!quarantine.isOverdue(now)) return
     this.#apply({ state: HandoffState.dropped(this.#state), actions: ["DropHiddenEntries"] }, now)
@@ -174,7 +174,7 @@ export class Handoff {
     switch (action) {
       case "HideEntries":
         fences.breakAll()
-        this.quarantine = new Quarantine(now, (key) => fences.epochs.removed(key))
+        this.quarantine = new Quarantine(now, (key) => fences.tagLosses.removed(key))
         break
       case "RevealEntries":
         this.quarantine = undefined
@@ -201,10 +201,10 @@ export class Handoff {
       return false
     }
     fences.written(key)
-    fences.epochs.written(key)
+    fences.tagLosses.written(key)
     const ends = renewsVersions && isTagVersion(key) && !isGeneration(key)
-    // The expiry may be that of a client of 0.2.0, whose entries would be valid again when the version has ended.
-    if (ends) fences.epochs.lost(key, now)
+    // COMPAT(0.2.0, data): Its entries would be valid again when the version has ended, unless the epoch changes.
+    if (ends) fences.tagLosses.lost(key, now)
     const write: Write = isTagVersion(key)
       ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)
       : { _tag: "Delete", key }
@@ -256,7 +256,7 @@ export class Handoff {
     const { entries, fences, onDrop, writes } = this.node
     onDrop(reason, entries.size(now) - except.length)
     fences.flushed()
-    fences.epochs.lostUpTo(now)
+    fences.tagLosses.lostUpTo(now)
     writes.allWritten()
     entries.apply({ _tag: "Flush" }, now)
     this.quarantine = undefined

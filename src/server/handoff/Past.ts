@@ -2,15 +2,18 @@ import type { SavedHints } from "./HintStore.js"
 
 /** What a node knows from its last run. All times are milliseconds since the epoch. */
 export interface Past {
-  /** When the node stopped, or earlier if it was behind then. Without this time, no lost hints empty the node. */
+  /**
+   * When the node stopped, or began to miss writes if that was earlier. If this is unknown, the node keeps its entries
+   * even when a peer has lost hints.
+   */
   readonly leftAt?: number | undefined
   /** The hints that their owners have not confirmed. */
   readonly hints?: SavedHints | undefined
   /** The node's hints are complete from this time on. */
   readonly hintsSince: number
-  /** For `TagEpochs`: the node has lost no tag version since this time. */
+  /** The time since which the node has lost no tag version. */
   readonly since: number
-  /** For `TagEpochs`: the epoch goes on, unless a tag version may have been lost. */
+  /** COMPAT(0.2.0, data): The name of the node's epochs, unless a tag version may have been lost. */
   readonly epoch?: string | undefined
 }
 

@@ -15,7 +15,7 @@ const longestShortage = 600_000
 const reminderInterval = { min: 250, max: 5000 }
 
 export class Quarantine {
-  /** For `TagEpochs`: sets the missing tag versions of this quarantine apart from all others. */
+  /** A name for this quarantine. The fence of a missing tag version ends with it, and so differs from all others. */
   readonly name = `.${crypto.randomUUID().slice(0, 8)}`
   readonly #verified: Lru<string, true>
   #isFull = false

@@ -47,9 +47,9 @@ export interface Place {
   readonly _tag: "Place"
   /** The entry's key on this node. */
   readonly key: string
-  /** For `TagEpochs`: since when the node serves all those owners, in milliseconds since the epoch. */
+  /** Since when the node serves all those owners, in milliseconds since the epoch. */
   readonly since: number
-  /** For `TagEpochs`: their namespaces, in one word. */
+  /** Their namespaces in one word, with which the fence of a missing tag version ends. */
   readonly name: string
 }
 

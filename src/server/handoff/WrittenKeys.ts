@@ -2,7 +2,7 @@
  * The keys that a node has written for one absent owner, in bounded memory. They are listed while they are few. Beyond
  * that they go into a filter, by which the owner also drops some entries that were not written.
  */
-import { isTagVersion } from "../node/TagEpochs.js"
+import { isTagVersion } from "../node/TagVersions.js"
 import { filterBytes, KeyFilter } from "./KeyFilter.js"
 import { fallbackPrefix } from "./Terms.js"
 

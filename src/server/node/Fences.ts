@@ -3,7 +3,7 @@
  * program loaded meanwhile may then be an old one.
  */
 import { KeyHash, utf8Of } from "./KeyHash.js"
-import { TagEpochs } from "./TagEpochs.js"
+import { TagLosses } from "./TagLosses.js"
 import { WriteHistory } from "./WriteHistory.js"
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
@@ -24,25 +24,25 @@ export interface WriteLog {
 }
 
 export class Fences {
-  readonly epochs: TagEpochs
+  readonly tagLosses: TagLosses
   readonly #history = new WriteHistory()
   readonly #hash = new KeyHash(random(), random())
   /** No fence from before the write with this number holds. */
   #brokenAt = 0
   #run = randomName()
 
-  /** `since` and `epoch` are those of `TagEpochs`. */
+  /** `since` and `epoch` are those of `TagLosses`. */
   constructor(
     since: number,
     readonly log?: WriteLog | undefined,
     epoch?: string | undefined
   ) {
-    this.epochs = new TagEpochs(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
+    this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
-  /** A fence for a value that is loaded from now on: `<TagEpochs.since>-<run>-<number of the last write>`. */
+  /** A fence for a value that is loaded from now on: `<TagLosses.since>-<run>-<number of the last write>`. */
   next(since?: number, place?: string): string {
-    return `${this.epochs.since(since, place)}-${this.#run}-${this.#history.count}`
+    return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
   }
 
   /** The key was stored or deleted by someone who had no fence. */
@@ -65,13 +65,13 @@ export class Fences {
 
   flushed(): void {
     this.unlistedWritten()
-    this.epochs.renew()
+    this.tagLosses.renew()
   }
 
   /** Writes may have been missed until then, so that no fence from before holds. */
   restarted(since: number): void {
     this.#run = randomName()
-    this.epochs.renew(since)
+    this.tagLosses.renew(since)
   }
 
   /** Whether nobody has written the key since the fence was handed out here. */

@@ -84,7 +84,10 @@ const decodeOwed = Schema.decodeUnknownOption(
   })
 )
 
-/** What a snapshot says of a node's past. Earlier releases do not read `owed`, and must know that they lack it. */
+/**
+ * What a snapshot says of a node's past. With hints, `standsInSince` is the present, so that a reader which cannot
+ * decode `owed` does not claim to have them.
+ */
 const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: number): object => ({
   since,
   era: epoch,
@@ -95,8 +98,8 @@ const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: nu
 /**
  * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
  *
- * Releases before the handoff wrote none of these members. Their nodes neither kept hints nor got any, so an
- * upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
+ * COMPAT(0.1.0, data): Its first snapshots have none of these members. Their nodes neither kept hints nor got any, so
+ * an upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
  */
 const pastOf = (
   about: Readonly<Record<string, unknown>>,
@@ -254,7 +257,7 @@ export const make = ({
       yield* Effect.promise(() => Snapshot.removeUnfinished(file))
       let crash: WrittenSince.Found | undefined
       const choose: Snapshot.Reading["choose"] = (about) => {
-        // Releases before the handoff give a snapshot no name.
+        // COMPAT(0.1.0, data): Its first snapshots have no name.
         id = typeof about.id === "string" ? about.id : "0"
         crash = WrittenSince.read(file, id)
         past = pastOf(about, crash, startedAt)

@@ -31,7 +31,11 @@ const hasBirthTimes = (folder: string): boolean => {
   return birthtimeMs > 0 && birthtimeMs !== ctimeMs
 }
 
-/** Compares a file with the origin that it records. Snapshots before 0.3.0 record none. */
+/**
+ * Compares a file with the origin that it records.
+ *
+ * COMPAT(0.2.0, data): Its snapshots record none, and are trusted.
+ */
 export const judge = (recorded: unknown, path: string, stats: Stats): Verdict => {
   if (!isRecord(recorded) || !hasBirthTimes(dirname(path))) return "unsuspected"
   const { bornAt, place } = of(path, stats)

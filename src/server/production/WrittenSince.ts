@@ -12,7 +12,7 @@ import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
 import { KeyHash } from "../node/KeyHash.js"
-import { isTagVersion } from "../node/TagEpochs.js"
+import { isTagVersion } from "../node/TagVersions.js"
 import * as Folders from "./Folders.js"
 import * as Snapshot from "./Snapshot.js"
 
@@ -31,7 +31,11 @@ const size = headerBytes + bits / 8
 /** The bits of `header.all`, which say why all keys count as written. */
 const why = { flushed: 1, incomplete: 2 } as const
 
-/** What the node knew of its handoff. Earlier releases leave its bytes 0, which claims nothing. */
+/**
+ * What the node knew of its handoff.
+ *
+ * COMPAT(0.1.0, data): Its records have zeros here, which must claim nothing.
+ */
 interface HandoffMarks {
   /** From when on it may have missed writes, in milliseconds since the epoch; undefined if it has missed none. */
   readonly behindSince: number | undefined

@@ -1,0 +1,23 @@
+/**
+ * The ids of tag versions, which are part of the stored format.
+ *
+ * | id                | stands for                                                          |
+ * | ----------------- | ------------------------------------------------------------------- |
+ * | `?…`              | a missing version, and the first one that a load makes in its place |
+ * | `<random>`        | the version that an `expireTags` has written                        |
+ * | `<base>~<random>` | the version that a `keepStale` has written after either of those    |
+ */
+
+/** Makes an id or a token of 64 random bits. They are short because entries hold up to three for each tag. */
+export const random = (): string => {
+  const uuid = crypto.randomUUID()
+  return uuid.slice(0, 8) + uuid.slice(-8)
+}
+
+export const shortened = (id: string): string => id.slice(-8)
+
+/** The id that the version had before any `keepStale`. */
+export const baseOf = (id: string): string => id.split("~", 1)[0] ?? ""
+
+/** Whether the id has the first form, which no expiry writes. */
+export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")

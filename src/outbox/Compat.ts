@@ -1,0 +1,55 @@
+/**
+ * COMPAT(0.2.0, data): Reads and removes an outbox that 0.2.0 has installed. Its table has a note for each row and no
+ * transaction ids, and each rule has two triggers. A layer works on it until the migration has run.
+ */
+import type { Layout } from "./Layout.js"
+import * as Names from "./Names.js"
+import * as Noter from "./Noter.js"
+import { literal, qualified } from "./Quote.js"
+
+/** The table of 0.2.0, which is read as one queue of new notes that are all at the same place. */
+export const layout: Layout = {
+  hasTransactions: false,
+  size: "1",
+  xid: "0",
+  replicas: "null::text",
+  queue: (isPostponed) => ({
+    place: "0",
+    filter: String(!isPostponed),
+    order: "due, id",
+    headFilter: "true",
+    headOrder: "noted"
+  }),
+  postpone: []
+}
+
+/** A rule's trigger function of 0.2.0. Its source has the texts of `Noter.marksOf` too. */
+export const noter = (schema: string, rule: string): string => `${qualified(schema, Names.functions(rule)[1])}()`
+
+/**
+ * The function that a rule may have in `public`, outside its outbox. Without the option `schema`, the migration of 0.2.0
+ * installed the rule there even beside a newer outbox.
+ */
+export const strayNoters = (option: string | undefined, rule: string): ReadonlyArray<string> =>
+  option === undefined ? [noter("public", rule)] : []
+
+/** The condition that a table has both triggers of 0.2.0, and that they are enabled. The arguments are expressions. */
+export const hasTriggers = (table: string, noter: string): string =>
+  `(select count(*) from pg_trigger where tgrelid = ${table} and tgfoid = ${noter} and tgenabled in ('O', 'A')) = 2`
+
+/**
+ * COMPAT(0.3.0, data): An expression for the earliest release whose trigger function a rule still has, or null if it is
+ * up to date. `table` and `noter` are expressions for the rule's table and for its function under today's name.
+ */
+export const installedBy = (rule: string, table: string, noter: string): string => `case
+      when exists (select from pg_trigger join pg_proc on pg_proc.oid = tgfoid
+        where tgrelid = ${table} and proname = ${literal(Names.functions(rule)[1])}) then '0.2.0'
+      when exists (select from pg_proc
+        where oid = ${noter} and strpos(prosrc, ${literal(Noter.markOfRelease)}) = 0) then '0.3.0'
+    end`
+
+/**
+ * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. Without
+ * it, an update splits a packed note into one for each row. Dropping the trigger would lock the table against writers.
+ */
+export const settings = { "ghostdb.reads_packs": "on" }

@@ -1,0 +1,67 @@
+/**
+ * COMPAT(0.2.0, data): An epoch is a name that a node gives to a missing tag version, and changes when it may have lost
+ * that version. Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
+ *
+ * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
+ * the id of a tag's first version, but tell versions apart by their tokens.
+ */
+import { Lru } from "../../runtime/Lru.js"
+import type { KeyHash } from "./KeyHash.js"
+
+/** Losses are counted for this many groups of tags. */
+const groups = 65_536
+
+/** For how many missing tag versions a node keeps the epoch while others are lost. */
+const maxPinned = 100_000
+
+const randomName = (): string => crypto.randomUUID().slice(0, 8)
+
+export class Epochs {
+  /** What all epochs begin with. It changes when any tag version may have been lost, as in a flush or a crash. */
+  #name: string
+  /** How many tag versions of each group were lost under this name. */
+  #losses: Uint32Array | undefined
+  /**
+   * For the missing tag versions that were read lately, by their hashes: their group's count when they were first read.
+   * They keep it until they are lost themselves, so that the versions of other tags invalidate nothing.
+   */
+  readonly #pinned = new Lru<number, number>(maxPinned)
+
+  constructor(
+    private readonly hash: KeyHash,
+    name = randomName()
+  ) {
+    this.#name = name
+  }
+
+  /** The name that the node may keep after a restart. There is none if a tag version was lost. */
+  get saved(): string | undefined {
+    return this.#losses === undefined ? this.#name : undefined
+  }
+
+  /** The epoch of a missing tag version. A client that gets it twice knows that the tag was not expired in between. */
+  of(place: string): string {
+    const hash = this.hash.ofText(place)
+    let count = this.#pinned.use(hash)
+    if (count === undefined) {
+      count = this.#losses?.[hash & (groups - 1)] ?? 0
+      this.#pinned.set(hash, count)
+    }
+    return `${this.#name}${count || ""}`
+  }
+
+  /** Gives a new epoch to the tag version whose key has this hash. */
+  lost(hash: number): void {
+    const group = hash & (groups - 1)
+    this.#pinned.delete(hash)
+    this.#losses ??= new Uint32Array(groups)
+    this.#losses[group] = (this.#losses[group] ?? 0) + 1
+  }
+
+  /** Gives a new epoch to all tags. */
+  renew(): void {
+    this.#name = randomName()
+    this.#losses = undefined
+    this.#pinned.clear()
+  }
+}

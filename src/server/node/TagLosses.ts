@@ -1,0 +1,78 @@
+/**
+ * Remembers when a node may have lost the version of an expired tag, as by eviction or a crash. A load that learns its
+ * tags from its value reads their versions afterwards. If one is missing, the node sends this time with the miss, and
+ * the load can tell whether an expiry may have been lost while it ran.
+ */
+import { Epochs } from "./EpochsCompat.js"
+import type { KeyHash } from "./KeyHash.js"
+import { isTagVersion } from "./TagVersions.js"
+
+/** Tags are put into this many groups by their hashes, so that a loss leaves the loads of most other tags valid. */
+const groups = 65_536
+
+/** Times are in milliseconds since 1970. A `place` is the key that a tag's version has on this node. */
+export class TagLosses {
+  readonly epochs: Epochs
+  /** The node has lost no tag version since this time, but for the single ones in `#lostInGroup`. */
+  #since: number
+  /** The time up to which the node may have lost any tag's version. */
+  #lostAt = -Infinity
+  /** The time of the latest single version that each group has lost. */
+  #lostInGroup: Float64Array | undefined
+  /** The latest of those times. */
+  #lostInAny = -Infinity
+
+  /** `onChange` is called before a tag version is written or lost. */
+  constructor(
+    private readonly hash: KeyHash,
+    { epoch, since }: { readonly since: number; readonly epoch?: string | undefined },
+    private readonly onChange: () => void
+  ) {
+    this.#since = since
+    this.epochs = new Epochs(hash, epoch)
+  }
+
+  /** What the node may keep after a restart. */
+  get saved(): { readonly since: number; readonly epoch: string | undefined } {
+    return { since: Math.max(this.#since, this.#lostInAny + 1), epoch: this.epochs.saved }
+  }
+
+  /** The time since which the node has lost no version of the tag at `place`, or else of any tag. It is `from` or later. */
+  since(from = this.#since, place?: string): number {
+    const single = place === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(place) & (groups - 1)]
+    return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)
+  }
+
+  /** Notes that a key is about to be written, if it is that of a tag version. */
+  written(key: string): void {
+    if (isTagVersion(key)) this.onChange()
+  }
+
+  /** Notes that an entry was deleted or hidden, if it is a tag version. A new one follows, so {@link since} stays. */
+  removed(key: string, place = key): void {
+    if (isTagVersion(key)) this.lost(place, -Infinity)
+  }
+
+  /** Notes the loss of a tag version, which had invalidated the values that were loaded until `at`. */
+  lost(place: string, at: number): void {
+    const hash = this.hash.ofText(place)
+    const group = hash & (groups - 1)
+    this.epochs.lost(hash)
+    this.#lostInGroup ??= new Float64Array(groups).fill(-Infinity)
+    this.#lostInGroup[group] = Math.max(this.#lostInGroup[group] ?? at, at)
+    this.#lostInAny = Math.max(this.#lostInAny, at)
+    this.onChange()
+  }
+
+  /** Notes that the node may have lost invalidations that were made up to `at`. */
+  lostUpTo(at: number): void {
+    this.#since = Math.max(this.#since, at + 1)
+    this.#lostAt = Math.max(this.#lostAt, at)
+  }
+
+  /** Notes that all tag versions are gone. After a restart, the node knows nothing before `since`. */
+  renew(since = this.#since): void {
+    this.#since = since
+    this.epochs.renew()
+  }
+}

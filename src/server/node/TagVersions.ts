@@ -1,0 +1,63 @@
+/** Recognizes and reads the tag versions among a node's entries, and makes those that the node writes itself. */
+import type { Dialect } from "../../model/Dialect.js"
+import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
+import { serverSlack } from "../../model/Ttl.js"
+import type { JsonText } from "../../model/Wire.js"
+import type { Keyspace, Write } from "./Keyspace.js"
+
+/** `backend/ReservedKeys.ts` makes these keys. */
+const versionKey = /^\u0001(?:tag|prefix|\w+-generation):/
+
+export const isTagVersion = (key: string): boolean => key.charCodeAt(0) === 1 && versionKey.test(key)
+
+/** Parsed JSON takes up to fifty times the memory of its text, so a longer value is not parsed. */
+const maxVersionLength = 1024
+
+/** The members of a version, which `cache/tags/TagState.ts` explains. */
+const membersOf = (json: JsonText | undefined): Readonly<Record<string, unknown>> => {
+  if (json === undefined || json.length > maxVersionLength) return {}
+  let version: unknown = parse(stringOf(json))
+  // In v1, a value is a document inside a string.
+  if (typeof version === "string") version = parse(version)
+  return isRecord(version) ? version : {}
+}
+
+const timeIn = ({ at }: Readonly<Record<string, unknown>>): number | undefined =>
+  typeof at === "number" ? at : undefined
+
+/** When a tag version was made; undefined if the entry is none. */
+export const madeAt = (key: string, json: JsonText | undefined): number | undefined =>
+  isTagVersion(key) ? timeIn(membersOf(json)) : undefined
+
+/** When an expiry made a tag version. That of a load invalidates nothing, so its loss is none, and this is undefined. */
+export const expiredAt = (key: string, json: JsonText): number | undefined => {
+  const version = isTagVersion(key) ? membersOf(json) : {}
+  return typeof version.id === "string" && /^\?[^~]*$/.test(version.id) ? undefined : timeIn(version)
+}
+
+/** Whether the key is that of a tag, of which there may be one for each row. */
+export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
+
+/** Whether a tag's first version was made for a value that is put, and so must last as that does. */
+export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
+
+/** Whether the key holds the generation of an adapter's entries, which never extend its life. */
+export const isGeneration = (key: string): boolean => isTagVersion(key) && !/^\u0001(?:tag|prefix):/.test(key)
+
+/**
+ * Makes a new tag version where two compete and their order is unknown. It invalidates whatever either one did. It says
+ * when it expires, so that a load whose entry would outlive it renews it.
+ */
+export const nextVersion = (
+  dialect: Dialect,
+  entries: Keyspace,
+  key: string,
+  now: number,
+  expiresAt: number
+): Write => {
+  const at = Math.max(now, (timeIn(membersOf(entries.use(key, now, true)?.value)) ?? 0) + 1)
+  const until = Number.isFinite(expiresAt) ? expiresAt - serverSlack : undefined
+  const version = JSON.stringify({ at, id: crypto.randomUUID(), until })
+  const value = dialect === "v1" ? JSON.stringify(version) : version
+  return { _tag: "Put", key, entry: { value, expiresAt }, isSuccessor: isOfTag(key) }
+}
