@@ -1,4 +1,6 @@
-/** Nodes for production of a release and of the current sources: each starts with the whole snapshot of the other. */
+/**
+ * A node of the sources starts with the whole snapshot of each release, and one of the previous release with theirs.
+ */
 import { cpSync, mkdtempSync, readdirSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
