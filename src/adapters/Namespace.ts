@@ -50,7 +50,7 @@ export interface Namespace {
   readonly getMany: (
     keys: ReadonlyArray<string>
   ) => Effect.Effect<Array<Option.Option<unknown>>, NoMoreServers | KeyError>
-  /** Says why a value was not stored. The old value is then removed. */
+  /** Stores a value, or says why it was not stored. The old value is then removed. */
   readonly set: (
     key: string,
     value: unknown,
@@ -102,7 +102,10 @@ const entryOf = ({ key, ttl, value }: Write, generation: string, now: number): E
 
 const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map(({ key }) => key)
 
-/** No version has this id, so an entry with it is a miss for all readers. */
+/**
+ * The generation of an entry that marks a refused value. No version has this id, so the entry is a miss for all
+ * readers.
+ */
 const refusedMark = "refused"
 
 const notTaken = "the cluster did not store the value, which may be larger than maxRequestBytes"
@@ -222,7 +225,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     return new Map([...marked, ...shortened])
   })
 
-  /** Each key is dealt with before the first error is reported, since the others' servers may be up. */
+  /** Writes entries. Each key is dealt with before the first error is reported, since the others' servers may be up. */
   const write = (entries: ReadonlyArray<Given>) => {
     const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       yield* Generation.catchUp(backend, space.generation)

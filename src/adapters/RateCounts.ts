@@ -34,7 +34,7 @@ const linksStay = 5000
 const patience = 100
 const maxPause = 500
 
-/** A process that was held up until the deadline has not lost yet. */
+/** The fewest attempts before a change is given up, even if the process was held up until its deadline. */
 const minTries = 5
 
 /** How many links are followed beyond the heads when a server takes a count over. Other clients may keep adding more. */

@@ -22,7 +22,7 @@ interface Request {
   readonly allowOverflow?: boolean
 }
 
-/** What cannot be counted: it would spoil the count for all processes. */
+/** Says what is wrong with a request that would spoil the count for all processes. */
 const mistakeOf = ({ key, limit, refillRate, tokens }: Request): string | undefined => {
   if (typeof key !== "string") return "key must be a string"
   if (!Number.isFinite(tokens) || Math.abs(tokens) > RateCount.maxNumber) return "tokens must be a finite number"

@@ -123,7 +123,9 @@ interface Access<A, R, K> {
 export const transactionOf = (context: Context.Context<never>, store: Parameters<typeof Internals.of>[0]) =>
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)
 
-/** A batch runs in one fiber, so its requesters must have the same namespace, and the same part in an audit. */
+/**
+ * Names a caller's namespace and its part in an audit. A batch runs in one fiber, so its requesters must agree in both.
+ */
 export const roleOf = (fiber: Fiber.RuntimeFiber<unknown, unknown>): string =>
   `${Namespaces.of(fiber).owner}:${Callers.nameOf(Auditing.local.of(fiber))}`
 

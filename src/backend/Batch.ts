@@ -37,7 +37,10 @@ export const repeatable = <A>(items: Iterable<A>): Iterable<A> => {
   }
 }
 
-/** Only a second reading tells, because a view of an iterator looks like a collection. */
+/**
+ * Whether reading an iterable has used it up. Only a second reading tells, because a view of an iterator looks like a
+ * collection.
+ */
 const isUsedUp = (items: Iterable<unknown>): boolean => {
   try {
     for (const _ of items) return false
@@ -49,7 +52,7 @@ const isUsedUp = (items: Iterable<unknown>): boolean => {
 
 export const distinctKeys = <K>(keys: Iterable<K>): ReadonlyArray<K> => [...new Set(iterable("keys", keys))]
 
-/** The last of several entries for a key wins. */
+/** Keeps one entry for each key: the last. */
 export const distinctEntries = <K, A>(entries: Iterable<readonly [key: K, value: A]>): ReadonlyMap<K, A> =>
   new Map(iterable("entries [key, value]", entries))
 

@@ -4,7 +4,10 @@ import type { Origin } from "./Backend.js"
 
 const id = Symbol.for("effect-ghostdb/Origin")
 
-/** Makes a copy of the error, because reads of several keys may have failed with the same one. */
+/**
+ * Gives an error the origin of its read. It makes a copy, because reads of several keys may have failed with the same
+ * one.
+ */
 export const withOrigin = (error: NoMoreServers, origin: Origin): NoMoreServers =>
   Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), [id]: { value: origin } })
 

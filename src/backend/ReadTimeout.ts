@@ -4,7 +4,10 @@ import { aroundWrites, withMiddleware } from "./Middleware.js"
 
 const made = /* @__PURE__ */ new WeakMap<Backend, Map<number, Backend>>()
 
-/** The result is kept, because only callers of the same back end share lookups and loads. */
+/**
+ * The back end with this read timeout. The result is kept, because only callers of the same back end share lookups and
+ * loads.
+ */
 export const within = (backend: Backend, readTimeout: number): Backend => {
   if (readTimeout === Infinity) return backend
   const known = made.get(backend)?.get(readTimeout)

@@ -38,7 +38,10 @@ const escapes = /^(?:\u0001key:)*/
 export const isOwn = (key: string): boolean =>
   typeof key === "string" && key.charCodeAt(0) === 1 && kinds.has(kindOf(key.replace(escapes, "")))
 
-/** Where the entry of a user is whose key {@link isOwn}: users' keys never meet the package's. */
+/**
+ * The key under which a user's entry is stored. One that {@link isOwn} is escaped, so that it never meets the
+ * package's.
+ */
 export const ofUser = (key: string): string => (isOwn(key) ? `${mark}key:${key}` : key)
 
 /** The key of a key's lock. */
@@ -91,7 +94,7 @@ export const space = (
   }
 }
 
-/** A user's wrapper may have put something in front of a reserved key. */
+/** Whether a key is of a reserved kind with this trait, even if a user's wrapper has put something in front of it. */
 const has = (key: string, trait: "overwritten" | "volatile"): boolean => {
   const start = key.indexOf(mark)
   return start >= 0 && kinds.get(kindOf(key.slice(start)))?.includes(trait) === true

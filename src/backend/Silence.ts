@@ -111,7 +111,7 @@ export class Breaker<S> {
     })
   }
 
-  /** A server answers in order, so only its oldest request is judged. */
+  /** Checks whether a server has fallen silent. It answers in order, so only its oldest request is judged. */
   #check(server: S, line: Line): void {
     const { start } = line
     const oldest = start.next
@@ -132,7 +132,10 @@ export class Breaker<S> {
     if (!wasSilent && this.servers.probe !== undefined) this.fork(this.#recover(server, this.servers.probe))
   }
 
-  /** A probe that fails in time ends the silence too, since reads will then fail as quickly. */
+  /**
+   * Probes a silent server until it answers in time. A probe that fails in time ends the silence too, since reads will
+   * then fail as quickly.
+   */
   #recover(server: S, probe: NonNullable<Servers<S>["probe"]>): Effect.Effect<void> {
     return Effect.gen(this, function* () {
       const clock = yield* Effect.clock

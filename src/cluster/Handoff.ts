@@ -40,7 +40,7 @@ interface Visit extends Omit<Peer, "age"> {
   readonly awaitsOwner: boolean
 }
 
-/** Nobody will ever ask a node that has left the list of nodes. So it is reported like one that has just lost its hints. */
+/** Reports a node that was removed from the list as having lost its hints, since no client will ask it for them. */
 const removed = (node: string): Visit => ({ node, isReached: true, since: Infinity, awaitsOwner: false })
 
 const peersOf = (visits: ReadonlyArray<Visit>, now: number): ReadonlyArray<Peer> =>

@@ -55,7 +55,7 @@ export const make = Effect.fnUntraced(function* (
   const now = () => Fibers.now(clock)
   let refusals: ReadonlyMap<string, NodeFailure> = new Map()
   const lastLeader = makeLastLeader(ref, now)
-  /** That of the last leader, if it has told it. */
+  /** The raft address of the last leader, if it has told it. */
   let raftAddress: string | undefined
   let searchAgainAt = -Infinity
   let renewAt = -Infinity

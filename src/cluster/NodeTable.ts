@@ -3,7 +3,10 @@ interface Named {
   readonly node: string
 }
 
-/** A change copies one page, and comparisons skip the others: each node's first answer is a change, of thousands. */
+/**
+ * The number of states in a page. A change copies one page and comparisons skip the others, which matters when
+ * thousands of nodes each give their first answer.
+ */
 const pageSize = 128
 
 /** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */

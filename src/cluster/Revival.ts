@@ -39,7 +39,7 @@ export interface Revival {
 
 const minProbeInterval = 1000
 
-/** A read that was asked to try the nodes that another one awaits gives that this share of an attempt's time. */
+/** The share of an attempt's time that a read spends on fetching hints for a node in quarantine. */
 const catchUpShare = 0.1
 
 const blamingRoute = (fault: Fault): Fault => ({

@@ -32,7 +32,10 @@ const reminderInterval = 60_000
 /** How long a change of the nodes file may take to reach all clients. A mounted ConfigMap can need two minutes. */
 const spreadTime = 3 * 60_000
 
-/** The id leaves out the order of the nodes, which matters only where two points have the same hash. */
+/**
+ * The id by which rings are compared. It leaves out the order of the nodes, which matters only where two points have
+ * the same hash.
+ */
 export const idOf = (ring: Ring.Ring): string => {
   const nodes = [...Ring.nodes(ring)].sort()
   return RingId.make(ring.replicas, nodes.length, Ring.crc32(nodes.join(" ")))

@@ -216,8 +216,8 @@ const makeChecks = Effect.fnUntraced(function* (
   const checks = new Map<string, Check>()
 
   /**
-   * A check that belongs to one caller may vanish with it, and then never ends by itself: ignore it after its time
-   * limit.
+   * The node's running check, unless its time limit has passed. One that belongs to a caller may vanish with it, and
+   * then never ends by itself.
    */
   const current = (node: string): Check | undefined => {
     const check = checks.get(node)

@@ -4,7 +4,7 @@ import type * as Protocol from "../protocol/Protocol.js"
 import { inOrder } from "../transport/PostOnly.js"
 import type { Connections } from "../transport/Transport.js"
 
-/** Only commands on keys that carry the member `Fence` are ever redirected. */
+/** The fault for a redirect of any other request than a command on a key with the member `Fence`. */
 const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
 
 /** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */

@@ -272,7 +272,7 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
   return { near, nearCache: tier.nearCache }
 })
 
-/** The client rejects an invalid TTL. */
+/** A TTL in milliseconds, or `Infinity` for an invalid one, which the client will reject. */
 const millisOf = (ttl: Ttl | ShortText | undefined): number => {
   try {
     return Ttl.toMillis(ttl ?? Ttl.forever)

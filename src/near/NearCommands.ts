@@ -34,7 +34,7 @@ const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, aro
   count: backend.count
 })
 
-/** The keys are dropped after the write, because a read in flight may have been answered before it. */
+/** Runs a write, and drops its keys afterwards, because a read in flight may have been answered before it. */
 const dropping =
   (tier: Tier): AroundWrite =>
   (targets, options, write) =>
@@ -68,7 +68,9 @@ const drop = (
  * Each command carries the option `beneathWrapper`, by which the client that the wrapper calls lets the near cache in.
  */
 const onWrapper = (backend: Backend, tier: Tier): Commands => {
-  /** Entries are held by key alone, so they are those of one client: the one that is spread, or else the first. */
+  /**
+   * The one client whose entries are held, since they are held by key alone: the one that is spread, or else the first.
+   */
   let home = backend.wrapper?.spreads?.context
   const nears = new WeakMap<Backend, Backend>()
   const nearOf = (client: Backend): Backend => {
@@ -80,7 +82,10 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     nears.set(client, near)
     return near
   }
-  /** Another near cache above this one may have set the option already. `onReach` runs when a client is reached. */
+  /**
+   * Adds the option `beneathWrapper`, which another near cache above this one may have set already. `onReach` runs when
+   * a client is reached.
+   */
   const beneath = <O extends WriteOptions>(options: O | undefined, onReach: () => void) => ({
     ...options,
     beneathWrapper: (client: Backend, isRenamed: boolean) => {

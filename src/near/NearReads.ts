@@ -34,7 +34,10 @@ export interface Tier {
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
-/** A load would store a late value for all processes and for its whole TTL, so it reads from the server. */
+/**
+ * The options of a read, which is fresh inside a load. A load would store a late value for all processes and for its
+ * whole TTL.
+ */
 const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
   caller !== undefined && Enclosing.of(caller).length > 0 ? { ...options, fresh: true } : options
 

@@ -19,7 +19,7 @@ const interval = 100
 /** How long a notice stays: whoever has not read for half of that drops everything. */
 const noticeTime = 2 * trustTime
 
-/** Of all keys on the board. More count as a write of everything. */
+/** The most characters of all keys on the board. More count as a write of everything. */
 const maxCharacters = 64 * 1024
 
 /** `null` for all. */

@@ -16,7 +16,7 @@ import { NoticeBoard } from "./NoticeBoard.js"
 
 /** The last reports of the nodes and of the board, and what follows from them for near caches. */
 class Sources {
-  /** Of each live node; undefined before its first. */
+  /** The last report of each live node; undefined before its first. */
   readonly nodes = new Map<string, Report | undefined>()
   board: Report | undefined
   readonly listeners = new Set<(invalidation: Invalidation) => void>()

@@ -16,7 +16,7 @@ export interface Target {
   readonly backend: Backend
 }
 
-/** The cache has confirmed all keys and tags of the rows that are in neither collection. */
+/** What became of a batch. The cache has confirmed all keys and tags of the rows that are in neither collection. */
 export interface Outcome {
   /** The rows that met an outage, and are tried again. */
   readonly waiting: ReadonlySet<string>

@@ -4,7 +4,7 @@
  */
 import { body } from "./Quote.js"
 
-/** Both members are expressions for texts of SQL, and may use the variable `home`. */
+/** One step of a migration. Both members are expressions for texts of SQL, and may use the variable `home`. */
 export interface Step {
   /** A query for the tables that `work` will alter: each as `member`, and as `is_exclusive` whether readers must wait too. */
   readonly locks: string
@@ -36,8 +36,9 @@ const tableLocks =
   "pg_locks where granted and database = (select oid from pg_database where datname = current_database())"
 
 /**
- * PostgreSQL does not tell whether a block may commit, and refuses it in any exception block. But it gives another
- * reason there than in a block that may never commit, in whatever language.
+ * The SQL that finds out whether the migration may commit. PostgreSQL does not tell whether a block may commit, and
+ * refuses it in any exception block. But it gives another reason there than in a block that may never commit, in
+ * whatever language.
  */
 const findMayCommit = `
   begin commit; exception when invalid_transaction_termination then refusal := sqlerrm; end;
@@ -47,7 +48,10 @@ const findMayCommit = `
     may_commit := sqlerrm <> refusal;
   end;`
 
-/** The table that the last attempt did not get comes first. The table of notes comes last, as it does in a write. */
+/**
+ * The SQL that lists the tables to lock, in order. The table that the last attempt did not get comes first. The table
+ * of notes comes last, as it does in a write.
+ */
 const findTables = `
       tables := '{}';
       exclusive := '{}';
@@ -63,8 +67,9 @@ const findTables = `
         group by member, relname order by relname = 'ghostdb_outbox', array_position(contested, member), min(at));`
 
 /**
- * This lock conflicts with vacuums and index builds, but with no reader or writer. PostgreSQL cancels an autovacuum for
- * a statement that has waited for `deadlock_timeout`. Only its workers have no user, and every role can see that.
+ * The SQL that gets autovacuums out of the way, by asking for a lock. This lock conflicts with vacuums and index
+ * builds, but with no reader or writer. PostgreSQL cancels an autovacuum for a statement that has waited for
+ * `deadlock_timeout`. Only its workers have no user, and every role can see that.
  */
 const stopVacuums = `
         perform pg_stat_clear_snapshot();
@@ -77,8 +82,9 @@ const stopVacuums = `
         end loop;`
 
 /**
- * A longer wait helps only against transactions that end, so it is used only when those of the last one have. While the
- * attempt holds a table, it stops waiting before PostgreSQL would abort a writer for a deadlock with it.
+ * The SQL that locks a step's tables. A longer wait helps only against transactions that end, so it is used only when
+ * those of the last one have. While the attempt holds a table, it stops waiting before PostgreSQL would abort a writer
+ * for a deadlock with it.
  */
 const lockTables = `
         is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));
@@ -105,8 +111,8 @@ const lockTables = `
         end loop;`
 
 /**
- * Outside a transaction, each step commits by itself, so that no attempt needs the tables of several rules at once. The
- * statement fails when a step has not got its locks for a minute.
+ * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
+ * tables of several rules at once. The statement fails when a step has not got its locks for a minute.
  */
 export const statement = ({ home, isIndivisible, steps }: Plan): string =>
   `do ${body(`declare

@@ -7,7 +7,7 @@ import type { Snapshot } from "./Cursor.js"
 /** Snapshots are kept about this many milliseconds apart. */
 const spacing = 500
 
-/** So many reach back further than the lag that raises the alarm. */
+/** How many snapshots are kept. They reach back further than the lag that raises the alarm. */
 const most = 120
 
 /** Snapshots with the times at which they were asked for, the oldest first. */

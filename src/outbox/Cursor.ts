@@ -33,7 +33,7 @@ export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: n
   [from, last]
 ]
 
-/** `found` has the first place of each range that had a note in the snapshot. */
+/** The cursor after a poll. `found` has the first place of each range that had a note in the snapshot. */
 export const advance = (cursor: Cursor, { next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => {
   const from = Math.min(next, ...found.filter((place) => place >= cursor.from))
   return { from, open: [...new Set([...found, ...running])].filter((place) => place < from) }

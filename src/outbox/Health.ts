@@ -71,7 +71,9 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
     const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
-    /** A poll that is overdue may have missed a note for that long. */
+    /**
+     * Updates the gauges. The time by which a poll is overdue counts as lag, since a note may have waited that long.
+     */
     const publish = (at: number) =>
       Effect.gen(function* () {
         for (const [rule, { healthy, lag }] of metrics) {

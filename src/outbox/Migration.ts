@@ -16,7 +16,10 @@ const block = (code: string) =>
 begin${code}
 end`)}`
 
-/** Without a schema, the statement finds it, and puts it into the texts of its steps. */
+/**
+ * Makes one statement of a migration's steps. Without a schema, the statement finds it, and puts it into the texts of
+ * its steps.
+ */
 const statement = (
   schema: string | undefined,
   rules: ReadonlyArray<string>,
@@ -46,21 +49,30 @@ const statement = (
   })
 }
 
-/** Everybody may look into the schema, as into `public`. The table has rights of its own. */
+/**
+ * Creates the schema if it is missing. Everybody may look into the schema, as into `public`. The table has rights of
+ * its own.
+ */
 const createSchema = (schema: string) => `
   if to_regnamespace(${literal(identifier(schema))}) is null then
     create schema ${identifier(schema)};
     grant usage on schema ${identifier(schema)} to public;
   end if;`
 
-/** PostgreSQL checks the unused query but does not plan it. That would run a policy, which may need a writer's setting. */
+/**
+ * A statement that writes nothing, but fails if a column or a right is missing. PostgreSQL checks its unused query
+ * without planning it. Planning would run a row security policy, which may need a writer's setting.
+ */
 const probe = (schema: string, rule: Rule) =>
   `with unused as (select ${Noter.dataOf("r", rule)} from ${Names.table(rule)} as r)
   insert into ${Names.notes(schema)} (data) select null where false`
 
 const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`
 
-/** A wrong column, or a missing right, fails the migration in its first step, when nothing is committed yet. */
+/**
+ * Checks a rule. A wrong column, or a missing right, fails the migration in its first step, when nothing is committed
+ * yet.
+ */
 const check = (schema: string, rule: Rule) =>
   `${setRoot(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}`
 

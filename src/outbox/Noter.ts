@@ -9,7 +9,7 @@ import type { Rule } from "./Rule.js"
 /** The most rows in a note. */
 const packSize = 1000
 
-/** Each note copies the transaction's list of notes, so a list of more bytes than this is given up. */
+/** The most bytes in a transaction's list of notes. A longer list is given up, because each note copies it. */
 const longestList = 32_768
 
 /**
@@ -24,14 +24,19 @@ const longestList = 32_768
  */
 export const tooMany = "*"
 
-/** The texts of values must not depend on the writer's session. These are PostgreSQL's defaults, but for the zone. */
+/**
+ * The settings under which values become texts, so that those do not depend on the writer's session. They are
+ * PostgreSQL's defaults, but for the time zone.
+ */
 const formats =
   "set timezone = 'UTC' set datestyle = 'ISO' set intervalstyle = 'postgres' set bytea_output = 'hex' set extra_float_digits = 1"
 
 /** No setting changes the texts of these types, so their writes need not pay for `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
-/** JSON writes dates in ISO 8601, and as a text a bigint keeps its digits. */
+/**
+ * An expression for a column's value as a text. JSON writes dates in ISO 8601, and as a text a bigint keeps its digits.
+ */
 const textOf = (row: string, column: string) => `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
 
 /** Texts that the source of a trigger function has if it notes all columns of the rule. */
@@ -103,7 +108,8 @@ const [tableTimeout, stallTimeout] = ["250ms", "5s"]
 export const markOfRelease = "packs refcursor"
 
 /**
- * The function runs with its owner's rights, so that other programs need no rights on the table of notes.
+ * Creates a rule's trigger function. It runs with its owner's rights, so that other programs need no rights on the
+ * table of notes.
  *
  * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
  * a transaction's first note is written there. It proves that the table works, and its lock keeps the table that way.

@@ -5,7 +5,7 @@ export const identifier = (name: string): string => `"${name.replaceAll('"', '""
 export const qualified = (schema: string | undefined, name: string): string =>
   schema === undefined ? identifier(name) : `${identifier(schema)}.${identifier(name)}`
 
-/** An escape string means the same whatever `standard_conforming_strings` is. */
+/** Quotes a text for SQL. An escape string means the same whatever `standard_conforming_strings` is. */
 export const literal = (text: string): string =>
   `${text.includes("\\") ? "E" : ""}'${text.replaceAll("\\", "\\\\").replaceAll("'", "''")}'`
 

@@ -20,7 +20,10 @@ const textOf = ({ id, noted }: Key) => `${id} ${noted}`
 
 const nothing: ReadonlySet<string> = new Set()
 
-/** Nobody waits for a replica whose last answer is overdue or has failed, and it gets one query at a time. */
+/**
+ * Makes the function that asks one replica. Nobody waits for a replica whose last answer is overdue or has failed, and
+ * it gets one query at a time.
+ */
 const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0

@@ -130,7 +130,7 @@ export const checkName = (what: string, name: unknown, maxBytes = 63): void => {
   throw illegal(`${what} is a name of 1 to ${maxBytes} bytes, not ${shown(name)}`)
 }
 
-/** The name of a rule leaves room for the prefixes of its function and triggers. */
+/** Throws unless a rule's name is valid, and leaves room for the prefixes of its function and triggers. */
 export const checkRuleName = (name: unknown): void => checkName("name", name, 40)
 
 const check = <C extends Columns, K>({ columns, keys, name, schema, table, tags }: RuleOptions<C, K>) => {

@@ -9,8 +9,8 @@ import type * as Replicas from "./Replicas.js"
 import type { Query } from "./Session.js"
 
 /**
- * A note that has been applied is applied again only when a further replica has got it, and when it waits for nothing
- * any more. More would only cost loads.
+ * Whether to apply a note now. A note that has been applied is applied again only when a further replica has got it,
+ * and when it waits for nothing any more. More would only cost loads.
  */
 const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
   before === null ||

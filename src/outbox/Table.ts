@@ -36,8 +36,9 @@ export const locks = (schema: string): string => `
   where member is not null and to_regclass(${literal(Names.newNotes(schema))}) is null`
 
 /**
- * A table that is up to date is not locked. A vacuum would lock the table to shorten it, and compression would cost a
- * large statement more than it saves.
+ * Adds the columns, indexes and sequence that are missing. A table that is up to date is not locked. Truncation by
+ * vacuums is off because it would lock the table, and compression because it would cost a large statement more than it
+ * saves.
  */
 export const upgrade = (schema: string): string => {
   const notes = Names.notes(schema)

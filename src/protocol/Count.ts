@@ -7,7 +7,10 @@ import type { Protocol, Request } from "./Protocol.js"
 /** `UNKNOWN`: the node has no such command. `NOT_STORED`: the request or the count is too large. */
 export type CountResult = CountReply | "UNKNOWN" | "NOT_STORED"
 
-/** A v1 node answers an unknown command with 404. The other statuses are those of a proxy that passes known paths only. */
+/**
+ * Whether a reply says that the node lacks the command. A v1 node answers an unknown command with 404. The other
+ * statuses are those of a proxy that passes known paths only.
+ */
 const isUnknown = ({ body, status }: Reply): boolean =>
   status === 200 ? body.endsWith('"Error":"INVALID_COMMAND_ERR"}\n') : status >= 403 && status <= 405
 

@@ -32,7 +32,7 @@ export interface Entries<A, R> extends ValueCodec.ValueCodec<A, R> {
   readonly format: Format
   /** These are the store's own settings. A call may have others. */
   readonly settings: Settings<A>
-  /** Stores whose entries are interchangeable have the same shape, and their callers share flights. */
+  /** Gives a text that is equal for stores whose entries are interchangeable. Their callers share flights. */
   readonly shape: () => string
   /** Gives the keys of all versions that can invalidate an entry with these tags, the store's own included. */
   readonly tagKeys: (tags: ReadonlyArray<string>) => ReadonlyArray<string>
@@ -71,7 +71,10 @@ export const tagKeysWith = ({ isExact }: Format, prefixes: ReadonlyArray<string>
 export const delivered = <A, R>(entries: Entries<A, R>, value: A, json?: Json): Effect.Effect<A, never, R> =>
   entries.isTransparent ? entries.roundTrip(value, json) : Fibers.succeed(value)
 
-/** A version that turns out to be too short for its entry is renewed. */
+/**
+ * The lifetime in milliseconds that is assumed when the TTL depends on the value. If the entry lives longer, the
+ * versions of its tags are renewed.
+ */
 const guessedLifetime = 10 * 60_000
 
 /** What a load with these settings needs to know of its store. */

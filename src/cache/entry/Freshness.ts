@@ -16,8 +16,9 @@ export type Freshness =
   | { readonly _tag: "Expired"; readonly entry: StoredEntry | undefined }
 
 /**
- * Refreshing ahead follows XFetch: a value is due when `now - took * beta * ln(random)` is past its expiry, for a
- * `random` from 0 to 1. (Vattani, Chierichetti, Lowenstein: Optimal Probabilistic Cache Stampede Prevention, 2015.)
+ * The freshness of an entry. Refreshing ahead follows XFetch: a value is due when `now - took * beta * ln(random)` is
+ * past its expiry, for a `random` from 0 to 1. (Vattani, Chierichetti, Lowenstein: Optimal Probabilistic Cache Stampede
+ * Prevention, 2015.)
  */
 export const of = (
   found: Found,

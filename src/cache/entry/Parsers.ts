@@ -65,7 +65,7 @@ export const of = (ast: SchemaAST.AST, mode: Mode): Parser => {
 const hasOptions = ({ annotations }: SchemaAST.AST): boolean =>
   SchemaAST.ParseOptionsAnnotationId in annotations || SchemaAST.DecodingFallbackAnnotationId in annotations
 
-/** Undefined for the kinds of schema that are left to Effect. */
+/** Makes the fast parser of a schema, or gives undefined for the kinds that are left to Effect. */
 const own = (ast: SchemaAST.AST, mode: Mode): Parser | undefined => {
   switch (ast._tag) {
     case "StringKeyword":
@@ -104,11 +104,14 @@ const byEffect = (ast: SchemaAST.AST, mode: Mode): Parser => {
   return opaque((part) => valueOf(parse(isPassedOn(ast) ? part : ownCopy(part, mode))), mode)
 }
 
-/** These schemas give the stored JSON itself, and do nothing to it. */
+/** Whether a schema gives the stored JSON itself, and does nothing to it. */
 const isPassedOn = ({ _tag }: SchemaAST.AST): boolean =>
   _tag === "UnknownKeyword" || _tag === "AnyKeyword" || _tag === "ObjectKeyword"
 
-/** Effect's parser passes some JSON on as it is, as for a struct without members, and may then write to it. */
+/**
+ * Copies stored JSON before Effect's parser gets it. That passes some JSON on as it is, as for a struct without
+ * members, and may then write to it.
+ */
 const ownCopy = (part: unknown, mode: Mode): unknown => (mode === "read" ? SafeDecode.copy(part) : part)
 
 /** Checks the JSON of a part that no parser here looks into. The others copy only the members that a schema names. */
@@ -137,7 +140,10 @@ const exactly =
   (part) =>
     part === literal ? part : unfit
 
-/** An assignment to `__proto__` sets no member, and a server would change a name with a lone surrogate. */
+/**
+ * Whether the fast parser can handle a member of this name. An assignment to `__proto__` sets no member, and a server
+ * would change a name with a lone surrogate.
+ */
 const isOrdinaryName = (name: PropertyKey): name is string =>
   typeof name === "string" && name !== "__proto__" && name.isWellFormed()
 
@@ -219,7 +225,10 @@ const union = ({ types }: SchemaAST.Union, mode: Mode): Parser | undefined => {
   }
 }
 
-/** An object in the place of a tag is rare, and making a text of it may throw or run a function of the user's. */
+/**
+ * The text by which the tag of a union's member is looked up. An object in the place of a tag is rare, and making a
+ * text of it may throw or run a function of the user's.
+ */
 const textOfTag = (tag: unknown): string => (typeof tag === "object" && tag !== null ? giveUp() : String(tag))
 
 const andThen =
@@ -275,7 +284,10 @@ const ofMembers = (kind: SchemaAST.TypeLiteralTransformation, decodes: boolean):
   }
 }
 
-/** Only a recursive schema lets a value come near the limit of depth, where the exact check has to decide. */
+/**
+ * The parser of a `Schema.suspend`. Only a recursive schema lets a value come near the limit of depth, where the exact
+ * check has to decide.
+ */
 const suspended = (ast: SchemaAST.Suspend, mode: Mode): Parser => {
   let parse: Parser | undefined
   return (part, depth) => {

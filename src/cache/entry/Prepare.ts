@@ -48,10 +48,12 @@ export interface LoadRecord {
   readonly took: number
 }
 
-/** Each hit reads the version of each tag, so an entry that has gained more tags than this is not stored. */
+/**
+ * The most tags that a stored entry may inherit or declare. There is a limit because each hit reads all their versions.
+ */
 export const maxGainedTags = 5000
 
-/** Each entry of a batch gets all tags that the batch has gained. From this many on, the log says so. */
+/** The number of tags gained by a batch at which the log warns, because each of its entries gets them all. */
 const manyGainedTags = 200
 
 /**

@@ -1,7 +1,10 @@
 /** Numbers that are equal for schemas with the same meaning, even if they were made separately. */
 import type * as SchemaAST from "effect/SchemaAST"
 
-/** Not Effect's `Hash`, whose numbers may change with its version, and which lets two changes cancel each other. */
+/**
+ * Adds a number to a hash. Effect's `Hash` would not do: its numbers may change with its version, and it lets two
+ * changes cancel each other.
+ */
 const mix = (hash: number, part: number): number => {
   const mixed = Math.imul(hash ^ part, 0x9e3779b1)
   return mixed ^ (mixed >>> 15)
@@ -63,8 +66,9 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
 }
 
 /**
- * Some recursive schemas have no end, because each level is made anew. Effect does that for the type side of a class
- * that contains itself: those references are recognised by their origin, and the original is met before its copies.
+ * How many copies of one reference are followed. Some recursive schemas have no end, because each level is made anew.
+ * Effect does that for the type side of a class that contains itself: those references are recognised by their origin,
+ * and the original is met before its copies.
  */
 const mostCopies = 8
 
@@ -114,9 +118,9 @@ const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: num
 const withFunctions = /* @__PURE__ */ shapes(() => true)
 
 /**
- * Within a process, and only as far as the nearest references, because this may run for each call. Functions are
- * compared by their source text: two that differ only in captured variables count as equal. So use it only to share
- * work whose result each caller decodes by its own schema.
+ * A hash that compares schemas within a process. It follows only the nearest references, because it may run for each
+ * call. Functions are compared by their source text: two that differ only in captured variables count as equal. So use
+ * it only to share work whose result each caller decodes by its own schema.
  */
 export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
 
@@ -128,8 +132,9 @@ const withoutFunctions = /* @__PURE__ */ shapes((name, member) => typeof member 
 const versions = new WeakMap<object, string>()
 
 /**
- * Between processes, however they were bundled: by members, types and filters, and not by the text of functions. It
- * runs the functions of `Schema.suspend`, so it must not be called before a store is used.
+ * A name that compares schemas between processes, however they were bundled. It is made of members, types and filters,
+ * and not of the text of functions. It runs the functions of `Schema.suspend`, so it must not be called before a store
+ * is used.
  */
 export const version = (ast: SchemaAST.AST): string => {
   const text = versions.get(ast) ?? (hashOf(ast, withoutFunctions, 20_000) >>> 0).toString(36)

@@ -51,7 +51,10 @@ export const serve = <A, F, R>(reader: Reader<A, F, R>, found: Found): Effect.Ef
     ? Effect.flatMap(Random.next, (random) => serveBy(reader, found, random))
     : serveBy(reader, found, 1)
 
-/** `random` is from 0 to 1, and decides whether a fresh value is refreshed ahead. */
+/**
+ * Decides what an entry means to its reader. `random` is from 0 to 1, and decides whether a fresh value is refreshed
+ * ahead.
+ */
 const serveBy = <A, F, R>(
   reader: Reader<A, F, R>,
   found: Found,
@@ -90,7 +93,7 @@ const serveBy = <A, F, R>(
   }
 }
 
-/** An entry, as the loads see it that use its value. */
+/** Describes an entry to the loads that use its value. */
 export const ingredientOf = (backend: Backend, { compared }: Found, staleSince: number): Ingredient => ({
   backend,
   staleSince,

@@ -47,7 +47,10 @@ const tagOf = (ast: SchemaAST.AST, isDecoding: boolean): Tag | undefined => {
   }
 }
 
-/** Undefined if members have the same tag, or have their tags in different properties. */
+/**
+ * Sorts a union's members by their tags. It gives undefined if two have the same tag, or have their tags in different
+ * properties.
+ */
 export const sort = (types: ReadonlyArray<SchemaAST.AST>, isDecoding: boolean): Members | undefined => {
   let name: PropertyKey | undefined
   const tagged = new Map<string, SchemaAST.AST>()

@@ -19,7 +19,10 @@ import * as AsJson from "./AsJson.js"
 import * as FastPath from "./FastPath.js"
 import * as SafeDecode from "./SafeDecode.js"
 
-/** Both functions do their work when they are called, and return the result directly if the schema is synchronous. */
+/**
+ * Encodes and decodes the values of one schema. Both functions do their work when they are called, and return the
+ * result directly if the schema is synchronous.
+ */
 export interface ValueCodec<A, R> {
   /** The JSON of a value. Fails if that would not be read back; the error names the key and the path. */
   readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
@@ -34,7 +37,10 @@ export interface ValueCodec<A, R> {
   readonly showPath: (path: ReadonlyArray<PropertyKey>) => string
 }
 
-/** The issues of Effect 4 do not name their schema, so that edition has no use for `_ast`. */
+/**
+ * The error for a value that cannot be stored. The issues of Effect 4 do not name their schema, so that edition has no
+ * use for `_ast`.
+ */
 const notStorable = (_ast: SchemaAST.AST, key: string, json: unknown, why: string): ParseResult.ParseError =>
   Withheld.withReason(
     ParseResult.parseError(
@@ -79,7 +85,10 @@ const isDoubtful = (ast: SchemaAST.AST): boolean => {
   }
 }
 
-/** The parsers are made at their first use, since a suspended schema may not be declared yet when a store is made. */
+/**
+ * Makes the codec of a schema. The parsers are made at their first use, since a suspended schema may not be declared
+ * yet when a store is made.
+ */
 export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> => {
   type Encode = ReturnType<typeof encoder<A, I, R>>
   let encode: Encode | undefined

@@ -172,8 +172,8 @@ export class Fill {
   }
 
   /**
-   * Callers that joined a load late may have begun after a write. If the load stored nothing, as after a failure, no
-   * refusal would show that write. So the server is asked whether their fences still hold.
+   * Asks the server whether the keys for which nothing was stored have been written. Callers that joined the load late
+   * may have begun after such a write, and no refused put would show it.
    */
   checkUnstored(): Effect.Effect<void> {
     const unchecked: Array<{ readonly key: string; readonly fence: Fence }> = []
@@ -221,7 +221,10 @@ export class Fill {
     }).pipe(Effect.uninterruptible)
   }
 
-  /** From here on, a write of the key by this process waits for the fill's own, so that it cannot be overtaken. */
+  /**
+   * Marks the key as being stored, if its value is still wanted. From here on, a write of the key by this process waits
+   * for the fill's own, so that it cannot be overtaken.
+   */
   #beginWrite(key: string): boolean {
     const target = this.#targets.get(key)
     if (target !== undefined) this.#flights.loaded(target.flight)

@@ -7,10 +7,13 @@ import { version } from "../../backend/Backend.js"
 import * as Fibers from "../../runtime/Fibers.js"
 
 export interface Frame {
-  /** `tags/Enclosing.ts` knows what these are. */
+  /** The loads whose effect runs in this frame. `tags/Enclosing.ts` has their type. */
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
-  /** On Effect 4, a fiber that is given a context from another frame is in both. A frame without work joins them. */
+  /**
+   * The frames that this one combines, without work of its own. On Effect 4, a fiber that is given a context from
+   * another frame is in both.
+   */
   readonly joins?: ReadonlyArray<Frame>
   /** Callers inside the frame wait for these flights, and so the frame does. */
   waiters: Set<ReadonlyArray<Framed>> | undefined

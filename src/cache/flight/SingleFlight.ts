@@ -31,9 +31,14 @@ export interface Asker {
   readonly clock: Clock.Clock
   /** This is {@link SingleFlight.count} when the caller began. What any later flight finds is new enough for it. */
   readonly began: number
-  /** A caller who is part of loads must not share the lookup of one who may be answered by a near cache. */
+  /**
+   * The loads that the caller is part of. If there are any, it must not share a lookup that a near cache may answer.
+   */
   readonly loads: ReadonlyArray<unknown>
-  /** A caller who does not know its entry waits only once, or else all tenants would load one after the other. */
+  /**
+   * True once the caller has waited for a flight that may be about another tenant's entry. It does so only once, or
+   * else all tenants would load one after the other.
+   */
   readonly hasWaitedUnsure: boolean
   /** The caller has stopped waiting for a load that may be waiting for it, or that is not shared, and joins no other. */
   readonly hasGivenUp: boolean
@@ -76,11 +81,14 @@ interface Load {
 }
 
 /**
- * This is a class because V8 allocates literals that live through a request among the long-lived objects, where they
- * keep all that they refer to.
+ * A flight with the members that only this module uses. This is a class because V8 allocates literals that live through
+ * a request among the long-lived objects, where they keep all that they refer to.
  */
 class OwnedFlight implements Flight {
-  /** The first waiting caller creates the audience. Most flights have none, and it costs as much as all the rest. */
+  /**
+   * The callers that wait. The first of them creates it, since most flights have none, and it costs as much as all the
+   * rest.
+   */
   audience: Audience | undefined = undefined
   hasLateCallers = false
   isOvertaken = false
@@ -128,7 +136,10 @@ const originOf = ({ backend }: Asker, kind: Kind, { origin }: Omit<Located, "key
   return kind === "lookup" ? undefined : origin?.name
 }
 
-/** A wrapper that spreads a client shares loads with that client. */
+/**
+ * Whether callers of two back ends may share loads. A wrapper made as `{ ...client, get }` shares them with that
+ * client.
+ */
 const isSameBackend = (one: Backend, other: Backend): boolean =>
   (one.wrapper?.spreads ?? one) === (other.wrapper?.spreads ?? other)
 
@@ -541,7 +552,7 @@ export class SingleFlight implements ClientContext.WriteListener {
   }
 }
 
-/** Only this module makes flights. */
+/** Gives access to a flight's private members. The cast is safe because only this module makes flights. */
 const owned = (flight: Flight): OwnedFlight => flight as OwnedFlight
 
 const audienceOf = (flight: Flight): Audience => {

@@ -27,10 +27,12 @@ export interface Encoded<K> {
 
 type OnExcess = "ignore" | "error"
 
-/** A key's text has no mark for a bigint, so the schema must not take the number in its place. */
+/** Turns a bigint into the number that has the same text in a key, so that a schema which takes both is noticed. */
 const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(part) : part)
 
-/** The function throws if a key does not fit the schema, or if its encoded form has lost a part of it. */
+/**
+ * Makes the encoder of keys. It throws if a key does not fit the schema, or if its encoded form has lost a part of it.
+ */
 export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
   const schema = OptionalElements.orUndefined(AsJson.ofKey(given))
 

@@ -38,7 +38,10 @@ const fill = (list: List, items: List): void => {
   for (const [at, item] of items.entries()) list[at] = item
 }
 
-/** `sizes` are those of the key's Sets and Maps, and `isSameKey` tells whether an encoded form decodes to the key. */
+/**
+ * Gives the encoded key with its Sets and Maps sorted. `sizes` are those of the key's Sets and Maps, and `isSameKey`
+ * tells whether an encoded form decodes to the key.
+ */
 export const sorted = (
   given: unknown,
   sizes: ReadonlySet<number>,

@@ -57,7 +57,10 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
   const isNumberText = (part: unknown): boolean =>
     typeof part === "string" && String(Number(part)) === part && fits(Number(part))
 
-  /** A string may be the text of a number or, in a union, of another kind of key. */
+  /**
+   * The text of a key that is a string or a number. A string needs care, because it may also be the text of a number
+   * or, in a union, of another kind of key.
+   */
   const textOfPlain = (id: K & (string | number)): string => {
     if (hasKinds && fits(id)) encode(id)
     return isNumberText(id) && fits(id) ? KeyText.json(id) : KeyText.of(id)

@@ -30,7 +30,10 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return Effect.map(value, (value) => new Map([[key, value]]))
   }
 
-  /** A value that is made of the previous one depends on all that that one did, so it keeps the old entry's tags. */
+  /**
+   * Runs the user's function of the previous value. If the new value is made of the old one, it keeps the old entry's
+   * tags.
+   */
   #fromPrevious(one: Missing | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))

@@ -125,7 +125,9 @@ const failed = <A, E>(error: LookupError): Outcome<A, E> => ({
   of: "settings"
 })
 
-/** Under a lock, the entry is read past near caches, since another process may just have stored it. */
+/**
+ * The options of a read under a lock. It bypasses near caches, since another process may just have stored the entry.
+ */
 const fresh = <A, R>({ readOptions }: Entries.Entries<A, R>) => ({ ...readOptions, fresh: true })
 
 /** Loads a key when it is this process's turn, unless another process has stored an answer meanwhile. */

@@ -9,7 +9,7 @@ import { shown } from "../../model/shown.js"
  * @since 0.1.0
  */
 export class LoadTimeout extends Schema.TaggedError<LoadTimeout>("effect-ghostdb/LoadTimeout")("LoadTimeout", {
-  /** With the store's prefix. */
+  /** The key, with the store's prefix. */
   key: Schema.String,
   /** Milliseconds that the caller has waited. */
   waited: Schema.Number

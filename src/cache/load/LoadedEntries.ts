@@ -55,7 +55,10 @@ const ofValues = <A, E, R>(
   })
 }
 
-/** A failure is cached only if the settings say so, and never in place of a value that may still be served. */
+/**
+ * Makes the entries of a failed load. A failure is cached only if the settings say so, and never in place of a value
+ * that may still be served.
+ */
 const ofFailure = <A, E, R>(
   lookup: Lookup<A, E, R>,
   load: Loaded<A, E>,
@@ -80,7 +83,7 @@ const ofFailure = <A, E, R>(
   )
 }
 
-/** Entries without a value get the tags of their keys. */
+/** Makes the entries of absences or failures, which get the tags of their keys. */
 const withoutValues = <A, E, R>(
   { entries, settings, source }: Lookup<A, E, R>,
   { dependencies, keys }: Loaded<A, E>,

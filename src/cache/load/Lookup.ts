@@ -23,7 +23,7 @@ export interface Lookup<A, E, R> extends Asker, Reader<A, E, R> {
   readonly flights: SingleFlight
   readonly stats: Recorder
   readonly source: Source<A, E, R>
-  /** This is set if one of the loads inherits tags. */
+  /** The read as its enclosing loads see it. It is set if one of them inherits tags. */
   readonly pending: PendingRead<A, R> | undefined
 }
 
@@ -52,9 +52,9 @@ export interface Alone {
 export type LookupError = KeyError | NoMoreServers | ParseError | LoadTimeout
 
 /**
- * A failure is shared only with callers whose types allow it. One of the `key` concerns every caller. Those of an `effect`
- * and of a `loader` have different types, and that of a `batch` may be due to any of the loader's keys. One that comes
- * from the leader's `settings`, such as `onOutage: "fail"`, is the leader's alone.
+ * What a failure is due to. A failure is shared only with callers whose types allow it. One of the `key` concerns every
+ * caller. Those of an `effect` and of a `loader` have different types, and that of a `batch` may be due to any of the
+ * loader's keys. One that comes from the leader's `settings`, such as `onOutage: "fail"`, is the leader's alone.
  */
 export type Culprit = "key" | "effect" | "loader" | "batch" | "settings"
 
@@ -83,9 +83,9 @@ export type Outcome<A, E> =
 
 /** A key that has to be loaded. */
 export interface Missing extends Located {
-  /** The key may have an entry, which is useless or getting old. */
+  /** The entry that the lookup has found, which is useless or getting old. */
   readonly found?: Found | undefined
-  /** That entry may hold an old value. */
+  /** That entry, if it holds an old value. */
   readonly previous?: StoredEntry | undefined
   /** True if that value is still served, so that the load is a reload. */
   readonly isServed?: boolean | undefined

@@ -30,6 +30,9 @@ export const resultOf = <A>({ answeredBy, clock, isStale }: Provenance, value: A
   }
 }
 
-/** The clock of another process may be ahead, which must not make a time negative. */
+/**
+ * Turns milliseconds into a duration, if they are known. It is never negative, although another process's clock may be
+ * ahead.
+ */
 const known = (millis: number): Option.Option<Duration.Duration> =>
   Number.isFinite(millis) ? Option.some(Duration.millis(Math.max(Math.round(millis), 0))) : Option.none()

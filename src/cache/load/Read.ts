@@ -198,7 +198,10 @@ const find = Effect.fnUntraced(function* <A, E, R>(caller: Caller<A, E, R>, keys
   return answers
 })
 
-/** The loads around the caller get a value that is stale rather than none, and so their own become stale too. */
+/**
+ * Falls back on the value that `keepStale` has kept, if its reload fails. The values of the loads around the caller
+ * then become stale too.
+ */
 const orKept = <A, E, R, F>(caller: Caller<A, E, R>, key: string, exit: Exit.Exit<A, F>): Exit.Exit<A, F> => {
   const kept = caller.kept?.get(key)
   if (kept === undefined || Exit.isSuccess(exit)) return exit
@@ -374,8 +377,9 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
 }
 
 /**
- * The caller that loaded a value gets the value itself, unless the store is transparent. The others get copies, so that
- * none can change another's. A value that cannot be encoded cannot be copied either, so they get that too.
+ * Chooses the step after a load has given a value. The caller that loaded a value gets the value itself, unless the
+ * store is transparent. The others get copies, so that none can change another's. A value that cannot be encoded cannot
+ * be copied either, so they get that too.
  */
 const afterLoaded = <A, E, R>(
   caller: Caller<A, E, R>,
@@ -422,7 +426,10 @@ const load = <A, E, R>(
 const isRecursive = <A, E, R>({ entries, loads }: Caller<A, E, R>): boolean =>
   loads.some(({ holder }) => holder.name === entries.name.text)
 
-/** A lookup ends by the client's deadline, so only the wait for a load has a timeout. */
+/**
+ * The time until which a caller waits for a flight. A lookup ends by the client's deadline, so only the wait for a load
+ * has a timeout.
+ */
 const waitUntil = <A, E, R>(caller: Caller<A, E, R>, { flight }: SingleFlight.Joined): number => {
   if (flight.kind === "lookup") return Infinity
   caller.deadline ??= Fibers.now(caller.clock) + caller.settings.hard

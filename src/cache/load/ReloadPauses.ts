@@ -9,10 +9,10 @@ import { Lru } from "../../runtime/Lru.js"
 import type { Lookup, Missing } from "./Lookup.js"
 
 interface Pause {
-  /** A pause belongs to one entry, and ends when anybody replaces that. */
+  /** Identifies the entry whose reload has failed. The pause ends when anybody replaces that. */
   readonly entry: string
   readonly backoff: Backoff.Backoff<unknown>
-  /** This is a time of the monotonic clock. */
+  /** When the pause ends, by the monotonic clock. */
   readonly until: number
 }
 

@@ -16,7 +16,9 @@ export const outside: Namespace = { owner: Owners.nobody, loads: [] }
 /** The fiber may work for several tenants. */
 export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 
-/** On Effect 4, a fiber that is given a context from another namespace is in both. */
+/**
+ * The namespace of the current fiber. On Effect 4, a fiber that is given a context from another namespace is in both.
+ */
 export const local = /* @__PURE__ */ Fibers.inherited<Namespace | undefined>(
   "effect-ghostdb/Namespace/1",
   undefined,

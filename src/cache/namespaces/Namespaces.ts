@@ -31,7 +31,10 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
     return within({ owner, fiber, loads }, effect)
   })
 
-/** These loads read a tenant's entry. Those that make a value for all tenants must keep it to their own caller. */
+/**
+ * Notes that these loads have read a tenant's entry. Those that make a value for all tenants must keep it to their own
+ * caller.
+ */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Dependencies>): void => {
   for (const load of loads) {
     if (load.holder.owner === Owners.everybody && !namespace.loads.includes(load)) load.isPrivate = true

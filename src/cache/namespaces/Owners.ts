@@ -19,7 +19,10 @@ export const nobody: Owner = ""
 /** An entry of this owner is common to all tenants. A caller of this owner may work for any of them. */
 export const everybody: Owner = "*"
 
-/** Different names give different owners. It throws on what is no name, since `undefined` must not become a tenant. */
+/**
+ * The owner for a namespace's name. Different names give different owners. It throws on an invalid name, since
+ * `undefined` must not become a tenant.
+ */
 export const named = (name: unknown): Owner => {
   const isName = typeof name === "string" ? name !== "" : typeof name === "bigint" || Number.isFinite(name)
   if (!isName) throw illegal(`a namespace is named by a text or a number, not by ${shown(name)}`)

@@ -66,7 +66,10 @@ export interface AnyOptions<A, F, R>
   readonly readTimeout?: DurationLike | ShortText | undefined
 }
 
-/** The pauses stay short, so that a store is fresh again within seconds after its source has recovered. */
+/**
+ * The default pauses after failed reloads. They stay short, so that a store is fresh again within seconds after its
+ * source has recovered.
+ */
 const defaultReloadBackoff = /* @__PURE__ */ Schedule.union(
   /* @__PURE__ */ Schedule.exponential("1 second"),
   /* @__PURE__ */ Schedule.spaced("5 seconds")
@@ -80,7 +83,10 @@ const lifetime = (ttl: Ttl | ShortText): number => {
   return Ttl.toMillis(ttl)
 }
 
-/** A function often gives the seconds that its value has left, which may be a fraction, or none. */
+/**
+ * The lifetime for the result of a `ttl` function. A function often gives the seconds that its value has left, which
+ * may be a fraction, or none.
+ */
 const computedLifetime = (ttl: Ttl | ShortText): number => {
   if (ttl === Ttl.forever) return ttl
   const isTimeLeft = typeof ttl === "number" && Number.isFinite(ttl) && (ttl < 0 || !Number.isInteger(ttl))
@@ -121,7 +127,7 @@ const tagsIn = <A>(usual: Tags<A>, { extraTags, tags }: Omit<PutOptions<A, "exac
   }
 }
 
-/** Creating a decoder costs as much as a command, so it is created when needed. */
+/** Resolves the option `failure`. Its decoder is created when needed, because that costs as much as a command. */
 const failuresOf = <F, R>({
   schema,
   ttl
@@ -135,7 +141,7 @@ const failuresOf = <F, R>({
   }
 }
 
-/** Throws on invalid options (a defect inside an Effect), before anything is looked up. */
+/** Turns options into settings. It throws on invalid ones (a defect inside an Effect), before anything is looked up. */
 export const resolve = <A, F, R>(options: AnyOptions<A, F, R>): Settings<A, F, R> => {
   const { absenceTtl = 0, failure, jitter = 0, lock, refreshAhead = false, timeout, ttl = Ttl.forever } = options
   if (!(jitter >= 0 && jitter <= 1)) throw illegal(`jitter is a share from 0 to 1, as 0.1: not ${shown(jitter)}`)

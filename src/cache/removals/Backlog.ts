@@ -17,12 +17,18 @@ type Keys = Map<string, Set<Sequel>>
 
 const sizeOf = (steps: ReadonlyArray<Removal>): number => steps.reduce((sum, { keys }) => sum + keys.length, 0)
 
-/** A program repeats its small transactions all through an outage, and they must not fill the backlog. */
+/**
+ * The most keys of a sequel that is recognized when it comes again. A program repeats its small transactions all
+ * through an outage, and they must not fill the backlog.
+ */
 const longestNamed = 100
 
 export class Backlog implements Sender {
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
-  /** A batch leaves `waiting` before it is sent, so that a later failure of one of its keys is not forgotten with it. */
+  /**
+   * The keys that are being sent. A batch leaves `waiting` before it is sent, so that a later failure of one of its
+   * keys is not forgotten with it.
+   */
   private inFlight: Keys = new Map()
   private readonly sequels = new Map<string, Sequel>()
   private keysInSequels = 0
@@ -36,7 +42,7 @@ export class Backlog implements Sender {
     return this.waiting.entries.size + this.waiting.tags.size + this.inFlight.size
   }
 
-  /** Returns the keys that have found no room. */
+  /** Adds a removal with the steps that follow it, and returns the keys for which there is no room. */
   add(removal: Removal, later: ReadonlyArray<Removal>): ReadonlyArray<string> {
     const { keys, kind } = removal
     const sequel = this.sequelOf(removal, later)
@@ -51,7 +57,7 @@ export class Backlog implements Sender {
     return sequel === undefined || sequel.keysBefore === 0 ? refused.concat(later.flatMap(({ keys }) => keys)) : refused
   }
 
-  /** A key that later steps wait for is still sent, since only that makes them due. */
+  /** Drops a waiting key, unless later steps wait for it: only sending it makes them due. */
   cancel(key: string): void {
     const all = [this.waiting.entries, this.waiting.tags, this.inFlight]
     if (all.some((keys) => (keys.get(key)?.size ?? 0) > 0)) return
@@ -104,7 +110,7 @@ export class Backlog implements Sender {
     }
   }
 
-  /** Undefined if nothing follows, or there is no room for it. */
+  /** The sequel for the steps after a removal. It is undefined if nothing follows, or there is no room for it. */
   private sequelOf(first: Removal, steps: ReadonlyArray<Removal>): Sequel | undefined {
     if (steps.length === 0) return undefined
     const all = [first, ...steps]

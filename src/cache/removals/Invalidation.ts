@@ -21,7 +21,10 @@ export interface Options {
   readonly keepsStale?: boolean
 }
 
-/** `send` gets a back end that notes the servers' answers. Its result reaches the caller unchanged. */
+/**
+ * Runs an invalidation. `send` gets a back end that notes the servers' answers. Its result reaches the caller
+ * unchanged.
+ */
 export const run = <A, E, R>(
   removal: Removal,
   { isOwed, keepsStale }: Options,

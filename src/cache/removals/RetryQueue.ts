@@ -37,7 +37,10 @@ const concurrency = 4
 /** The log names this many of the keys that are given up together. */
 const namedKeys = 10
 
-/** A wrapper may take a tenant's name from its caller, so behind one a key stands for one entry only among alike callers. */
+/**
+ * Names the group of callers for whom equal keys mean the same entry. There are several behind a wrapper, which may
+ * take a tenant's name from its caller.
+ */
 export const placeOf = (backend: Backend, caller: Fiber.RuntimeFiber<unknown, unknown>): string =>
   backend.wrapper === undefined ? "" : `${Callers.nameOf(backend)} ${Callers.ofFiber(caller)}`
 

@@ -9,7 +9,7 @@ import { perOwner } from "../../model/perProcess.js"
 export interface Sender {
   /** Equal keys stand for the same entry if their senders have the same place. */
   readonly place: string
-  /** A later write has done what the retry would do. */
+  /** Cancels the retry of a key, because a later write has replaced or removed its entry. */
   cancel(key: string): void
 }
 
@@ -43,7 +43,10 @@ export class Unsent {
     if (senders?.size === 0) this.#keys.delete(key)
   }
 
-  /** A server has confirmed a write that began at this {@link count}, so a retry would only remove the new entry. */
+  /**
+   * Cancels the retries of a key after a confirmed write that began at this {@link count}. They would only remove the
+   * new entry.
+   */
   overwritten(key: string, place: string, began: number): void {
     for (const [sender, number] of this.#keys.get(key) ?? []) {
       if (sender.place === place && number <= began) sender.cancel(key)

@@ -51,7 +51,7 @@ const decodeList = Schema.decodeUnknownOption(Schema.Array(Schema.String))
 
 const listKey = ReservedKeys.report("")
 
-/** In seconds. A list that has expired is made again. */
+/** The TTL of the list of processes, in seconds. A list that has expired is made again. */
 const listTtl = 7 * 86_400
 
 const latest = { fresh: true, strict: true }
@@ -92,7 +92,7 @@ const write = (db: GhostDBService, process: string, lifetime: number): Effect.Ef
     yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
   })
 
-/** The numbers belong to the client, so all who report them do it under one name: otherwise they would count twice. */
+/** The reporter of each client. All who report a client's numbers do so under one name, or they would count twice. */
 const reporters = /* @__PURE__ */ perOwner("reporters/1", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()

@@ -128,7 +128,7 @@ export const nameOf = (name: string | undefined, prefix: string): Name => ({
 /** From this many names on, those that come from a prefix count together: each name is a series of each metric. */
 const mostNames = 100
 
-/** The numbers belong to the client, whichever copy of the package has made a store. */
+/** The recorders of each client, by the names of their stores. All copies of the package share them. */
 const recorders = /* @__PURE__ */ perOwner("recorders/1", () => new Map<string, Recorder>())
 
 export const of = (context: ClientContext.ClientContext, { isChosen, text }: Name): Recorder => {

@@ -83,7 +83,7 @@ export class ReadAccess<A, R, K> {
     this.warning = warning
   }
 
-  /** In a transparent store, a key that has no text gets one that is only good for this call. */
+  /** Gives a key its text. In a transparent store, a key that cannot be encoded gets a text for this call alone. */
   fix(id: K): Fixed<K> {
     const { entries, fix } = this.view
     try {
@@ -98,7 +98,7 @@ export class ReadAccess<A, R, K> {
   }
 }
 
-/** Tenants read through these clients, so a read outside any namespace has probably lost its own. */
+/** The clients through which tenants have read. On these, a read outside any namespace is probably a mistake. */
 const clientsWithTenants = /* @__PURE__ */ new WeakSet<Backend["context"]>()
 
 export const reading = <Self, A, E, R, K, B, F, S>(

@@ -32,7 +32,10 @@ export const attach = <S extends Bypassed, A, R, K>(store: S, internals: Interna
 export const share = <F extends object>(cached: F, store: Bypassed): F =>
   Object.assign(cached, { [id]: Reflect.get(store, id) })
 
-/** A store that a user has written has no internals. `isChanged` is true if a user has replaced one of those methods. */
+/**
+ * The internals of a store, or undefined for one that a user has written. `isChanged` is true if a user has replaced a
+ * method of {@link Bypassed}.
+ */
 export const of = <A, R, K>(
   store: object & Partial<Bypassed>
 ): (Internals<A, R, K> & { readonly isChanged: boolean }) | undefined => {

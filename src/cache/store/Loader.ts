@@ -14,7 +14,7 @@ import * as Enclosing from "../tags/Enclosing.js"
 import * as Warnings from "../Warnings.js"
 import type { Loader } from "./StoreOf.js"
 
-/** `ids` has the keys in the user's form, by their texts in the cluster. */
+/** Makes the source for a loader. `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
   context: ClientContext,
   ids: ReadonlyMap<string, K>,

@@ -29,7 +29,7 @@ export interface Operations<A, R> {
   readonly refresh: typeof Writes.refresh
   readonly makeStale: typeof Writes.makeStale
   readonly delete: (backend: Backend, keys: ReadonlyArray<string>) => Results<DeleteResult>
-  /** `keys` are those of tag versions. */
+  /** Expires the tags whose versions have these keys. */
   readonly expire: (
     backend: Backend,
     keys: ReadonlyArray<string>,
@@ -59,7 +59,10 @@ const makeStale: typeof Writes.makeStale = (backend, entries, key) =>
     Writes.makeStale(via, entries, key)
   )
 
-/** A `refresh` whose effect has not succeeded writes nothing, and so owes no removal. */
+/**
+ * A `refresh` whose failed write is retried as a removal. If its effect has not succeeded, it has written nothing and
+ * owes none.
+ */
 const refresh: typeof Writes.refresh = (backend, entries, key, id, effect, settings) =>
   Effect.suspend(() => {
     let hasValue = false

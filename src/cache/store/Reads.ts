@@ -22,7 +22,10 @@ export type ReadError = CommandError | ParseError
 export const make = <A, R>(entries: Entries.Entries<A, R>) => {
   const settings = { ...entries.settings, staleFor: 0, refreshAhead: 0, absenceLifetime: 0, failures: undefined }
 
-  /** A load that finds nothing goes on to read the data itself, so it gets the tags that the entry would have had. */
+  /**
+   * Answers a miss. An enclosing load goes on to read the data itself, so it gets the tags that the entry would have
+   * had.
+   */
   const nothing = (backend: Backend, { compared }: Found | Entries.Missed, loads: Enclosing.Loads) => {
     if (loads.length > 0) {
       const tagKeys = () => entries.tagKeys(settings.fixedTags)

@@ -73,7 +73,10 @@ export const ends = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>) => {
     const keys = ids.map((id) => access.fix(id).key)
     return access.operations.delete(access.backend, keys)
   }
-  /** A caller who is no single tenant reaches all of them by versions, so this needs no namespace. */
+  /**
+   * Expires the tag versions that `keysOf` gives for the caller's owner. It needs no namespace, since a caller outside
+   * any reaches all tenants.
+   */
   const expireVersions = (keysOf: (owner: Owners.Owner) => ReadonlyArray<string>, options: ExpireOptions | undefined) =>
     withClient(parts, (service, fiber) => {
       const keys = keysOf(Namespaces.of(fiber).owner)

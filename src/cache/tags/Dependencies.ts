@@ -23,7 +23,10 @@ export interface Holder {
   readonly inheritsTags: boolean
   /** An entry is expected to be used for this many milliseconds. */
   readonly lifetime: number
-  /** The entries are written, and do not follow a miss. A full node keeps those longer, and must keep their versions. */
+  /**
+   * True if the entries are put, and do not follow a miss. A full node keeps those longer, and must keep their
+   * versions.
+   */
   readonly isPut?: boolean
 }
 
@@ -52,7 +55,7 @@ export class Dependencies {
   readonly gained = new Set<string>()
   /** The load has used a value that was invalidated at this time, so its own is stale too. */
   staleSince = Infinity
-  /** A fiber may outlive the load that forked it, and is then no part of it. */
+  /** True while the user's effect runs. A fiber may outlive the load that forked it, and is then no part of it. */
   isRunning = false
   /** True if the load has called `dependsOn`. */
   hasDeclared = false
@@ -63,7 +66,7 @@ export class Dependencies {
   /** True if the load has one key, but its effect runs for the keys of other loads too. */
   isOfBatch = false
   #pending: Set<Pending> | undefined = undefined
-  /** The states of these tags came with inner values, and may be later than a snapshot that the load reads from. */
+  /** The tags whose states came with inner values, and so may be later than a snapshot that the load reads from. */
   #inherited: Set<string> | undefined = undefined
   /** This is what the entries that the load replaces had recorded, by tag key. `TagState.recordOf` says what for. */
   #replaced: Map<string, string> | undefined = undefined

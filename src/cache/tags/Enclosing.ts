@@ -60,7 +60,10 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
 export const dependsOn = (tags: ReadonlyArray<string>): Effect.Effect<void> =>
   Fibers.withCaller((fiber) => declare(of(fiber).filter(isRunning), Namespaces.of(fiber).owner, tags))
 
-/** The loads of a batch may be of different stores and tenants. Those that are alike read the versions together. */
+/**
+ * Gives tags to several loads, which may be of different stores and tenants. Those that are alike read the versions
+ * together.
+ */
 const declare = ([first, ...others]: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> => {
   if (first === undefined) return Effect.void
   const isAlike = ({ backend, holder }: Dependencies) =>

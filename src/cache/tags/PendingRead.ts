@@ -19,7 +19,7 @@ interface Asked {
 /** What a read has met in place of a value: a load, which may not have begun, or a cached failure or absence. */
 type Met = { readonly load: unknown } | Ingredient
 
-/** Gives undefined unless one of the loads inherits tags, as for most reads. */
+/** Makes a pending read if one of the loads inherits tags. For most reads it gives undefined. */
 export const of = <A, R>(
   loads: Enclosing.Loads,
   backend: Backend,

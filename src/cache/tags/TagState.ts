@@ -9,7 +9,7 @@ import { isRecord } from "../../model/JsonCodec.js"
 import * as Compat from "./Compat.js"
 import { baseOf, isAbsence, random, shortened } from "./TagIds.js"
 
-/** Times are in milliseconds since 1970. */
+/** The version of a tag, as a server holds it. Times are in milliseconds since 1970. */
 export interface Version {
   readonly _tag: "Version"
   /** After a `keepStale` this is `<base>~<random>`: entries that were valid under the base are stale, not invalid. */
@@ -40,8 +40,8 @@ export interface Unknown {
 export type TagState = Version | Missing | Unknown
 
 /**
- * An entry is stale from the end of the version that it has recorded, however many followed. So a `keepStale` lists when
- * the first and the latest versions before it ended, each by the last characters of its id.
+ * When the first and the latest versions before a `keepStale` ended, each by the last characters of its id. An entry is
+ * stale from the end of the version that it has recorded, however many followed.
  */
 type Ends = ReadonlyArray<readonly [id: string, at: number]>
 
@@ -92,7 +92,7 @@ export const isOnFallback = ({ id }: Pick<Version, "id">): boolean => isAbsence(
 export const isSameBase = (one: Version, other: Version): boolean =>
   one.token === other.token && baseOf(one.id) === baseOf(other.id)
 
-/** No two versions have the same name, whatever their keys and servers. */
+/** A name for the version that no other has, whatever their keys and servers. */
 export const nameOf = ({ id, token }: Version): string => (token === undefined ? id : `${baseOf(id)}~${token}~${id}`)
 
 /** A version as servers hold it. With `isPut`, it tells a node that it is not to be put on probation. */
@@ -105,7 +105,7 @@ export const toJson = ({ at, ends, id, token, until }: Version, isPut = false): 
   ...(isPut ? { put: true } : {})
 })
 
-/** Anything but a version counts as a missing one. */
+/** Reads a stored version. Any other JSON counts as a missing one. */
 export const fromJson = (json: Json): Version | Missing => {
   const { at, ends, id, token, until } = isRecord(json) ? json : {}
   if (typeof at !== "number" || typeof id !== "string" || id === "") return missing()
@@ -147,7 +147,7 @@ export const recordOf = (state: TagState | undefined, replaced?: string): string
 /** The fields of a record, which {@link recordOf} lists. */
 type Fields = ReadonlyArray<string>
 
-/** A number is the time since which an entry is stale. */
+/** What a tag has done to an entry. A number is the time since which the entry is stale. */
 export type Verdict = "valid" | "invalid" | number
 
 /** Compares what an entry has recorded of one tag with the tag's current state. */
@@ -173,7 +173,10 @@ const byId = (id: string | undefined, loadedAt: number, current: Version | Missi
   return current._tag === "Missing" ? "invalid" : staleSince(id, loadedAt, current)
 }
 
-/** An entry whose version has been replaced is stale if only `keepStale` has done that, and otherwise invalid. */
+/**
+ * Judges an entry whose version has been replaced. It is stale if only `keepStale` has done that, and otherwise
+ * invalid.
+ */
 const staleSince = (recorded: string, loadedAt: number, { at, ends, id }: Version): Verdict => {
   if (!id.startsWith(`${baseOf(recorded)}~`)) return "invalid"
   // COMPAT(0.1.0, data): Its versions list no ends, so the latest expiry is the only time that is known.
@@ -182,6 +185,9 @@ const staleSince = (recorded: string, loadedAt: number, { at, ends, id }: Versio
   return ends.find(([end]) => end === shortened(recorded))?.[1] ?? Math.min(loadedAt, at)
 }
 
-/** An entry without a time has one that is earlier than all, but only an expiry invalidates it. */
+/**
+ * Judges an entry that has no record to compare, by the time of its load. If it lacks that too, any expiry invalidates
+ * it, but a missing or first version does not.
+ */
 const byTime = (loadedAt: number, { at, id }: Version | Missing): Verdict =>
   at >= loadedAt && (Number.isFinite(loadedAt) || !isAbsence(id)) ? "invalid" : "valid"

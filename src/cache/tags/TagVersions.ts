@@ -28,10 +28,12 @@ export type States = ReadonlyMap<string, TagState.TagState>
  */
 export const shortestLife = 10 * 60_000
 
-/** No entry has recorded the version of an expiry yet, so it lives no longer than this until one does. */
+/**
+ * The longest life that an expiry gives its version, in milliseconds. An entry that records the version may extend it.
+ */
 const longestLife = 30 * 86_400_000
 
-/** A version is written this often while others write its key. */
+/** How often the write of a version is tried while others write its key. */
 export const attempts = 3
 
 /** What a client knows of versions. None of it is by key, since a wrapper may rename keys. */

@@ -12,7 +12,10 @@ export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
 /** Runs on the transaction's connection, if the body has succeeded. */
 export type Step = Effect.Effect<AfterEnd | undefined>
 
-/** One copy of the package may track a client, and another add its steps. */
+/**
+ * The steps of each SQL client. All copies of the package share them, since one may track a client and another add its
+ * steps.
+ */
 const steps = /* @__PURE__ */ perProcess("Transaction/1/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 
 /** The steps of an SQL client. */

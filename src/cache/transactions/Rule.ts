@@ -28,7 +28,10 @@ export const operationsIn = <A, R>(
   return transaction._tag === "Tracked" ? tracked(transaction, options) : untracked(usual)
 }
 
-/** The store is empty, and each write becomes a removal. Without `transactional`, the user may not expect that of a `put`. */
+/**
+ * The operations in a tracked transaction. The store is empty, and each write becomes a removal. Without
+ * `transactional`, the user may not expect that of a `put`.
+ */
 const tracked = <A, R>(
   transaction: Transaction.Tracked,
   { name, prefix, transactional }: Options
@@ -65,7 +68,10 @@ const tracked = <A, R>(
   }
 }
 
-/** Only loads change, because a write cannot wait for an end that this package will not see. */
+/**
+ * The operations in an untracked transaction. Only loads change, because a write cannot wait for an end that this
+ * package will not see.
+ */
 const untracked = <A, R>(usual: Operations<A, R>): Operations<A, R> => ({
   get: usual.get,
   getMany: usual.getMany,

@@ -47,7 +47,7 @@ export const load = <A, E, R>(
   )
 }
 
-/** The values get no entries, but a load around the transaction still inherits the tags that those would have had. */
+/** Passes the tags of the loaded values on to a load around the transaction, although the values get no entries. */
 const handingTagsOn = <A, E, R>(
   { entries, pending, settings, source }: Caller<A, E, R>,
   missing: ReadonlyArray<Missing>

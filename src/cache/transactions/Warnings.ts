@@ -6,7 +6,7 @@ import { shown } from "../../model/shown.js"
 
 const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
 
-/** A program may have a store for each of its users, so the messages that name a store need a bound. */
+/** The most distinct warnings of a client. They name stores, and a program may have a store for each of its users. */
 const mostMessages = 100
 
 const once = ({ context }: Backend, message: string): Effect.Effect<void> =>

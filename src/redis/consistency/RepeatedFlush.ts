@@ -13,7 +13,10 @@ import { entryScans } from "../commands/Flush.js"
 import type { Server } from "../connection/Server.js"
 import { maxAttempts, type Warn } from "./Repairs.js"
 
-/** A server may lose the repetition too. One that restarts again and again must not be emptied each time. */
+/**
+ * How often a flush is repeated at most. A server may lose the repetition too. One that restarts again and again must
+ * not be emptied each time.
+ */
 const maxRepetitions = 3
 
 const repeated = "GhostDB: Redis may have lost a flush, so this server's entries are removed again"

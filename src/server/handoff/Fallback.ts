@@ -12,7 +12,7 @@ import { HintStore } from "./HintStore.js"
 import type { Past } from "./Past.js"
 import { fallbackPrefix, type Place, Terms } from "./Terms.js"
 
-/** The near caches of all clients are sent the owners that have hints again and again, so their number is limited. */
+/** The most owners with hints that are named to near caches, which are sent that list again and again. */
 const maxAnnounced = 50
 
 export class Fallback {
@@ -100,7 +100,10 @@ export class Fallback {
     this.#endedServing()
   }
 
-  /** The first owner has the key. The others may have been its fallback nodes, and must drop what they hold as such. */
+  /**
+   * Notes a written key for its absent owners. The first owner has the key. The others may have been its fallback
+   * nodes, and must drop what they hold as such.
+   */
   #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number): void {
     this.node.fences.log?.hinted()
     for (const [at, owner] of owners.entries()) {
@@ -108,7 +111,7 @@ export class Fallback {
     }
   }
 
-  /** Loads that began on entries for others are refused, and near caches drop those entries. */
+  /** Ends the use of entries for other owners: loads that began on them are refused, and near caches drop them. */
   #endedServing(): void {
     this.node.fences.written(fallbackPrefix)
     this.node.writes.allWritten()

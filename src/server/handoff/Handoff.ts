@@ -70,7 +70,7 @@ export class Handoff {
     this.#enter(HandoffState.paused(this.#state, since, now))
   }
 
-  /** Without `keep`, the node has lost all that it knew. */
+  /** Notes that the node has started again. Without `keep`, it has lost all that it knew. */
   started(keep: boolean, now: number): void {
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
     if (keep) return
@@ -86,7 +86,7 @@ export class Handoff {
 
   // A client brings it up to date.
 
-  /** Returns the document of the reply. */
+  /** Handles a message of `/handover`, and returns the document of the reply. */
   receive(message: Messages.Message, now: number): object {
     const lostAt = "away" in message && message.away !== undefined ? now - message.away : undefined
     switch (message._tag) {
@@ -193,7 +193,10 @@ export class Handoff {
     }
   }
 
-  /** A key was written on a fallback node. Returns whether an entry was dropped. */
+  /**
+   * Drops an entry, or replaces a tag version, whose key was written on a fallback node. Returns whether an entry was
+   * dropped.
+   */
   #invalidate(key: string, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, writes } = this.node
     if (key === fallbackPrefix) {
@@ -214,7 +217,7 @@ export class Handoff {
     return isDone && write._tag === "Delete"
   }
 
-  /** More keys were written than can be listed. If their filter cannot be used, they may be any. */
+  /** Drops the entries whose keys are in a fallback node's filter, or all entries if the filter cannot be used. */
   #invalidateMatching(filter: KeyFilter | undefined, now: number): void {
     const { entries, fences, onDrop, writes } = this.node
     if (filter === undefined || this.#filters === maxFilters) {

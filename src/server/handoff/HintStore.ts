@@ -43,7 +43,7 @@ export class HintStore {
   #lastId = 0
   #unchecked = 0
 
-  /** Without a key, all keys of the owner count as written. */
+  /** Notes that a key was written for an owner. Without a key, all keys of the owner count as written. */
   add(owner: string, key: string | undefined, now: number): void {
     if (this.#owed.size === 0) this.#remindAt = now + reminderInterval
     if (!this.#owed.has(owner) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(owner))
@@ -54,7 +54,7 @@ export class HintStore {
     if (this.#unchecked > checkedAfter) this.#makeRoom()
   }
 
-  /** Returns undefined while another client holds the lease. */
+  /** Leases an owner's hints to a client. It returns undefined while another client holds the lease. */
   lease(owner: string, now: number): Lease | undefined {
     const hints = this.#of(owner)
     const { leased, pending: keys } = hints

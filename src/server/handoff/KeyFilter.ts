@@ -6,7 +6,7 @@ import { KeyHash } from "../node/KeyHash.js"
 
 const indexBits = 22
 
-/** As Base64, a filter fits into the one MiB that proxies often allow for a request. */
+/** The size of a filter. As Base64, it fits into the one MiB that proxies often allow for a request. */
 export const filterBytes = 2 ** indexBits / 8
 
 /** Each of these odd numbers turns a key's hash into the index of one bit. */

@@ -171,5 +171,5 @@ export class Terms {
   }
 }
 
-/** A prefix is written like the member `Absent`, with namespaces for terms. */
+/** The owners that a prefix names. It is written like the member `Absent`, with namespaces for terms. */
 const ownersIn = (prefix: string): ReadonlyArray<Absent> => decodeAbsent(prefix.slice(fallbackPrefix.length, -1))

@@ -14,7 +14,9 @@ type Receipt = readonly [sender: string, serial: number, keptUntil: number, repl
 const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
-/** A node reads receipts faster than a script on Redis does, so a count keeps more of them in its own entry. */
+/**
+ * How many receipts a count keeps in its own entry. That is more than on Redis, whose scripts read them more slowly.
+ */
 const fewOnNodes = 16
 
 /** No request and no count is longer. Parsing a large value would take many times its size in memory. */

@@ -17,7 +17,7 @@ export const holdTime = 300
 /** The list ends when nobody has asked for that long. */
 const keptFor = 10_000
 
-/** In bytes. */
+/** The size of the list, in bytes. */
 const listSize = 1024 * 1024
 const replySize = 48 * 1024
 
@@ -101,7 +101,7 @@ export class RecentWrites {
     })
   }
 
-  /** `owed` are the nodes that do not know yet what was written here in their place. */
+  /** Answers a request for `writes`. `owed` are the nodes that do not know yet what was written here in their place. */
   handle(body: JsonText, now: number, owed: ReadonlyArray<string>): NodeReply {
     this.#askedAt = now
     this.#list ??= { id: crypto.randomUUID(), bytes: new Uint8Array(listSize), start: 0, length: 0 }

@@ -29,7 +29,10 @@ const timeIn = ({ at }: Readonly<Record<string, unknown>>): number | undefined =
 export const madeAt = (key: string, json: JsonText | undefined): number | undefined =>
   isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 
-/** When an expiry made a tag version. That of a load invalidates nothing, so its loss is none, and this is undefined. */
+/**
+ * When an expiry made a tag version. It is undefined for one that a load has made, which invalidates nothing and so may
+ * be lost without harm.
+ */
 export const expiredAt = (key: string, json: JsonText): number | undefined => {
   const version = isTagVersion(key) ? membersOf(json) : {}
   return typeof version.id === "string" && /^\?[^~]*$/.test(version.id) ? undefined : timeIn(version)

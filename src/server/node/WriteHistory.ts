@@ -10,7 +10,7 @@ const buckets = 65_536
 
 const pageSize = 4096
 
-/** A minute and a quarter at 20,000 writes a second, in 9 MB. */
+/** How many writes are remembered: a minute and a quarter at 20,000 writes a second, in 9 MB. */
 const capacity = 366 * pageSize
 
 /** Keys that are written all the time make long chains. A search gives up after so many steps, and says yes. */

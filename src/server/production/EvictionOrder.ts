@@ -37,7 +37,10 @@ const probation = onProbation
 
 const leastShare = 0.1
 
-/** A `put` that nobody has read has proved no more than a value on probation, so it yields at least this share. */
+/**
+ * The least share that probation gets beside a `put` that nobody has read, which has proved no more than a value on
+ * probation.
+ */
 const shareBesideUnread = 0.2
 
 /**

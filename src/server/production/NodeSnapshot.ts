@@ -63,7 +63,10 @@ export interface NodeSnapshot {
  */
 const lastSnapshotTime = Duration.seconds(100)
 
-/** In milliseconds. A node that has been away from its file for longer has been replaced, and does not start again. */
+/**
+ * The longest time that a restart takes, in milliseconds. A node that has been away from its file for longer counts as
+ * replaced.
+ */
 const longestRestart = 600_000
 
 /** How many other nodes a file remembers. */

@@ -24,7 +24,10 @@ const maxLines = 64
 
 const requestLine = /^POST \/([A-Za-z]{1,20}) HTTP\/1\.1$/
 
-/** The value has the blanks around it: a pattern that looks for both would take quadratic time for them. */
+/**
+ * Matches a header line. Its value keeps the blanks around it, since a pattern that trims them would take quadratic
+ * time.
+ */
 const headerLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):([\t\x20-\x7e]*)$/
 
 /** Headers that change how a request is read, or whether and how it is answered. */

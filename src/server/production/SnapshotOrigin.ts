@@ -25,7 +25,7 @@ export const of = (path: string, { birthtimeMs, dev }: Stats): Origin => ({
  */
 export type Verdict = "restored" | "moved" | "unsuspected"
 
-/** Where a file system keeps no times of birth, Node.js gives 0 or the time of the last change. */
+/** Whether the folder's file system keeps times of birth. If not, Node.js gives 0 or the time of the last change. */
 const hasBirthTimes = (folder: string): boolean => {
   const { birthtimeMs, ctimeMs } = statSync(folder)
   return birthtimeMs > 0 && birthtimeMs !== ctimeMs

@@ -159,7 +159,10 @@ export class WrittenSince implements WriteLog {
     Folders.syncBlocking(dirname(this.path))
   }
 
-  /** The snapshot was replaced, or holds all. `isLast` says that the node takes no more writes. */
+  /**
+   * Removes the record, because its snapshot was replaced or has all writes. `isLast` says that the node takes no more
+   * writes.
+   */
   remove(isLast = true): void {
     try {
       fs.rmSync(this.path, { force: true })
@@ -184,7 +187,10 @@ export class WrittenSince implements WriteLog {
     this.marks = marks
   }
 
-  /** Throws if the snapshot stays without this change. Nothing is noted then, so that the next write tries again. */
+  /**
+   * Writes a change to the file. Throws if the snapshot stays without this change. Nothing is noted then, so that the
+   * next write tries again.
+   */
   private save(at: number, changed: Buffer): void {
     try {
       fs.writeSync(this.file, changed, 0, changed.length, at)
@@ -209,7 +215,7 @@ export interface Found {
   readonly isWritten: (key: Uint8Array, length: number) => boolean
 }
 
-/** Undefined if there is no file, since the node ended by itself. */
+/** Reads the record of writes since a snapshot. It is undefined if there is no file, as after a clean stop. */
 export const read = (snapshot: string, id: string): Found | undefined => {
   const bytes = contentOf(pathOf(snapshot, id))
   if (bytes === undefined) return undefined
