@@ -37,7 +37,7 @@ const pack = async () => {
     []
   )
   deepStrictEqual(
-    paths.filter((path) => /\btest|spec|bench\/|fixture/i.test(path) && !/^examples\//.test(path)),
+    paths.filter((path) => /\b(test|spec\b|bench\/|fixture)/i.test(path) && !/^examples\//.test(path)),
     []
   )
   return tarball
