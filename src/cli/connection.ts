@@ -1,6 +1,6 @@
 /** Makes the client, the probe and the monitor of the commands from the options that they share. */
 
-import * as FileSystem from "@effect/platform/FileSystem"
+import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Config from "effect/Config"
@@ -28,6 +28,7 @@ import type { Connections } from "../transport/Transport.js"
 import { NegativeAnswer, UsageError } from "./exit.js"
 import { headersVariable } from "./line/values.js"
 import { watchNodes } from "./nodes.js"
+import { readText } from "./readText.js"
 import { indifferent, noteOverride, noting } from "./ringNotes.js"
 
 /** The options that all commands on a cluster share. */
@@ -58,11 +59,6 @@ export const replicasOf = (connection: ConnectionOptions, nodes: NodeList.NodeLi
 /** The ring of all these nodes. */
 export const ringOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): Ring.Ring =>
   Ring.make(nodes, { replicas: replicasOf(connection, nodes) })
-
-const readText = (option: string, path: string) =>
-  Effect.flatMap(FileSystem.FileSystem, (fs) => fs.readFileString(path)).pipe(
-    Effect.mapError((error) => new UsageError({ message: `${option}: ${error.message}` }))
-  )
 
 const readPem = (option: string, path: Option.Option<string>) =>
   Effect.transposeMapOption(path, (path) => readText(option, path))

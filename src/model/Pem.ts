@@ -7,6 +7,26 @@ export type Kind = "certificate" | "private key"
 
 const block = /-----BEGIN ([A-Z0-9 ]+)-----(?:(?!-----).)*-----END \1-----/gs
 
+/**
+ * Repairs a file in UTF-16 that was read as UTF-8. PEM is ASCII, so nothing is lost: each character has gained a zero
+ * byte, and the byte-order mark has become two replacement characters.
+ */
+export const fromUtf16 = (text: string): string =>
+  text.includes("\0") ? text.replaceAll("\0", "").replaceAll("\ufffd\ufffd", "") : text
+
+/** A PEM text in one line, as environment variables hold it: its line feeds are spelt `\n`, or have become blanks. */
+const inLines = (text: string): string => {
+  const spelt = text.replaceAll("\\r", "").replaceAll("\\n", "\n")
+  return spelt.trim().includes("\n")
+    ? spelt
+    : spelt.replace(/(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END)/g, (_, begin, body, end) =>
+        ["", begin, ...body.trim().split(" "), end].join("\n")
+      )
+}
+
+/** A client's text as Node.js takes it, whether it comes from a file or from an environment variable. */
+export const normalized = (text: string): string => inLines(fromUtf16(text))
+
 /** The complete blocks of one kind. */
 export const blocksOf = (text: string, kind: Kind): ReadonlyArray<string> =>
   Array.from(text.matchAll(block)).flatMap(([whole, label = ""]) => (label.endsWith(kind.toUpperCase()) ? [whole] : []))

@@ -7,19 +7,9 @@ import type { TlsOptions } from "../model/GhostDBConfig.js"
 import * as Pem from "../model/Pem.js"
 import { illegal } from "../model/shown.js"
 
-/** A PEM text in one line, as environment variables hold it: its line feeds are spelt `\n`, or have become blanks. */
-const inLines = (text: string): string => {
-  const spelt = text.replaceAll("\\r", "").replaceAll("\\n", "\n")
-  return spelt.trim().includes("\n")
-    ? spelt
-    : spelt.replace(/(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END)/g, (_, begin, body, end) =>
-        ["", begin, ...body.trim().split(" "), end].join("\n")
-      )
-}
-
 /** The text with the lines of a PEM file. Throws, without showing the text, if it is not wholly of that kind. */
 const pem = (option: "ca" | "cert" | "key", text: string, kind: Pem.Kind): string => {
-  const lines = inLines(text)
+  const lines = Pem.normalized(text)
   const problem = Pem.problemOf(lines, kind)
   if (problem === undefined) return lines
   const mayBePath = lines.trim() !== "" && !lines.includes("-----")

@@ -4,7 +4,7 @@ import { assert, describe } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import * as RawServer from "../support/RawServer.js"
-import { pem, serverTls } from "../support/tls.js"
+import { inUtf16, pem, serverTls } from "../support/tls.js"
 import { cliFor, closedPort, cluster, expectEnd, fileOf, live } from "./scene.js"
 import { runHere, startHere, until } from "./support.js"
 
@@ -161,6 +161,9 @@ describe.concurrent("connecting", () => {
       const code = (...args: ReadonlyArray<string>) => Effect.map(ghostdb(args), ({ code }) => code)
       assert.strictEqual(yield* code("ping", "--nodes", mutual.address, ...ca, ...client), 0)
       assert.strictEqual(yield* code("put", "k", "1", "--nodes", mutual.address, ...ca, ...client), 0)
+      const saved = (name: Parameters<typeof pem>[0]) => fileOf(inUtf16(pem(name)))
+      const ofWindows = ["--ca", saved("ca.crt"), "--cert", saved("client.crt"), "--key", saved("client.key")]
+      assert.strictEqual(yield* code("ping", "--nodes", mutual.address, ...ofWindows), 0)
       assert.strictEqual(yield* code("ping", "--nodes", mutual.address, ...ca), 3)
       assert.strictEqual(yield* code("ping", "--nodes", plain.address, ...ca), 0)
       assert.strictEqual(yield* code("ping", "--nodes", plain.address, "--tls"), 3)
@@ -191,6 +194,8 @@ describe.concurrent("connecting", () => {
       }
       yield* runHere(["ping", "--header", `@${file}`, "--header", "authorization: Bearer e"], options)
       assert.deepStrictEqual(last(), ["authorization: Bearer e", "X-Tenant: b", "X-More: c:d"])
+      yield* runHere(["ping", "--header", `@${fileOf(inUtf16("X-Tenant: f\n"))}`], options)
+      assert.deepStrictEqual(last(), ["Authorization: Bearer a", "X-Tenant: f"])
       const secret = fileOf("the-secret")
       const wrong = [
         yield* runHere(["ping"], { ...options, headers: "the-secret" }),

@@ -13,7 +13,7 @@ import { type Ended, runHere } from "./support.js"
 export const folder = mkdtempSync(join(tmpdir(), "ghostdb-cli-"))
 
 let files = 0
-export const fileOf = (content: string): string => {
+export const fileOf = (content: string | Buffer): string => {
   const file = join(folder, `${files++}.conf`)
   writeFileSync(file, content)
   return file

@@ -23,7 +23,7 @@ import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
 import { recorder } from "../support/recorder.js"
 import * as Tracers from "../support/Tracers.js"
-import { pem } from "../support/tls.js"
+import { inUtf16, pem } from "../support/tls.js"
 import { isInstalled } from "./programs.js"
 import { folder, freePort, replicaOf, start } from "./servers.js"
 
@@ -288,8 +288,11 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const ca = ["--tls-ca-cert-file", file("ca.crt"), "--tls-auth-clients", "no"]
       yield* start(plain, "--tls-port", `${port}`, ...certificates, ...ca)
       const url = `rediss://127.0.0.1:${port}`
-      const db = yield* Redis.make({ url, tls: { ca: pem("ca.crt") } })
-      expect(yield* db.put("k", 1)).toBe("STORED")
+      const authority = pem("ca.crt")
+      for (const text of [authority, inUtf16(authority).toString("utf8"), authority.replaceAll("\n", "\\n")]) {
+        const db = yield* Redis.make({ url, tls: { ca: text } })
+        expect(yield* db.put("k", 1)).toBe("STORED")
+      }
       const distrusting = yield* Redis.make({ url })
       expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
     })

@@ -9,3 +9,6 @@ export const serverTls = { cert: pem("server.crt"), key: pem("server.key") }
 
 /** What a client needs to trust it. */
 export const overTls = { protocol: "https", tls: { ca: pem("ca.crt") } } as const
+
+/** A text as Windows saves it in UTF-16, with a byte-order mark and CRLF. */
+export const inUtf16 = (text: string): Buffer => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")

@@ -2,11 +2,11 @@ import * as Net from "node:net"
 import type { TlsOptions } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Effect, Either, Exit, Layer, Option, Redacted, Schedule } from "effect"
-import { type ClientOptions, GhostDB } from "effect-ghostdb"
+import { type ClientOptions, GhostDB, NodeServer } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
 import { client, failureOf, reasonsOf } from "../support/scene.js"
-import { pem, serverTls } from "../support/tls.js"
+import { inUtf16, pem, serverTls } from "../support/tls.js"
 
 type ClientTls = NonNullable<ClientOptions["tls"]>
 
@@ -66,6 +66,19 @@ describe.concurrent("over TLS", () => {
         const key = Redacted.make(inLine(pem("client.key")))
         const { result } = yield* served({ ca: inLine(pem("ca.crt").repeat(2)), cert: inLine(pem("client.crt")), key })
         assert.deepStrictEqual(result, Either.right(Option.some("value")))
+      }
+    })
+  )
+
+  it.scopedLive("a node and its client take files in UTF-16, of either byte order", () =>
+    Effect.gen(function* () {
+      for (const save of [inUtf16, (text: string) => inUtf16(text).swap16()]) {
+        const ca = save(pem("ca.crt"))
+        const node = yield* NodeServer.make({ tls: { ca, cert: save(serverTls.cert), key: save(serverTls.key) } })
+        const key = Redacted.make(save(pem("client.key")).toString("utf8"))
+        const tls = { ca: ca.toString("utf8"), cert: save(pem("client.crt")).toString("utf8"), key }
+        const context = yield* tlsClient(node.address, { tls })
+        assert.deepStrictEqual(yield* Effect.provide(roundTrip, context), Option.some("value"))
       }
     })
   )

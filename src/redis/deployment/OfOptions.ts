@@ -17,9 +17,9 @@ import type { Deployment } from "./Deployment.js"
 import * as OfClient from "./OfClient.js"
 
 const tlsOf = ({ tls: { ca, cert, key, rejectUnauthorized, servername } }: Settings): ConnectionOptions => ({
-  ...(ca === undefined ? {} : { ca: typeof ca === "string" ? ca : [...ca] }),
-  ...(cert === undefined ? {} : { cert }),
-  ...(key === undefined ? {} : { key: Redacted.value(key) }),
+  ...(ca === undefined ? {} : { ca: typeof ca === "string" ? Pem.normalized(ca) : ca.map(Pem.normalized) }),
+  ...(cert === undefined ? {} : { cert: Pem.normalized(cert) }),
+  ...(key === undefined ? {} : { key: Pem.normalized(Redacted.value(key)) }),
   ...(servername === undefined ? {} : { servername }),
   ...(rejectUnauthorized === undefined ? {} : { rejectUnauthorized })
 })
@@ -29,7 +29,7 @@ const certificateProblem = ({ tls: { ca = [], cert, key } }: Settings): string |
   const problems = (option: string, texts: string | ReadonlyArray<string>, kind: Pem.Kind) =>
     [texts]
       .flat()
-      .flatMap((text) => Pem.incompleteness(text, kind) ?? [])
+      .flatMap((text) => Pem.incompleteness(Pem.normalized(text), kind) ?? [])
       .map((problem) => `tls.${option} ${problem}`)
   return [
     ...problems("ca", ca, "certificate"),

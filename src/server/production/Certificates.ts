@@ -15,7 +15,8 @@ export interface Certificates {
   readonly ca?: string | Uint8Array | undefined
 }
 
-const textOf = (pem: string | Uint8Array): string => (typeof pem === "string" ? pem : Buffer.from(pem).toString())
+const textOf = (pem: string | Uint8Array): string =>
+  Pem.fromUtf16(typeof pem === "string" ? pem : Buffer.from(pem).toString())
 
 const certificatesIn = (pem: string | Uint8Array): ReadonlyArray<X509Certificate> =>
   Pem.blocksOf(textOf(pem), "certificate").map((text) => new X509Certificate(text))

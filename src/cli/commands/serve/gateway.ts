@@ -9,7 +9,8 @@ import type { GhostDBService } from "../../../model/GhostDBService.js"
 import type { RedisOptions } from "../../../redis/Redis.js"
 import { problemIn } from "../../../server/production/Certificates.js"
 import { UsageError } from "../../exit.js"
-import { credentialsOf, read, type ServeOptions, secretOf } from "./settings.js"
+import { readText } from "../../readText.js"
+import { credentialsOf, type ServeOptions, secretOf } from "./settings.js"
 import { renewing } from "./signals.js"
 
 /** What only a node with entries of its own has. */
@@ -26,7 +27,7 @@ const redisOptions = (options: ServeOptions, url: string) =>
     const isEncrypted = urls.some((url) => url.startsWith("rediss:"))
     const ca =
       isEncrypted || Option.isNone(options.cert)
-        ? yield* Effect.transposeMapOption(options.ca, (file) => read("--ca", file))
+        ? yield* Effect.transposeMapOption(options.ca, (file) => readText("--ca", file))
         : Option.none()
     const message = Option.isSome(ca) ? problemIn("--ca", ca.value, "certificate") : undefined
     if (message !== undefined) return yield* new UsageError({ message })

@@ -1,15 +1,15 @@
 /** What the options of `ghostdb serve` mean for each of its nodes. */
 import { join } from "node:path"
-import * as FileSystem from "@effect/platform/FileSystem"
+import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { decodeText } from "../../../discovery/Source.js"
 import type { Dialect } from "../../../model/Dialect.js"
 import { type Certificates, problemOf } from "../../../server/production/Certificates.js"
 import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
 import { UsageError } from "../../exit.js"
+import { readText } from "../../readText.js"
 
 /** The options for production. With any of them, the command is no longer for development. */
 export interface ProductionOptions {
@@ -76,13 +76,6 @@ export const memoryOf = ({ entries, memory }: Pick<ProductionOptions, "entries" 
     }
   })
 
-export const read = (option: string, file: string) =>
-  Effect.flatMap(FileSystem.FileSystem, (fs) => fs.readFile(file)).pipe(
-    // As Windows saves it, too.
-    Effect.map(decodeText),
-    Effect.mapError((error) => new UsageError({ message: `${option}: ${error.message}` }))
-  )
-
 export const certificatesOf = ({
   ca,
   cert,
@@ -94,9 +87,9 @@ export const certificatesOf = ({
       return yield* new UsageError({ message: "--cert and --key belong together, and --ca needs both" })
     }
     const certificates = {
-      cert: yield* read("--cert", cert.value),
-      key: yield* read("--key", key.value),
-      ca: Option.isNone(ca) ? undefined : yield* read("--ca", ca.value)
+      cert: yield* readText("--cert", cert.value),
+      key: yield* readText("--key", key.value),
+      ca: Option.isNone(ca) ? undefined : yield* readText("--ca", ca.value)
     }
     const message = problemOf(certificates, "--")
     return message === undefined ? certificates : yield* new UsageError({ message })
@@ -104,7 +97,7 @@ export const certificatesOf = ({
 
 /** A text, or `@` and the name of a file that holds it: a secret is not for the process list. */
 export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
-  given.startsWith("@") ? Effect.map(read(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)
+  given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)
 
 /** The tokens of the nodes, one a line. */
 export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
