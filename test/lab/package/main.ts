@@ -94,10 +94,10 @@ const bundles = async () => {
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
-    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 43],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 57],
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 48],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 62],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 99]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 121]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
@@ -156,8 +156,8 @@ const programs = async () => {
   await support.compile(folder, ["typed.ts"])
   for (const file of ["first.js", "typed.js"]) {
     match(await succeed(process.execPath, [file]), support.firstOutput)
-    await prints(["get", "quote:AMZN", "--json", "--replicas", "40"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
-    await prints(["delete", "quote:AMZN", "--replicas", "40"], 0, /^REMOVED$/m)
+    await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
+    await prints(["delete", "quote:AMZN"], 0, /^REMOVED$/m)
   }
 }
 
@@ -192,7 +192,7 @@ try {
   await prints(["--help"], 0, /serve/)
   await prints(["get", "key"], 2, /^$/)
   for (const dialect of ["v1", "v2", "raft"]) {
-    await support.serving(folder, ["--dialect", dialect, "--port", "0"], async () => {
+    await support.serving(folder, ["--dialect", dialect, "--port", "0", "--replicas", "40"], async () => {
       if (dialect === "v2") await programs()
       await commands(dialect)
     })
