@@ -6,17 +6,15 @@
 import { rmSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
+import { editions } from "./editions.js"
 import { root } from "./effect4/paths.js"
 import { buildV4 } from "./effect4/v4.js"
-import { compile, node } from "./run.js"
-
-const buildRoot = async () => {
-  await compile("tsconfig.build.json")
-  await Promise.all([node("src/build/entries.mjs"), node("src/build/command.mjs")])
-}
+import { buildLibrary } from "./library.js"
+import { node } from "./run.js"
 
 rmSync(join(root, "dist"), { recursive: true, force: true })
-for (const result of await Promise.allSettled([buildRoot(), buildV4()])) {
+const steps = [buildLibrary("tsconfig.build.json", editions.root), node("src/build/command.mjs"), buildV4()]
+for (const result of await Promise.allSettled(steps)) {
   if (result.status === "fulfilled") continue
   console.error(String(result.reason))
   process.exitCode = 1

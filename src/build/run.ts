@@ -11,5 +11,5 @@ export const node = async (...args: ReadonlyArray<string>): Promise<void> => {
 }
 
 /** Writes the JavaScript and the declarations of a project, without checking its types. The native compiler is the faster. */
-export const compile = (project: string): Promise<void> =>
-  node("node_modules/@typescript/native-preview/bin/tsgo", "--project", project, "--noCheck")
+export const compile = (project: string, folder: string): Promise<void> =>
+  node("node_modules/@typescript/native-preview/bin/tsgo", "--project", project, "--outDir", folder, "--noCheck")

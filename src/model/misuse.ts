@@ -19,7 +19,7 @@ const stack = (): string => {
 
 /**
  * Where the package was called, by the stack: its first frame outside the package, whose code is in modules or in the
- * one file that Node.js loads (`entries.mjs`). Empty if that is unknown, as in a program's own bundle.
+ * one file that Node.js loads (`entries.ts`). Empty if that is unknown, as in a program's own bundle.
  */
 const place = (): string => {
   const [, own = "", ...frames] = stack()

@@ -73,17 +73,6 @@ describe("the documents", () => {
     })
   }
 
-  for (const file of published()) {
-    it(`${file}: its links lead to published files`, () => {
-      for (const [, link = ""] of text(file).matchAll(/\]\(([^)\s#]+)[^)]*\)/g)) {
-        if (/^https?:/.test(link)) continue
-        const target = join(dirname(file), link)
-        assert.match(target, /^(src|examples)\/|^[A-Z]+\.md$/, link)
-        assert.notMatch(target, /^src\/cli\/.*\.(ts|mjs)$/, `${link} is not published`)
-      }
-    })
-  }
-
   for (const file of ["src/README.md", ".github/CONTRIBUTING.md"]) {
     it(`${file}: the files that it names exist`, () => {
       const named = [...text(file).matchAll(/`((?:[a-z]+\/)+\w[\w.-]*\.\w+)`/gi)].map(([, name = ""]) => name)

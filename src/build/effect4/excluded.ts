@@ -4,6 +4,12 @@
 export const files: Readonly<Record<string, string>> = {
   "src/cli/": "the command is bundled with an Effect of its own: both packages have the same bundle",
   "src/build/effect4/": "this program",
+  "src/build/declarations.ts": "the main line builds both packages",
+  "src/build/editionGuard.ts": "the main line builds both packages",
+  "src/build/editions.ts": "the main line builds both packages",
+  "src/build/entries.ts": "the main line builds both packages",
+  "src/build/files.ts": "the main line builds both packages",
+  "src/build/library.ts": "the main line builds both packages",
   "src/build/main.ts": "builds the main line's package",
   "src/build/run.ts": "builds the main line's package",
   "src/entry/": "the second package is never installed from a git URL",

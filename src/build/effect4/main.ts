@@ -7,7 +7,9 @@ import { spawnSync } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
-import { compile, node } from "../run.js"
+import { editions } from "../editions.js"
+import { buildLibrary } from "../library.js"
+import { node } from "../run.js"
 import { type Problem, rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
@@ -62,8 +64,7 @@ const build = async () => {
   // The native compiler also checks the examples, in a quarter of the time.
   // Its threads would each work out the same types.
   run(join(root, "node_modules", ".bin", "tsgo"), "--project", "tsconfig.json", "--singleThreaded")
-  await compile(join(target, "tsconfig.build.json"))
-  await node("src/build/entries.mjs", "alone")
+  await buildLibrary(join(target, "tsconfig.build.json"), editions.alone)
   await node("src/build/command.mjs", join(target, "dist/cli"))
 }
 

@@ -1,6 +1,7 @@
 /** The package.json of the second package. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
+import { editions } from "../editions.js"
 import { root } from "./paths.js"
 
 const main = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
@@ -33,12 +34,12 @@ const mainVersion: string = main.version
 /** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
 const [major = 0, ...rest] = mainVersion.split(".")
 
-/** The edition has the main line's subpaths, and the files that `entries.mjs` writes for it. */
+/** The edition has the main line's subpaths, and the files that `entries.ts` writes for it. */
 const exports = Object.entries<string | { readonly types: string }>(main.exports)
   .filter(([name]) => !name.startsWith("./v4"))
   .map(([name, target]) => {
     if (typeof target === "string") return [name, target]
-    const file = `install-effect@4${name.slice(1) || "/index"}.js`
+    const file = `${editions.alone.fileOf(name.slice(1))}.js`
     return [
       name,
       { types: target.types, module: `./dist/${file}`, node: `./dist/node/${file}`, default: `./dist/${file}` }
@@ -51,6 +52,8 @@ export const manifest = {
   version: [Number(major) + 1, ...rest].join("."),
   bin: { ghostdb: "./dist/cli/main.js" },
   exports: Object.fromEntries(exports),
+  // No repository has the translated sources, so this package does.
+  files: ["dist", "src", "!src/build", "examples", "CHANGELOG.md"],
   typedocOptions: undefined,
   scripts: { test: "vitest run" },
   peerDependencies: {

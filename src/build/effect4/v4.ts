@@ -1,14 +1,15 @@
-/** Writes `effect-ghostdb/v4` into `dist/v4`: the translated sources in `src`, and what they compile to in `lib`. */
+/** Writes `effect-ghostdb/v4` into `dist/v4`. The translated sources are there only while they are compiled. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join, relative, sep } from "node:path"
+import { editions } from "../editions.js"
+import { buildLibrary } from "../library.js"
 import { importingV4 } from "../programs.js"
-import { compile, node } from "../run.js"
 import { rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
 import { effect4, replacing, root } from "./paths.js"
 
-const folder = join(root, "dist", "v4")
+const { folder } = editions.v4
 
 /** The modules of a project, by their paths in it. */
 const modulesOf = (project: string): ReadonlyArray<string> =>
@@ -40,7 +41,7 @@ const translate = () => {
 const config = {
   extends: "../../tsconfig.build.json",
   // If the compiler followed the link to Effect 4, declarations would import it by its alias.
-  compilerOptions: { rootDir: "src", outDir: "lib", preserveSymlinks: true },
+  compilerOptions: { rootDir: "src", preserveSymlinks: true },
   include: ["src"],
   exclude: []
 }
@@ -53,9 +54,8 @@ export const buildV4 = async (): Promise<void> => {
   symlinkSync(effect4, join(modules, "effect"), "junction")
   writeFileSync(project, JSON.stringify(config))
   try {
-    await compile(project)
+    await buildLibrary(project, editions.v4)
   } finally {
-    for (const path of [modules, project]) rmSync(path, { recursive: true })
+    for (const path of [modules, project, join(folder, "src")]) rmSync(path, { recursive: true })
   }
-  await node("src/build/entries.mjs", "v4")
 }

@@ -1,0 +1,86 @@
+/**
+ * Writes the files that package.json exports for one edition.
+ *
+ * Each file first imports a module that only its version of Effect has. Beside the other version the runtime's error
+ * names the importing file, whose path says what to import instead. No code could say it, since none runs before all
+ * imports are resolved. The import is the entry's own, since runtimes resolve what a file itself imports first.
+ *
+ * Bundlers and most runtimes get the modules as they are, and load or keep what a program uses. Node.js needs a
+ * millisecond for each of 200 modules, which a function that starts cold would wait for. It gets those of the main
+ * entry point as one file, in the folder `node`.
+ */
+import { dirname, join, relative, resolve } from "node:path"
+import { decode, encode } from "@jridgewell/sourcemap-codec"
+import { build, type Plugin } from "esbuild"
+import { type Edition, editions, entryPoints } from "./editions.js"
+import { write } from "./files.js"
+
+/**
+ * Makes each entry point, and each module that is loaded when it is needed, import the main one. So they share one file,
+ * and not one for each set of them.
+ */
+const oneFile = (main: string): Plugin => ({
+  name: "one-file",
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /./ }, ({ kind, path, resolveDir }) =>
+      kind === "entry-point" || (kind === "dynamic-import" && path.startsWith("."))
+        ? { path: resolve(resolveDir, path), namespace: "entry" }
+        : path === main
+          ? { path, sideEffects: true }
+          : undefined
+    )
+    onLoad({ filter: /./, namespace: "entry" }, ({ path }) => ({
+      contents: `export * from ${JSON.stringify(path)}\nimport ${JSON.stringify(main)}`,
+      resolveDir: dirname(path)
+    }))
+  }
+})
+
+/** A source map without columns. It still gives a stack trace its modules and lines, and has a fifth of the size. */
+const linesOnly = (text: string): string => {
+  const map = JSON.parse(text)
+  const lines = decode(map.mappings).map((segments) =>
+    segments.slice(-1).map(([, source = 0, line = 0]): [number, number, number, number] => [0, source, line, 0])
+  )
+  return JSON.stringify({ ...map, names: [], mappings: encode(lines) })
+}
+
+export const writeEntries = async (edition: Edition): Promise<void> => {
+  const firstImport = `import "${edition.effect === 3 ? "effect/Either" : "effect/Result"}"`
+  const entries = entryPoints.map(({ module, subpath }) => ({
+    in: join(edition.modules, `${module}.js`),
+    out: edition.fileOf(subpath)
+  }))
+
+  for (const entry of entries) {
+    const file = join(edition.folder, entry.out)
+    const all = `export * from "${relative(dirname(file), entry.in).replaceAll("\\", "/")}"\n`
+    write(`${file}.js`, `${firstImport}\n${all}`)
+    // The subpaths of this edition are one pattern in package.json, so their declarations must have their names.
+    if (edition === editions.v4) write(`${file}.d.ts`, all)
+  }
+
+  // The files in `src/entry` import this one, and so an unbuilt package fails with its name.
+  if (edition === editions.root) {
+    write(join(edition.folder, "package-is-not-built/install-its-git-branch-named-built.js"), "export {}\n")
+  }
+
+  const { outputFiles } = await build({
+    entryPoints: entries,
+    outdir: join(edition.folder, "node"),
+    chunkNames: "shared-[hash]",
+    bundle: true,
+    splitting: true,
+    packages: "external",
+    format: "esm",
+    platform: "node",
+    target: "node20",
+    banner: { js: firstImport },
+    sourcemap: true,
+    sourcesContent: false,
+    write: false,
+    logLevel: "warning",
+    plugins: [oneFile(join(edition.modules, "index.js"))]
+  })
+  for (const { path, text } of outputFiles) write(path, path.endsWith(".map") ? linesOnly(text) : text)
+}

@@ -1,0 +1,32 @@
+/** Builds the library of one edition: its modules, their declarations, and its entry points. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join, relative } from "node:path"
+import { transform } from "esbuild"
+import { declarationsIn } from "./declarations.js"
+import type { Edition } from "./editions.js"
+import { writeEntries } from "./entries.js"
+import { filesIn, write } from "./files.js"
+import { compile } from "./run.js"
+
+/**
+ * A module without its comments, which editors take from the declarations. The compiler's own option would also remove
+ * the annotations by which bundlers drop unused calls.
+ */
+const withoutComments = async (code: string): Promise<string> => (await transform(code)).code
+
+/** `project` is the path of the edition's tsconfig. */
+export const buildLibrary = async (project: string, edition: Edition): Promise<void> => {
+  const compiled = mkdtempSync(join(tmpdir(), "ghostdb-build-"))
+  const publish = (file: string, text: string) => write(join(edition.modules, relative(compiled, file)), text)
+  try {
+    await compile(project, compiled)
+    await Promise.all(
+      filesIn(compiled, ".js").map(async (file) => publish(file, await withoutComments(readFileSync(file, "utf8"))))
+    )
+    for (const { file, text } of declarationsIn(compiled, edition)) publish(file, text)
+  } finally {
+    rmSync(compiled, { recursive: true })
+  }
+  await writeEntries(edition)
+}

@@ -1,0 +1,34 @@
+/** Checks what the package holds, and how much: a part of `npm run check:package`, after `npm run build`. */
+import { deepStrictEqual, ok } from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import { join, posix } from "node:path"
+import * as support from "./support.js"
+
+/** The budget. Source maps with columns, the sources, or the declarations of all modules would each exceed it. */
+const most = { files: 1_500, bytes: 8_600_000 }
+
+const listed = await support.succeed("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], support.root)
+const [{ files, unpackedSize }]: [
+  { readonly files: ReadonlyArray<{ readonly path: string }>; readonly unpackedSize: number }
+] = JSON.parse(listed.slice(listed.search(/^\[/m)))
+const paths = files.map(({ path }) => path)
+
+console.log(`the package has ${paths.length} files and ${unpackedSize} bytes`)
+ok(paths.length <= most.files, `the package has more than ${most.files} files`)
+ok(unpackedSize <= most.bytes, `the package has more than ${most.bytes} bytes`)
+
+for (const path of ["dist/v4/lib/index.js", "README.md", "LICENSE"]) ok(paths.includes(path), `${path} is missing`)
+
+const isStray = (path: string) =>
+  !/^(dist|src|examples)\/|^(package\.json|README\.md|CHANGELOG\.md|LICENSE)$/.test(path) ||
+  (/\b(test|spec\b|bench\/|fixture)/i.test(path) && !path.startsWith("examples/"))
+deepStrictEqual(paths.filter(isStray), [])
+
+const isPacked = (target: string) => paths.some((path) => `${path}/`.startsWith(posix.join(target, "/")))
+const brokenLinks = (page: string) =>
+  [...readFileSync(join(support.root, page), "utf8").matchAll(/\]\((?!https?:)([^)\s#]+)[^)]*\)/g)]
+    // The maintainers' pages link to the sources, which only a clone has.
+    .filter(([, link = ""]) => !(page.startsWith("src/") && link.endsWith(".ts")))
+    .filter(([, link = ""]) => !isPacked(posix.join(posix.dirname(page), link)))
+    .map(([, link]) => `${page} links to ${link}, which is not in the package`)
+deepStrictEqual(paths.filter((path) => path.endsWith(".md")).flatMap(brokenLinks), [])
