@@ -1,18 +1,22 @@
 /**
- * Tests the package as users get it; `npm run lab -- smoke`. It follows README's first steps word for word, with each
- * package manager and each Effect. Then it installs the packed package beside Effect 3, and runs README's first program
- * in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
+ * Tests the package as users get it; `npm run lab -- smoke`. It checks the declarations, and follows README's first
+ * steps word for word, with each package manager and each Effect. Then it installs the packed package beside Effect 3,
+ * and runs README's first program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on
+ * nodes of each dialect.
  * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build, and `--quick` makes
  * three of the eight installs.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { existsSync, rmSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { gzipSync } from "node:zlib"
 import { build } from "esbuild"
+import * as declarations from "./declarations.js"
+import { editions } from "./editions.js"
 import * as newcomer from "./newcomer.js"
 import * as support from "./support.js"
+import * as tools from "./tools.js"
 
 const folder = support.temporary("package")
 
@@ -29,18 +33,17 @@ const prints = async (args: ReadonlyArray<string>, code: number, stdout: RegExp)
   match(ended.stdout, stdout, what)
 }
 
-const pack = async () => {
-  const { paths, tarball } = await support.pack(folder, { build: !process.argv.includes("--no-build") })
-  ok(paths.includes("dist/v4/lib/index.js") && paths.includes("README.md") && paths.includes("LICENSE"))
-  deepStrictEqual(
-    paths.filter((path) => !/^(dist|src|examples)\/|^(package\.json|README\.md|CHANGELOG\.md|LICENSE)$/.test(path)),
-    []
-  )
-  deepStrictEqual(
-    paths.filter((path) => /\b(test|spec\b|bench\/|fixture)/i.test(path) && !/^examples\//.test(path)),
-    []
-  )
-  return tarball
+/** A new project installs Effect without a version, packages of Effect 4 and this one in one command. */
+const inOneCommand = async (tarball: string) => {
+  const project = join(folder, "new")
+  mkdirSync(project)
+  writeFileSync(join(project, "package.json"), "{}")
+  const packages = ["effect", "@effect/sql-pg@4", "@effect/platform-node", "@effect/vitest@4", tarball]
+  // On an older Node.js, npm would choose the last `@effect/platform-node` that supports it.
+  const env = { PATH: `${dirname(await tools.node("24"))}${delimiter}${process.env.PATH}` }
+  await support.succeed("npm", ["install", "--package-lock-only", ...support.quiet, ...packages], project, env)
+  const locked = JSON.parse(readFileSync(join(project, "package-lock.json"), "utf8"))
+  match(locked.packages["node_modules/effect"].version, /^4\./)
 }
 
 const install = async (tarball: string) => {
@@ -139,6 +142,16 @@ const startUp = async () => {
   ok(loaded.size <= 6, [...loaded].join("\n"))
 }
 
+/** With source maps, a stack trace names the function, and its line in a module of the package. */
+const stackTrace = async () => {
+  const program = `import { GhostDB } from "effect-ghostdb"; import { Schema } from "effect"
+try { GhostDB.store("price", Schema.Number, { ttl: "soon" }) } catch (error) { console.log(error.stack) }`
+  const stack = await succeed(process.execPath, ["--enable-source-maps", "--input-type=module", "--eval", program])
+  const [, file, line] = /at named \((?:file:\/\/)?(.*\/dist\/model\/misuse\.js):(\d+)/.exec(stack) ?? []
+  ok(file !== undefined, stack)
+  match(readFileSync(file, "utf8").split("\n")[Number(line) - 1] ?? "", /throw illegal/)
+}
+
 /**
  * Whoever does not use Redis has nothing of it: all else runs without its client. Whoever does is told what to install.
  */
@@ -181,12 +194,15 @@ const commands = async (dialect: string) => {
 }
 
 try {
-  const tarball = await pack()
+  const { tarball } = await support.pack(folder, { build: !process.argv.includes("--no-build") })
+  for (const edition of editions) await declarations.check(tarball, edition)
+  await inOneCommand(tarball)
   await newcomer.followAll(tarball, process.argv.includes("--quick"))
   await install(tarball)
   console.log("packed and installed")
   await bundles()
   await startUp()
+  await stackTrace()
   await support.checkWrongImports(folder, 3, [process.execPath])
   await withoutRedis()
   await prints(["--help"], 0, /serve/)

@@ -1,6 +1,6 @@
 /**
- * Tests both editions of the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers;
- * `npm run matrix`.
+ * Tests both editions of the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers,
+ * Jest; `npm run matrix`.
  *
  * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes three minutes, all
  * groups at the same time. `--no-build` packs the existing build. Prints tables in Markdown.
@@ -14,6 +14,7 @@ import { parseArgs } from "node:util"
 import { build } from "esbuild"
 import { root } from "../../docs/snippets.js"
 import { type Edition, editions, translated, translating } from "./editions.js"
+import * as jest from "./jest.js"
 import * as support from "./support.js"
 import * as tools from "./tools.js"
 
@@ -140,7 +141,12 @@ const denoCommand = async () => [await tools.deno(), "run", "-A"]
 // Package managers
 
 const managers = async (tarball: string, { edition, served }: Project) => {
-  const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: String(edition) }
+  // package.json names these only in `peerDependenciesMeta`. The strict package managers must link them all the same.
+  const optional = edition === 3 ? { "@effect/platform": "0", "@effect/experimental": "0", "@effect/sql": "0" } : {}
+  const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: String(edition), ...optional }
+  const adapters = ["KeyValueStore", "Persistence", "Outbox"].map(
+    (name) => `import "${support.nameOf(edition)}/${name}"\n`
+  )
   const program = async (
     name: string,
     install: (path: string) => Promise<unknown>,
@@ -150,7 +156,7 @@ const managers = async (tarball: string, { edition, served }: Project) => {
       const path = makeFolder(`manager-${edition}-${name.replaceAll(/\W/g, "-")}`, { dependencies })
       await install(path)
       copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
-      writeFileSync(join(path, "first.js"), support.firstProgramInJavaScript(edition))
+      writeFileSync(join(path, "first.js"), adapters.join("") + support.firstProgramInJavaScript(edition))
       const [runner = "", ...args] = command
       const printed = await support.succeed(runner, [...args, "first.js"], path, env)
       ok(support.firstOutput.test(printed), printed)
@@ -158,7 +164,7 @@ const managers = async (tarball: string, { edition, served }: Project) => {
     })
   const env = { HOME: home, YARN_ENABLE_TELEMETRY: "0", YARN_ENABLE_IMMUTABLE_INSTALLS: "false" }
   const yarn4 = (linker: string) => async (path: string) => {
-    writeFileSync(join(path, ".yarnrc.yml"), `nodeLinker: ${linker}\nenableGlobalCache: false\n`)
+    writeFileSync(join(path, ".yarnrc.yml"), `nodeLinker: ${linker}\nenableGlobalCache: false\npnpFallbackMode: none\n`)
     writeFileSync(join(path, "yarn.lock"), "")
     await support.succeed(process.execPath, [await yarnBinary(), "install"], path, env)
   }
@@ -173,7 +179,7 @@ const managers = async (tarball: string, { edition, served }: Project) => {
     await support.succeed(process.execPath, [yarn, "install", "--no-lockfile", "--non-interactive"], path, env)
   })
   await program("pnpm", async (path) =>
-    support.succeed(await tools.pnpm(), ["install", "--no-frozen-lockfile"], path, env)
+    support.succeed(await tools.pnpm(), ["install", "--no-frozen-lockfile", "--ignore-scripts"], path, env)
   )
   const bun = await tools.bun()
   await program("Bun", (path) => support.succeed(bun, ["install"], path, env), [bun])
@@ -343,6 +349,19 @@ const typescript = async (tarball: string, edition: Edition) => {
   }
 }
 
+// Jest
+
+const inJest = async (tarball: string, { edition, served }: Project) => {
+  if (isQuick) return
+  const path = makeFolder(`jest-${edition}`, {})
+  await install(path, tarball, `effect@${edition}`, "ioredis")
+  copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
+  await jest.setUp(path, edition)
+  for (const version of ["20", "24"]) {
+    await cell(`Jest, Effect ${edition}`, `Node ${version}`, async () => jest.run(path, await tools.node(version)))
+  }
+}
+
 // Peers
 
 /** Checks on each runtime that the entry points of the other edition name the right ones. */
@@ -388,7 +407,8 @@ const tryEdition = async (tarball: string, edition: Edition) => {
       runtimes: () => runtimes(project),
       peers: () => peers(tarball, project),
       managers: () => managers(tarball, project),
-      typescript: () => typescript(tarball, edition)
+      typescript: () => typescript(tarball, edition),
+      jest: () => inJest(tarball, project)
     }
     const wanted = Object.entries(groups).flatMap(([name, run]) => (isWanted(name) ? [run] : []))
     if (isQuick) await Promise.all(wanted.map((run) => run()))

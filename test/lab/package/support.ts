@@ -54,22 +54,13 @@ export const succeed = async (
   return stdout
 }
 
-/**
- * Packs the project into a folder, after a new build unless `build` is false. Returns the tarball's path and the files
- * in it.
- */
-export const pack = async (
-  folder: string,
-  { build = true } = {}
-): Promise<{ readonly tarball: string; readonly paths: ReadonlyArray<string> }> => {
+/** Packs the project into a folder, after a new build unless `build` is false. */
+export const pack = async (folder: string, { build = true } = {}): Promise<{ readonly tarball: string }> => {
   const scripts = build ? [] : ["--ignore-scripts"]
   const packed = await succeed("npm", ["pack", "--json", ...scripts, "--pack-destination", folder], root)
   // The build's output comes first.
-  const [{ filename, files }] = JSON.parse(packed.slice(packed.search(/^\[/m)))
-  return {
-    tarball: join(folder, filename),
-    paths: files.map(({ path }: { readonly path: string }) => path)
-  }
+  const [{ filename }] = JSON.parse(packed.slice(packed.search(/^\[/m)))
+  return { tarball: join(folder, filename) }
 }
 
 /** npm options for temporary folders. */

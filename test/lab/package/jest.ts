@@ -1,0 +1,42 @@
+/** Follows the guide's recipe for Jest. The command and the configuration are the page's own text. */
+import { match, ok } from "node:assert/strict"
+import { readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import type { Edition } from "./editions.js"
+import * as support from "./support.js"
+
+/** The test also loads a subpath with a peer, and a module that the package imports only when it is needed. */
+const testOf = (name: string) => `import { Effect, Schema } from "effect"
+import { GhostDB, GhostDBLive, GhostDBTest } from "${name}"
+import * as Redis from "${name}/Redis"
+
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+
+test("a price is cached", async () => {
+  const read = Effect.andThen(prices.put("tea", 100), prices.getOrElse("tea", Effect.succeed(120)))
+  const price: number = await Effect.runPromise(Effect.provide(read, GhostDBTest))
+  expect(price).toBe(100)
+  expect(await Effect.runPromise(Effect.provide(GhostDB.ping, GhostDBLive("gdb.conf")))).toHaveLength(3)
+  expect(Redis.layer).toBeDefined()
+}, 300_000)
+`
+
+/** Adds Jest and a test to a project that has the package, `ioredis`, and a `gdb.conf` of three running nodes. */
+export const setUp = async (folder: string, edition: Edition): Promise<void> => {
+  const page = readFileSync(join(support.root, "examples/guide/errors.md"), "utf8")
+  const [, install, config] = /^### `Must use import.*?^```sh\n(.*?)^```$.*?^```json\n(.*?)^```$/ms.exec(page) ?? []
+  ok(install !== undefined && config !== undefined, "the guide lacks the recipe for Jest")
+  await support.succeed("sh", ["-c", install], folder)
+  writeFileSync(join(folder, "jest.config.json"), config)
+  writeFileSync(join(folder, "prices.test.ts"), testOf(support.nameOf(edition)))
+}
+
+/** Runs the test on a binary of Node.js, in a project of each type of module. */
+export const run = async (folder: string, node: string): Promise<string> => {
+  for (const type of ["commonjs", "module"]) {
+    await support.succeed("npm", ["pkg", "set", `type=${type}`], folder)
+    const { stderr } = await support.run(node, ["node_modules/jest/bin/jest.js", "--cacheDirectory", ".cache"], folder)
+    match(stderr, /Tests: +1 passed, 1 total/)
+  }
+  return `passes (Jest ${support.versionOf(folder, "jest")})`
+}
