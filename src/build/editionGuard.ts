@@ -70,3 +70,7 @@ export const guarded = (
   const hasClass = edits.some(({ guard }) => guard === "CheckedClass")
   return `${text}${guardTypes(edition)}${hasClass ? classGuardTypes(edition) : ""}`
 }
+
+/** A published declaration file without its guards, for tools that read how its types are written. */
+export const unguarded = (text: string): string =>
+  text.replace(/(?<=: )Checked(?:Class)?<(.*?), "With Effect [^"]*">/gs, "$1")

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
 import ts from "typescript"
+import { unguarded } from "../../src/build/editionGuard.js"
 import { editions, effect4In } from "./editions.js"
 
 /**
@@ -36,6 +37,9 @@ const entries = Object.entries(manifest.exports).flatMap(([name, target]) =>
     ? []
     : [{ name: name.slice(2), file: join(root, target.types.replace("./dist", edition.built)) }]
 )
+const host = ts.createCompilerHost({})
+host.readFile = (file) =>
+  file.startsWith(join(root, "dist")) ? unguarded(readFileSync(file, "utf8")) : ts.sys.readFile(file)
 const program = ts.createProgram(
   entries.map(({ file }) => file),
   {
@@ -44,7 +48,8 @@ const program = ts.createProgram(
     strict: true,
     skipLibCheck: true,
     paths: chosen === "v4" ? effect4In(root) : {}
-  }
+  },
+  host
 )
 const checker = program.getTypeChecker()
 
