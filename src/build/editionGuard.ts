@@ -21,12 +21,16 @@ interface WrongEdition<Remedy> { readonly remedy: Remedy }
 export {};
 `
 
-/** The base of a class must remain a class. This one refuses `new`, `instanceof` and `yield*`. */
+/**
+ * The base of a class must remain a class. This one refuses `new`, `instanceof` and `yield*`. It has the members of a
+ * service's tag and of a schema, because the error for a missing member would not show the remedy.
+ */
 const classGuardTypes = ({ effect }: Edition) => `type CheckedClass<A, Remedy> = EffectVersion extends ${effect} ? A : {
     new (fields: WrongEdition<Remedy>): WrongEdition<Remedy>;
     [Symbol.hasInstance](value: WrongEdition<Remedy>): boolean;
     [Symbol.iterator](): Iterator<WrongEdition<Remedy>, WrongEdition<Remedy>>;
-};
+} & Record<Exclude<keyof TagAndSchema, typeof Symbol.iterator>, WrongEdition<Remedy>>;
+type TagAndSchema = typeof import("effect/Scope").Scope & typeof import("effect/Schema").String;
 `
 
 /** The types in a declaration that a use of the value meets. For a function, that is its first argument or its result. */

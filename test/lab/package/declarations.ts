@@ -45,6 +45,8 @@ const uses = [
   'Wrong.GhostDB.store("price", Schema.Number, { ttl: "1 hour" })',
   "Effect.asVoid(Wrong.GhostDB.flush)",
   'Wrong.Ring.make(["a"])',
+  "Effect.serviceOption(Wrong.GhostDB)",
+  "Schema.is(Wrong.KeyError)",
   "new Error() instanceof Wrong.KeyError",
   "Effect.gen(function* () { yield* Wrong.TestCluster })"
 ]

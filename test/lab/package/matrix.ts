@@ -178,9 +178,10 @@ const managers = async (tarball: string, { edition, served }: Project) => {
     const yarn = join(await tools.tool("yarn1", ["yarn@1"]), "node_modules/yarn/bin/yarn.js")
     await support.succeed(process.execPath, [yarn, "install", "--no-lockfile", "--non-interactive"], path, env)
   })
-  await program("pnpm", async (path) =>
-    support.succeed(await tools.pnpm(), ["install", "--no-frozen-lockfile", "--ignore-scripts"], path, env)
-  )
+  await program("pnpm", async (path) => {
+    writeFileSync(join(path, "pnpm-workspace.yaml"), "hoist: false\n")
+    await support.succeed(await tools.pnpm(), ["install", "--no-frozen-lockfile", "--ignore-scripts"], path, env)
+  })
   const bun = await tools.bun()
   await program("Bun", (path) => support.succeed(bun, ["install"], path, env), [bun])
 }
