@@ -108,3 +108,12 @@ export const publicDeclarations = (): ReadonlyArray<PublicDeclaration> => {
   }
   return [...found.values()]
 }
+
+/** The members of an interface, each with the example of its doc comment. A call signature has no name. */
+export const membersOf = ({ node }: PublicDeclaration) =>
+  (ts.isInterfaceDeclaration(node) ? [...node.members] : []).map((member) => ({
+    name: member.name?.getText(),
+    example: ts.getTextOfJSDocComment(
+      ts.getJSDocTags(member).find(({ tagName }) => tagName.text === "example")?.comment
+    )
+  }))

@@ -6,7 +6,7 @@ import { type DataCommands, GhostDB, GhostDBConfig, type GhostDBService } from "
 import * as functions from "effect-ghostdb/GhostDB"
 import { commands as definitions } from "../../src/cli/definitions.js"
 import { runHere } from "../cli/support.js"
-import { publicDeclarations } from "./public.js"
+import { membersOf, publicDeclarations } from "./public.js"
 import { root } from "./snippets.js"
 
 /** The headings under which the reference lists exports. */
@@ -112,6 +112,15 @@ describe("the reference", () => {
       without(({ tags, text }) => text !== "" || tags.includes("see")),
       []
     )
+  })
+
+  it.each(["StoreOf", "CachedFunction"])("has an example for each method of %s, which uses that method", (type) => {
+    const members = declarations.filter(({ name }) => name === type).flatMap(membersOf)
+    assert.isNotEmpty(members)
+    const lacking = members.filter(
+      ({ example, name }) => example === undefined || (name !== undefined && !new RegExp(`\\.${name}\\b`).test(example))
+    )
+    assert.deepStrictEqual(lacking, [])
   })
 
   it("has each export under a heading, with the version that introduced it", () => {

@@ -376,8 +376,8 @@ export type TimeoutError<H extends DurationLike | ShortText | undefined> = [H] e
  * import type { Schema } from "effect"
  * import { GhostDB, type JsonEncoded } from "effect-ghostdb"
  *
- * const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
- *   GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
+ * const storeOf = <A, I>(name: string, schema: Schema.Schema<A, I> & JsonEncoded<I>) =>
+ *   GhostDB.store(name, schema, { ttl: "5 minutes" })
  *
  * @category types
  * @since 0.1.0

@@ -12,20 +12,95 @@ import * as Internals from "./Internals.js"
 import type { StoreOf } from "./StoreOf.js"
 
 /**
- * A function with a cache in front: see `GhostDB.cachedFunction`. `E` and `R` are those of the function, `G` the errors
+ * A function with a cache in front: see `GhostDB.memoize`. `E` and `R` are those of the function, `G` the errors
  * that the options add, and `Self` is `GhostDB` unless it is {@link CachedFunction.bound}.
  *
  * @category models
  * @since 0.1.0
  */
 export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = never, R = never, G = never> {
-  /** The cached result for these arguments; if there is none, the function runs, once for all callers. */
+  /**
+   * The cached result for these arguments; if there is none, the function runs, once for all callers.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * let runs = 0
+   * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
+   *   args: Schema.Tuple(Schema.String),
+   *   schema: Schema.String,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* render("/home")) // /home, run 1
+   *   console.log(yield* render("/home")) // /home, run 1
+   *   console.log(yield* render("/shop")) // /shop, run 2
+   * })
+   */
   (...args: P): Effect.Effect<A, E | G, Self | R>
-  /** Removes the result for these arguments. */
+  /**
+   * Removes the result for these arguments.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * let runs = 0
+   * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
+   *   args: Schema.Tuple(Schema.String),
+   *   schema: Schema.String,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* render("/home")) // /home, run 1
+   *   console.log(yield* render.delete("/home")) // REMOVED
+   *   console.log(yield* render("/home")) // /home, run 2
+   * })
+   */
   readonly delete: (...args: P) => Effect.Effect<DeleteResult, NoMoreServers, Self>
-  /** Runs the function for these arguments and replaces the result: see {@link StoreOf.refresh}. */
+  /**
+   * Runs the function for these arguments and replaces the result: see {@link StoreOf.refresh}.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * let runs = 0
+   * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
+   *   args: Schema.Tuple(Schema.String),
+   *   schema: Schema.String,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* render("/home")) // /home, run 1
+   *   console.log(yield* render.refresh("/home")) // /home, run 2
+   *   console.log(yield* render("/home")) // /home, run 2
+   * })
+   */
   readonly refresh: (...args: P) => Effect.Effect<A, E | NoMoreServers, Self | R>
-  /** The function with its client: see {@link StoreOf.bound}. */
+  /**
+   * The function with its client: see {@link StoreOf.bound}.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const render = GhostDB.memoize("page", (path: string) => Effect.succeed(`<h1>${path}</h1>`), {
+   *   args: Schema.Tuple(Schema.String),
+   *   schema: Schema.String,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.gen(function* () {
+   *   // This function does not require GhostDB, so a service can offer it.
+   *   const bound: (path: string) => Effect.Effect<string> = yield* render.bound
+   *   console.log(yield* bound("/home")) // <h1>/home</h1>
+   * })
+   */
   readonly bound: Effect.Effect<CachedFunction<never, P, A, E, R, G>, never, Self>
 }
 

@@ -84,16 +84,44 @@ export interface StoreOf<
   KE = KeyError,
   OE = NoMoreServers
 > {
-  /** The value of a key. None if there is no value, it has expired, or it is a cached failure. */
+  /**
+   * The value of a key. None if there is no value, it has expired, or it is a cached failure.
+   *
+   * @example
+   * import { Effect, Option, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   console.log(Option.getOrNull(yield* prices.get("tea"))) // 3
+   *   console.log(Option.getOrNull(yield* prices.get("milk"))) // null
+   * })
+   */
   readonly get: (key: K) => Effect.Effect<Option.Option<A>, OE | KE | E, Self | R>
   /**
    * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone
-   * surrogate, is a `ParseError` that names the key and the path. @see GhostDBService.put
+   * surrogate, is a `ParseError` that names the key and the path.
    *
    * `NOT_STORED` if the value is too large, or if the store's `ttl` is a function and returns 0. The old value is then
    * removed.
    *
    * @param ttl a TTL, or `{ ttl, tags, extraTags }`. Default: the store's
+   *
+   * @example
+   * import { Effect, Option, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* prices.put("tea", 3)) // STORED
+   *
+   *   // This value replaces the first one, and has a TTL of its own.
+   *   yield* prices.put("tea", 2, "10 minutes")
+   *   console.log(Option.getOrNull(yield* prices.get("tea"))) // 2
+   * })
    */
   readonly put: StoreWrite<
     A,
@@ -103,10 +131,21 @@ export interface StoreOf<
     PutOptions<A, X, K>
   >
   /**
-   * Stores a value if the key has no entry. @see GhostDBService.add
+   * Stores a value if the key has no entry.
    *
-   * With exact expiry, an entry that has expired or is a cached failure is replaced: two callers that do that at the
-   * same time can both get `STORED`, and the later value stays.
+   * In a `GhostDB.store`, or with `expiry: "exact"`, it also replaces an expired entry or a cached failure. Two callers
+   * that do that at the same time can both get `STORED`, and the later value stays.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* prices.add("tea", 3)) // STORED
+   *   console.log(yield* prices.add("tea", 4)) // NOT_STORED
+   * })
    */
   readonly add: StoreWrite<
     A,
@@ -115,17 +154,70 @@ export interface StoreOf<
     K,
     PutOptions<A, X, K>
   >
-  /** Removes a key. `NOT_FOUND` if it had no entry. */
+  /**
+   * Removes a key. `NOT_FOUND` if it had no entry.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   console.log(yield* prices.delete("tea")) // REMOVED
+   *   console.log(yield* prices.delete("tea")) // NOT_FOUND
+   * })
+   */
   readonly delete: (key: K) => Effect.Effect<DeleteResult, NoMoreServers | KE, Self>
-  /** {@link StoreOf.get} for many keys, as one operation: each key's result, or its error, in the order of the keys. */
+  /**
+   * {@link StoreOf.get} for many keys, as one operation: each key's result, or its error, in the order of the keys.
+   *
+   * @example
+   * import { Effect, Either, Option, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   const results = yield* prices.getMany(["tea", "milk"])
+   *   const shown = [...results.values()].map(Either.match({ onLeft: () => "failed", onRight: Option.getOrNull }))
+   *   console.log(shown) // [ 3, null ]
+   * })
+   */
   readonly getMany: (
     keys: Iterable<K>
   ) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, OE | KE | E>>, never, Self | R>
-  /** {@link StoreOf.getMany}, but only the keys that have a value. Fails as a whole with the first key's error. */
+  /**
+   * {@link StoreOf.getMany}, but only the keys that have a value. Fails as a whole with the first key's error.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   console.log(yield* prices.getSomes(["tea", "milk"])) // Map(1) { 'tea' => 3 }
+   * })
+   */
   readonly getSomes: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, A>, OE | KE | E, Self | R>
   /**
    * {@link StoreOf.put} for many keys, as one operation: each key's result, or its error. The last of several entries
    * for a key is stored.
+   *
+   * @example
+   * import { Effect, Either, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   const results = yield* prices.putMany([["tea", 3], ["milk", 2]], { ttl: "10 minutes" })
+   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'STORED', 'STORED' ]
+   * })
    */
   readonly putMany: StoreWriteMany<
     A,
@@ -134,7 +226,21 @@ export interface StoreOf<
     K,
     PutOptions<A, X, K>
   >
-  /** {@link StoreOf.add} for many keys, as one operation: each key's result, or its error. */
+  /**
+   * {@link StoreOf.add} for many keys, as one operation: each key's result, or its error.
+   *
+   * @example
+   * import { Effect, Either, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   const results = yield* prices.addMany([["tea", 4], ["milk", 2]])
+   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'NOT_STORED', 'STORED' ]
+   * })
+   */
   readonly addMany: StoreWriteMany<
     A,
     Effect.Effect<ReadonlyMap<K, Either.Either<StoreResult, NoMoreServers | KE | ParseError>>, never, Self | R>,
@@ -142,7 +248,21 @@ export interface StoreOf<
     K,
     PutOptions<A, X, K>
   >
-  /** {@link StoreOf.delete} for many keys, as one operation: each key's result, or its error. */
+  /**
+   * {@link StoreOf.delete} for many keys, as one operation: each key's result, or its error.
+   *
+   * @example
+   * import { Effect, Either, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   const results = yield* prices.deleteMany(["tea", "milk"])
+   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'REMOVED', 'NOT_FOUND' ]
+   * })
+   */
   readonly deleteMany: (
     keys: Iterable<K>
   ) => Effect.Effect<ReadonlyMap<K, Either.Either<DeleteResult, NoMoreServers | KE>>, never, Self>
@@ -160,6 +280,19 @@ export interface StoreOf<
    * - A failure of the effect is not cached, unless `failure` says so; then it is the answer until its TTL ends.
    * - In an outage of the cache, the effect runs without it, unless `onOutage` is `"fail"`.
    * - A value that cannot be encoded, or is too large, is returned and not stored. The log says why.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* prices.getOrElse("tea", Effect.succeed(3))) // 3
+   *
+   *   // The value is cached now, so this effect does not run.
+   *   console.log(yield* prices.getOrElse("tea", Effect.succeed(4))) // 3
+   * })
    */
   readonly getOrElse: <
     E2,
@@ -188,12 +321,15 @@ export interface StoreOf<
    * import { Effect, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
-   * const pages = GhostDB.store("page", Schema.String, { ttl: "1 minute" })
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
    *
-   * const response = Effect.map(pages.lookup("/", Effect.succeed("<h1>Home</h1>")), ({ outcome, value }) => ({
-   *   body: value,
-   *   headers: { "X-Cache": outcome }
-   * }))
+   * const program = Effect.gen(function* () {
+   *   const first = yield* prices.lookup("tea", Effect.succeed(3))
+   *   console.log(first.outcome, first.value) // miss 3
+   *
+   *   const second = yield* prices.lookup("tea", Effect.succeed(3))
+   *   console.log(second.outcome, second.value) // hit 3
+   * })
    *
    * @since 0.4.0
    */
@@ -222,6 +358,21 @@ export interface StoreOf<
    * the values by key, in the order of the keys. Concurrent callers of the same keys share lookups and runs, including
    * those of `getOrElse`. Fails as a whole with the first key's error. A failure of the loader is cached, as the option
    * `failure` says, if it was asked for one key: of several, any may have failed.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const load = (names: ReadonlyArray<string>) => Effect.succeed(new Map(names.map((name) => [name, 2])))
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *
+   *   // The loader is asked only for "milk".
+   *   console.log(yield* prices.getOrElseMany(["tea", "milk"], load)) // Map(2) { 'tea' => 3, 'milk' => 2 }
+   * })
    */
   readonly getOrElseMany: <
     E2,
@@ -246,17 +397,76 @@ export interface StoreOf<
    * Runs the effect at once, and stores its value in place of the cached one, which readers get until then. If the
    * effect fails, the old value stays. If the key is written meanwhile, nobody knows which is newer: the
    * entry is removed, unless it has the same value.
+   *
+   * @example
+   * import { Effect, Option, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   console.log(yield* prices.refresh("tea", Effect.succeed(4))) // 4
+   *   console.log(Option.getOrNull(yield* prices.get("tea"))) // 4
+   * })
    */
   readonly refresh: <E2, R2, V extends A = A>(
     key: K,
     effect: Effect.Effect<V, E2, R2> & Instance<A, V, W>,
     options?: PutOptions<A, X, K>
   ) => Effect.Effect<A, E2 | NoMoreServers | KE, Self | R | R2>
-  /** Ends the entry of a key, as {@link StoreOf.delete} does; with `keepStale`, only its TTL. */
+  /**
+   * Invalidates a key, as {@link StoreOf.delete} does. With `keepStale`, its value becomes stale instead.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", staleFor: "1 minute" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   yield* prices.expire("tea", { keepStale: true })
+   *
+   *   // The old value is served while the new one loads in the background.
+   *   console.log(yield* prices.getOrElse("tea", Effect.succeed(4))) // 3
+   * })
+   */
   readonly expire: (key: K, options?: ExpireOptions<X>) => Effect.Effect<void, NoMoreServers | KE, Self>
-  /** `GhostDB.expireTags` by this store's client: it ends entries of all stores. */
+  /**
+   * Invalidates the entries that have one of the tags, in all stores, as `GhostDB.expireTags` does.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3, { tags: ["drinks"] })
+   *   yield* prices.put("bread", 2, { tags: ["food"] })
+   *   yield* prices.expireTags(["drinks"])
+   *   console.log(yield* prices.getSomes(["tea", "bread"])) // Map(1) { 'bread' => 2 }
+   * })
+   */
   readonly expireTags: (tags: Iterable<string>, options?: ExpireOptions) => Effect.Effect<void, NoMoreServers, Self>
-  /** Ends all entries of the store, as {@link StoreOf.clear} does; with `keepStale`, only their TTLs. */
+  /**
+   * Invalidates all entries of a `clearable` store. With `keepStale`, their values become stale instead.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", staleFor: "1 minute", clearable: true })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *   yield* prices.expireAll({ keepStale: true })
+   *
+   *   // Each old value is served while its new one loads in the background.
+   *   console.log(yield* prices.getOrElse("tea", Effect.succeed(4))) // 3
+   * })
+   */
   readonly expireAll: (options?: ExpireOptions<X>) => Effect.Effect<void, NoMoreServers, Self>
   /**
    * The store with its client, so that its methods need no `GhostDB`: for services of your own. It keeps the client
@@ -266,20 +476,51 @@ export interface StoreOf<
    * import { Effect, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
-   * const makeNames = Effect.gen(function* () {
-   *   const names = yield* GhostDB.forSchema(Schema.String, { prefix: "name:", key: Schema.Number, ttl: 60 }).bound
-   *   return { nameOf: (id: number) => names.getOrElse(id, Effect.succeed(`user ${id}`)) }
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   const bound = yield* prices.bound
+   *
+   *   // This function does not require GhostDB, so a service can offer it.
+   *   const priceOf = (name: string): Effect.Effect<number> => bound.getOrElse(name, Effect.succeed(3))
+   *   console.log(yield* priceOf("tea")) // 3
    * })
    */
   readonly bound: Effect.Effect<StoreOf<never, A, E, R, X, G, W, K, KE, OE>, never, Self>
   /**
    * Invalidates all entries of the store, for all processes, by one write. A defect unless the store is `clearable`.
    * See `GhostDB.expireTags` for its precision.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", clearable: true })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.putMany([["tea", 3], ["milk", 2]])
+   *   yield* prices.clear
+   *   console.log(yield* prices.getSomes(["tea", "milk"])) // Map(0) {}
+   * })
    */
   readonly clear: Effect.Effect<void, NoMoreServers | KE, Self>
   /**
    * {@link StoreOf.get} as a request: the requests of one `Effect.forEach` or `Effect.all` with `batching` are sent to
    * the cluster together, without duplicate keys.
+   *
+   * @example
+   * import { Effect, Option, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3)
+   *
+   *   // Both keys are read in one batch.
+   *   const found = yield* Effect.forEach(["tea", "milk"], (name) => prices.request(name), { batching: true })
+   *   console.log(found.map(Option.getOrNull)) // [ 3, null ]
+   * })
    */
   readonly request: (key: K) => Effect.Effect<Option.Option<A>, OE | KE | E, Self | R>
 }
