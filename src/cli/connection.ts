@@ -27,7 +27,7 @@ import * as SocketTransport from "../transport/SocketTransport.js"
 import type { Connections } from "../transport/Transport.js"
 import { NegativeAnswer, UsageError } from "./exit.js"
 import { headersVariable } from "./line/values.js"
-import { watchNodes } from "./nodes.js"
+import { noteUnusedPort, portOf, watchNodes } from "./nodes.js"
 import { readText } from "./readText.js"
 import { indifferent, noteOverride, noting } from "./ringNotes.js"
 
@@ -35,7 +35,8 @@ import { indifferent, noteOverride, noting } from "./ringNotes.js"
 export interface ConnectionOptions {
   /** A path, a URL, `-` for standard input, or addresses separated by commas. */
   readonly nodes: string
-  readonly port: number
+  /** The port of addresses that have none. */
+  readonly port: Option.Option<number>
   /** It overrides the number of the nodes file. */
   readonly replicas: Option.Option<number>
   /** For one command, all retries and failovers included. */
@@ -110,7 +111,7 @@ const connectionSettings = Effect.fnUntraced(function* (connection: ConnectionOp
   }
   const tls = connection.tls || connection.insecure || Option.isSome(ca) || Option.isSome(cert)
   const settings: Pick<GhostDBOptions, "port" | "protocol" | "headers" | "tls"> = {
-    port: connection.port,
+    port: portOf(connection.port),
     protocol: tls ? "https" : "http",
     headers: yield* readHeaders(connection.header),
     ...(tls
@@ -133,6 +134,7 @@ const prepare = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   const start = yield* Clock.currentTimeNanos
   const settings = yield* connectionSettings(connection)
   const watched = yield* watchNodes(connection.nodes, connection.timeout)
+  yield* noteUnusedPort(watched.nodes, connection.port)
   const took = Number((yield* Clock.currentTimeNanos) - start) / 1e6
   return { settings, watched, left: Math.max(Duration.toMillis(connection.timeout) - took, 1) }
 })
@@ -235,11 +237,15 @@ export const withMonitor = <A, E, R>(
     })
   ).pipe(orUnusable)
 
-/** Runs an effect with all three: a client, a monitor and a probe of the cluster. `replicas` follows the nodes file. */
+/** Runs an effect with all three: a client, a monitor and a probe of the cluster. `listed` follows the nodes file. */
 export const withCluster = <A, E, R>(
   connection: ConnectionOptions,
   options: Pick<Monitor.MonitorOptions, "interval" | "metrics">,
-  use: (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: () => number) => Effect.Effect<A, E, R | GhostDB>
+  use: (
+    monitor: Monitor.Monitor,
+    probe: Probe.Probe,
+    listed: () => NodeList.NodeList
+  ) => Effect.Effect<A, E, R | GhostDB>
 ) =>
   Effect.scoped(
     Effect.gen(function* () {
@@ -255,7 +261,7 @@ export const withCluster = <A, E, R>(
       const probe = yield* Probe.make({ ...settings, timeout })
       const client = placing(connection, { ...settings, ...watched, changes, revive: Schedule.spaced("1 second") })
       return yield* Effect.provide(
-        use(monitor, probe, () => replicasOf(connection, latest)),
+        use(monitor, probe, () => latest),
         client
       )
     })

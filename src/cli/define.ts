@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { type CliError, UsageError, untilSignal } from "./exit.js"
 import { type Given, type Parameter, rowsOf, type Table, type Values, valuesOf } from "./line/parameters.js"
+import { printNote } from "./terminal/output.js"
 
 /** What the commands need from the platform. */
 export type Platform = FileSystem.FileSystem | Path.Path | Terminal.Terminal
@@ -30,6 +31,11 @@ export const define = <T extends Table>(
     readonly table: T
     /** The command handles signals itself. Default: a signal interrupts it, and the exit code shows that. */
     readonly endsItself?: boolean
+    /**
+     * Returns a warning if one of the given options does not do what the user will expect. It is not an error, so that
+     * scripts with such an option keep working.
+     */
+    readonly warning?: (given: Given, values: NoInfer<Values<T>>) => string | undefined
     /** Loads the command's body when it runs, so that other commands start without it. */
     readonly load: () => Promise<(values: NoInfer<Values<T>>) => Effect.Effect<void, CliError, Platform>>
   }
@@ -45,6 +51,8 @@ export const define = <T extends Table>(
       if (text !== "") all.set(name, text)
     }
     const values = yield* Either.mapLeft(valuesOf(self.table, all), (message) => new UsageError({ message }))
+    const warning = self.warning?.(given, values)
+    if (warning !== undefined) yield* printNote(`ghostdb: ${warning}`)
     const body = Effect.flatMap(Effect.promise(self.load), (body) => body(values))
     yield* Effect.tapErrorCause(self.endsItself ? body : untilSignal(body), (cause) =>
       Cause.isInterruptedOnly(cause) ? Effect.void : Effect.logDebug("the command failed", cause)

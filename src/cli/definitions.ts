@@ -32,12 +32,7 @@ const nodes = {
 /** The options of all commands on a cluster. */
 const connection = {
   nodes,
-  port: setting(
-    "port PORT",
-    `the port of nodes whose address has none (default ${defaults.port})`,
-    whole(1, maxPort),
-    defaults.port
-  ),
+  port: optional("port PORT", `the port of nodes whose address has none (default ${defaults.port})`, whole(1, maxPort)),
   replicas,
   timeout: setting(
     "timeout TIME",
@@ -117,6 +112,8 @@ const get = define({
     json,
     connection
   },
+  warning: (_, { explain, json, string }) =>
+    string && (json || explain) ? "--string has no effect with --json or --explain" : undefined,
   load: async () => (await import("./commands/keys.js")).get
 })
 
@@ -175,6 +172,8 @@ const ping = define({
     json,
     connection: probing
   },
+  warning: (given, { watch }) =>
+    given.has("interval") && !watch ? "--interval has no effect without --watch" : undefined,
   load: async () => (await import("./commands/ping.js")).ping
 })
 
@@ -314,6 +313,10 @@ const ui = define({
     connection: probing
   },
   endsItself: true,
+  warning: (given) =>
+    given.has("port") && !given.has("listen")
+      ? `--port is the port of the nodes. To serve the page on port ${given.get("port")}, use --listen ${given.get("port")}`
+      : undefined,
   load: async () => (await import("./commands/ui/ui.js")).ui
 })
 
@@ -408,6 +411,8 @@ const serve = define({
     healthOfStore: flag("health-of-store", "let GET /health answer 503 while --store does not answer")
   },
   endsItself: true,
+  warning: (given) =>
+    given.has("metrics-interval") && given.has("store") ? "--metrics-interval has no effect with --store" : undefined,
   load: async () => (await import("./commands/serve/serve.js")).serve
 })
 

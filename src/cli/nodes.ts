@@ -7,12 +7,14 @@ import * as NodeStream from "@effect/platform-node/NodeStream"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { sameServer } from "../discovery/Lines.js"
 import * as NodesFile from "../discovery/NodesFile.js"
 import { decodeText } from "../discovery/Source.js"
 import { defaults } from "../model/GhostDBConfig.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
+import { parseAddress } from "../model/NodeAddress.js"
 import { UsageError } from "./exit.js"
 import { printNote } from "./terminal/output.js"
 import { Standard } from "./terminal/Standard.js"
@@ -80,8 +82,17 @@ export const watchNodes = (
 export const readNodes = (source: string, timeout: Duration.Duration) =>
   Effect.map(watchNodes(source, timeout), ({ nodes }) => nodes)
 
+/** The value of `--port`, or the default port. */
+export const portOf = (port: Option.Option<number>): number => Option.getOrElse(port, () => defaults.port)
+
+/** Says on standard error if `--port` was given, but no node is reached on that port. */
+export const noteUnusedPort = (nodes: ReadonlyArray<string>, port: Option.Option<number>) =>
+  Option.exists(port, (port) => nodes.every((node) => parseAddress(node, port).port !== port))
+    ? printNote("ghostdb: --port has no effect: each node's address has a port of its own")
+    : Effect.void
+
 /** Says on standard error which of the addresses are one server: its share and its entries are then counted twice. */
-export const noteSameServer = (nodes: ReadonlyArray<string>, port: number) => {
-  const same = sameServer(nodes, port)
+export const noteSameServer = (nodes: ReadonlyArray<string>, port: Option.Option<number>) => {
+  const same = sameServer(nodes, portOf(port))
   return same === undefined ? Effect.void : printNote(`ghostdb: ${same}`)
 }

@@ -2,14 +2,14 @@
 import { appendFileSync } from "node:fs"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { summed, timeLines } from "../../src/cli/commands/ui/page/series.js"
+import { axisTop, summed, timeLines, timeRange } from "../../src/cli/commands/ui/page/series.js"
 import { summary } from "../../src/cli/commands/ui/page/summary.js"
 import { sickFirst } from "../../src/cli/Snapshot.js"
 import { summarize } from "../../src/cli/stores.js"
 import { takeSnapshot } from "../../src/cli/takeSnapshot.js"
 import { WatchdogMetrics } from "../../src/model/Metrics.js"
 import * as MonitorState from "../../src/operator/MonitorState.js"
-import { cluster, live } from "./scene.js"
+import { cluster, fileOf, live } from "./scene.js"
 import { build, start, until } from "./support.js"
 
 let main = ""
@@ -123,6 +123,21 @@ describe("a request of the page", () => {
   )
 })
 
+live("--port is the port of the nodes, and ui says that the page's port is set by --listen", () =>
+  Effect.gen(function* () {
+    const [host = "", port = ""] = (yield* cluster({ nodes: 1 })).addresses.join().split(":")
+    const { end, post } = yield* ui(fileOf(host), "--port", port)
+    assert.strictEqual((yield* post("lookup", { key: "k" })).status, 200)
+    assert.include((yield* end).stderr, `To serve the page on port ${port}, use --listen ${port}`)
+    const withBoth = yield* ui(fileOf(host), "--port", port, "--listen", "0")
+    assert.notInclude((yield* withBoth.end).stderr, "--port")
+  })
+)
+
+it("the vertical axis of a chart ends at a round number, at or above the highest value", () => {
+  assert.deepStrictEqual([0.3, 2, 31, 100, 144, 801].map(axisTop), [0.4, 2, 40, 100, 200, 1000])
+})
+
 describe("a snapshot", () => {
   const nodes = ["a", "b", "c"]
   const ping = (state: MonitorState.MonitorState, millis: { readonly [node: string]: number }, second: number) =>
@@ -170,7 +185,14 @@ describe("a snapshot", () => {
     assert.deepInclude(after.nodes[0], { requestsPerSecond: null, hitRate: null, heapBytes: null })
   })
 
-  it("has lines on one time line: that of a dead node ends", () => {
+  it("has a time axis that ends at the newest row of metrics, however old that is", () => {
+    const rangeOf = (state: MonitorState.MonitorState) =>
+      timeRange(takeSnapshot(state, +at(400)).nodes, ({ hits }) => hits, +at(400))
+    assert.deepStrictEqual(rangeOf(counting), [+at(110), +at(120)])
+    assert.isUndefined(rangeOf(begun))
+  })
+
+  it("puts all nodes on one time axis, where a dead node's line ends early", () => {
     const later = MonitorState.rowsRead(
       MonitorState.unanswered(counting, "a", { reason: "Refused", detail: "" }, +at(121)),
       "b",

@@ -1,8 +1,10 @@
+import { rmSync, writeFileSync } from "node:fs"
 import { createServer, get } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import { type Browser, chromium, type Page } from "playwright-core"
+import { fileOf, folder } from "../cli/scene.js"
 import { build, start, until } from "../cli/support.js"
 import * as RawServer from "../support/RawServer.js"
 
@@ -27,6 +29,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await browser.close()
   removeBuild()
+  rmSync(folder, { recursive: true })
 })
 
 const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) =>
@@ -140,6 +143,39 @@ describe("the page", () => {
     })
   )
 
+  live("each chart says what its number is, and has labelled axes", () =>
+    Effect.gen(function* () {
+      const nodes = (yield* NodeServer.cluster({ nodes: 1, metricsInterval: "1 second" })).map(({ address }) => address)
+      yield* Effect.provide(
+        GhostDB.putMany(Array.from({ length: 31 }, (_, i) => [`${i}`, i] as const)),
+        Layer.provide(Client.layer({ nodes, attemptTimeout: "1m", deadline: "1m" }), SocketTransport.layer)
+      )
+      const { page, problems } = yield* open((yield* ui(nodes)).url)
+      const entries = page.locator("figure", { hasText: "Entries" })
+      yield* run(() => entries.getByText("31 in the cluster").waitFor())
+      assert.deepStrictEqual(yield* run(() => entries.locator(".y-axis span").allTextContents()), ["40", "20", "0"])
+      for (const hasText of ["Requests", "Hits", "Heap", "Round trip"]) {
+        const times = page.locator("figure", { hasText }).locator(".x-axis span", { hasText: /\d:\d\d:\d\d/ })
+        yield* run(() => times.nth(1).waitFor())
+      }
+      assert.deepStrictEqual(problems, [])
+    })
+  )
+
+  live("the ring says which replicas it assumes and where the number is from, also after the nodes file changes", () =>
+    Effect.gen(function* () {
+      const lines = (yield* NodeServer.cluster({ nodes: 2 })).map(({ address }) => `${address}\n`).join("")
+      const file = fileOf(lines)
+      const { page } = yield* open((yield* ui([file])).url)
+      yield* run(() => page.getByText("assumes replicas: 1, the default").waitFor())
+      writeFileSync(file, `${lines}# ghostdb: replicas=40\n`)
+      yield* run(() => page.getByText("assumes replicas: 40, from the nodes file").waitFor())
+      const { page: other } = yield* open((yield* ui([file], "--replicas", "7")).url)
+      yield* run(() => other.getByText("assumes replicas: 7, from --replicas").waitFor())
+      yield* run(() => other.getByRole("cell", { name: "7 (assumed)" }).waitFor())
+    })
+  )
+
   live("a node dies and is seen, then revives; the events say so", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 3, metricsInterval: "500 millis" })
@@ -153,7 +189,7 @@ describe("the page", () => {
       yield* run(() => row.getByText("connection refused").waitFor())
       assert.match(yield* run(() => page.title()), /^1 dead/)
       yield* first!.start()
-      yield* run(() => row.getByText("live v2").waitFor())
+      yield* run(() => row.getByText("live", { exact: true }).waitFor())
       const events = yield* run(() => page.locator("#events").textContent())
       assert.match(events ?? "", /live[\s\S]*dead/)
       assert.deepStrictEqual(problems, [])
@@ -194,7 +230,7 @@ describe("the page", () => {
       )
       assert.match(
         (yield* run(() => page.locator("#answer p").textContent())) ?? "",
-        /^Found on 127.* Owner: 127.*; stand-in: 127/
+        /^Found on 127.* Owner: 127.*; if it is down, 127/
       )
       assert.strictEqual(yield* run(() => page.locator("img").count()), 0)
       assert.strictEqual(yield* run(() => page.title()), "GhostDB")

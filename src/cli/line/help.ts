@@ -81,7 +81,10 @@ export const ofCommand = (command: Definition) => {
 export const ofProgram = (commands: ReadonlyArray<Definition>) =>
   page(
     "COMMAND",
-    ["Inspects and operates a GhostDB cluster."],
+    [
+      "Inspects and operates a GhostDB cluster.",
+      "For a cache on Redis or Valkey, start a gateway with ghostdb serve --store URL, and give its address as --nodes."
+    ],
     {
       Commands: commands.map((command) => [usageOf(command), command.summary]),
       Options: [

@@ -18,7 +18,7 @@ const replicas = 40
 
 /** Reads keys of which a few are popular. A load takes `millis`, and `valueOf` gives its value. */
 const readers = (name: string, ttl: number, keys: number, millis: number, valueOf: Effect.Effect<number>) => {
-  const store = GhostDB.forSchema(Schema.Number, { name, prefix: `${name}:`, ttl, expiry: "exact" })
+  const store = GhostDB.store(name, Schema.Number, { ttl })
   const read = Effect.flatMap(Random.next, (chance) =>
     store.getOrElse(String(Math.floor(keys * chance ** 4)), Effect.delay(valueOf, millis))
   )

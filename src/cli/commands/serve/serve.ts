@@ -102,6 +102,12 @@ export const serve = ({
       if (Option.isNone(options.token) && process.env.GHOSTDB_TOKEN === "") {
         yield* Effect.logWarning("GHOSTDB_TOKEN is empty: the nodes ask for no token")
       }
+      if (Option.isSome(options.snapshotInterval) && Option.isNone(options.data) && Option.isNone(store)) {
+        yield* Effect.logWarning("--snapshot-interval needs --data: no snapshots are written")
+      }
+      if (force && isForProduction && Option.isNone(file)) {
+        yield* Effect.logWarning("--force has no effect without --file: no nodes file is written")
+      }
       const addresses = yield* Option.isSome(options.store)
         ? gateway(options, options.store.value, signals.reload)
         : isEmbedded

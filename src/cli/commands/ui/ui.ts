@@ -11,12 +11,13 @@ import * as Reports from "../../../cache/stats/Reports.js"
 import * as NodesFile from "../../../discovery/NodesFile.js"
 import { GhostDB } from "../../../GhostDB.js"
 import type { GhostDBService } from "../../../model/GhostDBService.js"
+import type { NodeList } from "../../../model/NodeList.js"
 import * as Monitor from "../../../operator/Monitor.js"
 import type * as Probe from "../../../operator/Probe.js"
 import * as RingPlan from "../../../operator/RingPlan.js"
 import * as Ring from "../../../ring/Ring.js"
 import { isLoopback } from "../../../server/NodeServer.js"
-import { type ConnectionOptions, withCluster } from "../../connection.js"
+import { type ConnectionOptions, replicasOf, withCluster } from "../../connection.js"
 import { signal, UsageError } from "../../exit.js"
 import { parseValue } from "../../line/value.js"
 import * as values from "../../line/values.js"
@@ -25,7 +26,7 @@ import { noReports, summarize } from "../../stores.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import { print, printNote, toJson } from "../../terminal/output.js"
 import * as Server from "./server.js"
-import type { KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
+import type { AssumedReplicas, KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
 
 /** The options of `ghostdb ui`. */
 export interface UiOptions {
@@ -84,30 +85,36 @@ const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
 /** The moves that the page shows. */
 const mostMoves = 20
 
+const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): AssumedReplicas => ({
+  replicas: replicasOf(connection, nodes),
+  source: Option.isSome(connection.replicas) ? "option" : nodes.replicas === undefined ? "default" : "file"
+})
+
 const planHandler =
-  (monitor: Monitor.Monitor, replicasInUse: () => number): Server.PageHandler =>
+  (monitor: Monitor.Monitor, assumedNow: () => AssumedReplicas): Server.PageHandler =>
   (body) =>
     Effect.gen(function* () {
       const state = yield* monitor.state
+      const assumed = assumedNow()
       const nodes = [...state.nodes.keys()]
       const added = yield* addressesIn(body, "add")
       const removed = new Set(yield* addressesIn(body, "remove"))
       const stranger = [...removed].find((node) => !state.nodes.has(node))
       if (stranger !== undefined) return yield* new UsageError({ message: `${stranger} is not among the nodes` })
       const text = textIn(body, "replicas")
-      const replicas = text === "" ? replicasInUse() : Number(text)
+      const replicas = text === "" ? assumed.replicas : Number(text)
       if (!Number.isInteger(replicas) || replicas < 1 || replicas > 65536) {
         return yield* new UsageError({ message: "replicas is a whole number from 1 to 65536" })
       }
       const left = [...new Set([...nodes, ...added])].filter((node) => !removed.has(node))
       if (left.length === 0) return yield* new UsageError({ message: "no node would be left" })
-      const most = Math.max(mostPoints, 2 * costOf(nodes.length, replicasInUse()))
+      const most = Math.max(mostPoints, 2 * costOf(nodes.length, assumed.replicas))
       if (costOf(left.length, replicas) > most) {
         return yield* new UsageError({
           message: `too many to try: ${left.length} nodes with ${replicas} replicas each`
         })
       }
-      const before = Ring.make(nodes, { replicas: replicasInUse() })
+      const before = Ring.make(nodes, { replicas: assumed.replicas })
       const after = Ring.make(left, { replicas })
       const change = RingPlan.compare(before, after)
       const placement = Monitor.placement(state)
@@ -115,11 +122,12 @@ const planHandler =
         ...change,
         moves: change.moves.slice(0, mostMoves),
         placement,
+        assumed,
         starved: placement === "ring" ? (starved(after, percent) ?? null) : null,
         imbalance: RingPlan.imbalance(after),
         evenness: RingPlan.evenness(
           left,
-          [...new Set([...replicasTried, replicas])]
+          [...new Set([...replicasTried, assumed.replicas, replicas])]
             .filter((replicas) => costOf(left.length, replicas) <= most)
             .sort((a, b) => a - b)
         )
@@ -194,13 +202,15 @@ const broadcastEvery = "250 millis"
 
 /** `ghostdb ui` */
 export const ui = (options: UiOptions) =>
-  withCluster(options.connection, { interval: options.interval }, (monitor, probe, replicas) =>
+  withCluster(options.connection, { interval: options.interval }, (monitor, probe, listed) =>
     Effect.gen(function* () {
       const { connection } = options
       const started: StreamStart = { nodes: NodesFile.redact(connection.nodes), writes: options.write }
       const write = options.write ? writeHandlers(yield* GhostDB) : { put: refused, delete: refused, flush: refused }
       const stores = yield* Effect.cachedWithTTL(readStores(yield* GhostDB), options.interval)
+      const assumed = () => assumedReplicas(connection, listed())
       let latest = ""
+      let lastRing = ""
       const server = yield* Server.serve({
         host: options.host,
         port: options.port,
@@ -208,8 +218,8 @@ export const ui = (options: UiOptions) =>
         handlers: {
           ...write,
           stores: () => stores,
-          ring: planHandler(monitor, replicas),
-          lookup: lookupHandler(monitor, probe, replicas)
+          ring: planHandler(monitor, assumed),
+          lookup: lookupHandler(monitor, probe, () => assumed().replicas)
         },
         greeting: () => Server.event("started", started) + latest
       })
@@ -225,6 +235,10 @@ export const ui = (options: UiOptions) =>
         Effect.gen(function* () {
           latest = Server.event("snapshot", takeSnapshot(state, yield* Clock.currentTimeMillis))
           server.broadcast(latest)
+          // This event makes open pages ask for the ring again, after a change of the nodes file.
+          const ring = Server.event("ring", { ...assumed(), nodes: [...state.nodes.keys()] })
+          if (ring !== lastRing) server.broadcast(ring)
+          lastRing = ring
           yield* Effect.sleep(broadcastEvery)
         })
       )

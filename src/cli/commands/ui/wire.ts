@@ -4,8 +4,6 @@ import type { Change, Evenness } from "../../../operator/RingPlan.js"
 import type { Starved } from "../../starved.js"
 import type { StoreSummary } from "../../stores.js"
 
-export type { Evenness } from "../../../operator/RingPlan.js"
-
 /** The first event of a stream. */
 export interface StreamStart {
   /** Where the nodes come from, without secrets. */
@@ -14,9 +12,16 @@ export interface StreamStart {
   readonly writes: boolean
 }
 
+/** The number of points that the command gives each node on the ring, and where that number comes from. */
+export interface AssumedReplicas {
+  readonly replicas: number
+  readonly source: "option" | "file" | "default"
+}
+
 /** The ring, and the effect of a change. Without a change `moves` is empty. */
 export interface Plan extends Change {
   readonly placement: Placement
+  readonly assumed: AssumedReplicas
   /** The largest share over the mean, after the change. */
   readonly imbalance: number
   readonly evenness: ReadonlyArray<Evenness>

@@ -103,7 +103,7 @@ const lookUp = async (): Promise<void> => {
     const place =
       owner === null
         ? `Every node holds every key; ${leader === null ? "no node leads" : `leader: ${leader}`}.`
-        : `Owner: ${owner}${standIn === null ? "" : `; stand-in: ${standIn}`}.`
+        : `Owner: ${owner}${standIn === null ? "" : `; if it is down, ${standIn} takes over`}.`
     const where = `${found ? "Found" : "Not found"} on ${asked}. ${place}`
     answer(
       element("p", "", found ? `${where} ghostdb get KEY --explain tells more.` : where),
@@ -172,6 +172,7 @@ source.addEventListener("started", ({ data }) => {
   form("write").hidden = !writes
   void plan()
 })
+source.addEventListener("ring", () => void plan())
 source.addEventListener("snapshot", ({ data }) => {
   const snapshot: Snapshot = JSON.parse(data)
   lastSnapshot = snapshot

@@ -2,7 +2,7 @@
 import type { Known, NodeSnapshot, Snapshot } from "../../../Snapshot.js"
 import { address, byId, type Child, element, setText, svg } from "./dom.js"
 import { bytes, count, duration, millis } from "./format.js"
-import { evenly, type Point, summed, timeLines } from "./series.js"
+import { axisTop, type Point, summed, type TimeRange, timeLines, timeRange } from "./series.js"
 
 const width = 240
 const height = 60
@@ -19,7 +19,7 @@ export const linePath = (points: ReadonlyArray<Point>, high: number, width: numb
         pen = "M"
         return ""
       }
-      const y = height - 2 - (high > 0 ? Math.min(value / high, 1) : 0) * (height - 4)
+      const y = height * (1 - (high > 0 ? Math.min(value / high, 1) : 0))
       const step = `${pen}${(place * width).toFixed(1)} ${y.toFixed(1)}`
       pen = "L"
       return step
@@ -32,7 +32,7 @@ export const linePath = (points: ReadonlyArray<Point>, high: number, width: numb
 const colours = 6
 const dashes = ["", "7 3", "2 3", "10 3 2 3", "5 2 2 2 2 2"]
 
-/** Neighbours differ in both, and 30 nodes in one of them: who sees no colours still has the dashes. */
+/** The colour and dashes of a node's line, in 30 combinations. The dashes are for readers who cannot tell colours apart. */
 const lookOf = (i: number): Readonly<Record<string, string>> => ({
   class: `colour${i % colours}`,
   "stroke-dasharray": dashes[(i + Math.floor(i / colours)) % dashes.length] ?? ""
@@ -88,7 +88,39 @@ interface Line {
   readonly points: ReadonlyArray<Point>
 }
 
-type Update = (lines: ReadonlyArray<Line>, now: string, unit?: (value: number) => string) => void
+/** What a chart draws: its lines, and the labels of its horizontal axis from left to right. */
+interface Plot {
+  readonly lines: ReadonlyArray<Line>
+  readonly xLabels: ReadonlyArray<string>
+}
+
+/** A vertical axis: where it ends, given the highest value, and how its labels are written. */
+interface Axis {
+  readonly top: (highest: number) => number
+  readonly label: (value: number) => string
+}
+
+const countAxis: Axis = {
+  top: (highest) => axisTop(Math.max(highest, 2)),
+  label: (value) => value.toLocaleString("en-US", { notation: "compact" })
+}
+
+const bytesAxis: Axis = {
+  top: (highest) => 2 ** Math.ceil(Math.log2(Math.max(highest, 2))),
+  label: (value) => bytes(value).replace(".0", "")
+}
+
+const millisAxis: Axis = {
+  top: (highest) => axisTop(highest || 1),
+  label: (value) => millis(value).replace(".0", "")
+}
+
+const timeLabels = (range: TimeRange | undefined): ReadonlyArray<string> =>
+  range?.map((time) => new Date(time).toLocaleTimeString()) ?? ["No data yet"]
+
+const setLabels = (axis: HTMLElement, labels: ReadonlyArray<string>): void => {
+  if (axis.textContent !== labels.join("")) axis.replaceChildren(...labels.map((label) => element("span", "", label)))
+}
 
 const draw = (path: Element, { look, node }: Line, d: string): void => {
   for (const [name, value] of Object.entries({ ...look, d })) path.setAttribute(name, value)
@@ -103,8 +135,9 @@ const sampleOf = (look: Readonly<Record<string, string>>): SVGElement => {
   return sample
 }
 
-const makeChart = (title: string, legend: ReadonlyArray<Child> = [title]): Update => {
-  const [label, scale] = [element("b", "value"), element("span", "scale")]
+/** Adds a chart to the page. Returns the function that draws it, with the latest value in words. */
+const makeChart = (title: string, axis: Axis, legend: ReadonlyArray<Child> = [title]) => {
+  const [value, yAxis, xAxis] = [element("b", ""), element("div", "y-axis"), element("div", "x-axis")]
   const drawing = svg("svg", {
     viewBox: `0 0 ${width} ${height}`,
     preserveAspectRatio: "none",
@@ -112,12 +145,13 @@ const makeChart = (title: string, legend: ReadonlyArray<Child> = [title]): Updat
     "aria-label": title
   })
   byId("charts").append(
-    element("figure", "", element("figcaption", "", element("span", "", ...legend), label), scale, drawing)
+    element("figure", "", element("figcaption", "", element("span", "", ...legend), value), yAxis, drawing, xAxis)
   )
-  return (lines, now, unit = count) => {
-    setText(label, now)
-    const high = highest(lines.flatMap(({ points }) => points.map(([, value]) => value)))
-    setText(scale, high > 0 ? unit(high) : "")
+  return ({ lines, xLabels }: Plot, latest: string): void => {
+    setText(value, latest)
+    const high = axis.top(highest(lines.flatMap(({ points }) => points.map(([, value]) => value))))
+    setLabels(yAxis, [axis.label(high), axis.label(high / 2), "0"])
+    setLabels(xAxis, xLabels)
     while (drawing.children.length > lines.length) drawing.lastChild?.remove()
     lines.forEach((line, i) => {
       const path = drawing.children[i] ?? drawing.appendChild(svg("path", {}))
@@ -149,58 +183,67 @@ const hitsLook = { class: "hits" }
 const missesLook = { class: "misses", "stroke-dasharray": "6 3" }
 
 const charts = {
-  requests: makeChart("Requests a second"),
-  hits: makeChart("Hits and misses a second", ["Hits", sampleOf(hitsLook), "misses", sampleOf(missesLook), "/ s"]),
-  memory: makeChart("Heap of each node"),
-  entries: makeChart("Entries of each node"),
-  roundTrip: makeChart("Median round trip")
+  requests: makeChart("Requests a second, by node", countAxis),
+  hits: makeChart("Hits and misses a second", countAxis, [
+    "Hits",
+    sampleOf(hitsLook),
+    "misses",
+    sampleOf(missesLook),
+    "a second"
+  ]),
+  memory: makeChart("Heap, by node", bytesAxis),
+  entries: makeChart("Entries, by node", countAxis),
+  roundTrip: makeChart("Round trip, median of the nodes", millisAxis)
 }
 
-const ofNodes = (
-  nodes: ReadonlyArray<NodeSnapshot>,
-  values: (node: NodeSnapshot) => ReadonlyArray<Known>
-): ReadonlyArray<Line> =>
-  timeLines(nodes, values).map((points, i) => {
+const ofNodes = ({ nodes, time }: Snapshot, values: (node: NodeSnapshot) => ReadonlyArray<Known>): Plot => ({
+  lines: timeLines(nodes, values).map((points, i) => {
     const node = nodes[i]?.node ?? ""
     return { node, look: looks(node), points }
-  })
+  }),
+  xLabels: timeLabels(timeRange(nodes, values, time))
+})
+
+const hitsAndMisses = ({ nodes, time }: Snapshot): Plot => ({
+  lines: [
+    { look: hitsLook, points: summed(nodes, ({ hits }) => hits) },
+    { look: missesLook, points: summed(nodes, ({ misses }) => misses) }
+  ],
+  xLabels: timeLabels(timeRange(nodes, ({ hits }) => hits, time))
+})
+
+const roundTrips = ({ totals }: Snapshot): Plot => {
+  const [from = 0, to = 0] = [totals[0]?.at, totals.at(-1)?.at]
+  if (to <= from) return { lines: [], xLabels: timeLabels(undefined) }
+  const points = totals.map(({ at, millis }): Point => [(at - from) / (to - from), millis])
+  return { lines: [{ look: hitsLook, points }], xLabels: timeLabels([from, to]) }
+}
 
 /** Draws all charts. */
 export const showCharts = (snapshot: Snapshot): void => {
-  const { entries, medianMillis, nodes, requestsPerSecond, totals } = snapshot
+  const { entries, hitsPerSecond, medianMillis, missesPerSecond, nodes, requestsPerSecond } = snapshot
   showLegend(nodes)
   charts.requests(
-    ofNodes(nodes, ({ requests }) => requests),
-    count(requestsPerSecond)
+    ofNodes(snapshot, ({ requests }) => requests),
+    `Latest: ${count(requestsPerSecond)} in total`
   )
-  charts.hits(
-    [
-      { look: hitsLook, points: summed(nodes, ({ hits }) => hits) },
-      { look: missesLook, points: summed(nodes, ({ misses }) => misses) }
-    ],
-    `${count(snapshot.hitsPerSecond)} / ${count(snapshot.missesPerSecond)}`
-  )
+  charts.hits(hitsAndMisses(snapshot), `Latest: ${count(hitsPerSecond)} hit, ${count(missesPerSecond)} missed`)
   charts.memory(
-    ofNodes(nodes, ({ heap }) => heap),
-    bytes(highest(nodes.map(({ heapBytes }) => heapBytes)) || null),
-    bytes
+    ofNodes(snapshot, ({ heap }) => heap),
+    `Largest: ${bytes(highest(nodes.map(({ heapBytes }) => heapBytes)) || null)}`
   )
   charts.entries(
-    bars(nodes, ({ entries }) => entries),
-    count(entries)
+    { lines: bars(nodes, ({ entries }) => entries), xLabels: ["A bar for each node"] },
+    `${count(entries)} in the cluster`
   )
-  charts.roundTrip(
-    [{ look: hitsLook, points: evenly(totals.map(({ millis }) => millis)) }],
-    millis(medianMillis),
-    millis
-  )
+  charts.roundTrip(roundTrips(snapshot), `Latest: ${millis(medianMillis)}`)
   showHighlighted()
   const ages = nodes.flatMap(({ rowAgeMillis, status }) => (status === "dead" ? [] : (rowAgeMillis ?? [])))
   const range = [...new Set([Math.min(...ages), Math.max(...ages)].map(duration))].join(" to ")
   setText(
     byId("age"),
     ages.length === 0
-      ? "No node that answers has written a row of metrics yet."
+      ? "No live node has recorded any metrics yet."
       : `Requests, hits, misses and heap were recorded by the nodes ${range} ago.`
   )
 }

@@ -6,7 +6,7 @@ import { count, duration, millis, share } from "./format.js"
 import { evenly } from "./series.js"
 
 const stateText = (node: NodeSnapshot): string =>
-  node.status === "dead" ? "dead" : [node.status, node.dialect ?? "", node.leads ? "leader" : ""].join(" ").trim()
+  node.leads && node.status !== "dead" ? `${node.status}, leader` : node.status
 
 interface TableRow {
   readonly element: HTMLElement
@@ -42,7 +42,7 @@ const makeRow = (name: string): TableRow => {
     update: (node, now, high) => {
       state!.className = `state ${node.status}`
       setText(state!, stateText(node))
-      setText(why, node.detail ?? "")
+      setText(why, node.detail ?? (node.dialect === null ? "" : `protocol ${node.dialect}`))
       setText(since!, duration(now - node.since))
       setText(time!, millis(node.lastMillis))
       setText(p99!, millis(node.p99Millis))

@@ -1,5 +1,5 @@
 /** The shares of the ring, and what a change of it would move. */
-import type { Evenness, Plan } from "../wire.js"
+import type { AssumedReplicas, Plan } from "../wire.js"
 import { address, byId, element, setText } from "./dom.js"
 import { share } from "./format.js"
 
@@ -31,19 +31,42 @@ const tableOf = (titles: ReadonlyArray<string>, body: ReadonlyArray<HTMLElement>
     element("tbody", "", ...body)
   )
 
-const evennessText = (evenness: ReadonlyArray<Evenness>): string =>
-  evenness.map(({ imbalance, replicas }) => `${replicas}: ${imbalance.toFixed(2)}x`).join(", ")
+const sources: Readonly<Record<AssumedReplicas["source"], string>> = {
+  option: "from --replicas or $GHOSTDB_REPLICAS",
+  file: "from the nodes file",
+  default: "the default, since neither the nodes file nor --replicas gives a number"
+}
+
+/** The table of how evenly each number of replicas would spread the keys. */
+const evennessTable = ({ assumed, evenness }: Plan): HTMLElement =>
+  tableOf(
+    ["With replicas", "Smallest share", "Largest share"],
+    evenness.map(({ largest, replicas, smallest }) =>
+      element(
+        "tr",
+        "",
+        element("td", "", replicas === assumed.replicas ? element("b", "", `${replicas} (assumed)`) : `${replicas}`),
+        element("td", "number", share(smallest)),
+        element("td", "number", share(largest))
+      )
+    )
+  )
 
 /** Shows the answer to a what-if, or the ring as it is. */
-export const showPlan = ({ evenness, imbalance, moved, moves, placement, shares, starved }: Plan): void => {
+export const showPlan = (plan: Plan): void => {
+  const { assumed, imbalance, moved, moves, placement, shares, starved } = plan
+  setText(
+    byId("assumed"),
+    `This page assumes replicas: ${assumed.replicas}, ${sources[assumed.source]}. Each node has that many points on the hash ring, and all clients must use the same number.`
+  )
   const changes = shares.some(({ after, before }) => after !== before)
   const most = Math.max(...shares.flatMap(({ after, before }) => [after, before]))
   const raft = placement === "ring" ? "" : " In a raft cluster every node holds every key."
   setText(
     byId("plan-note"),
     changes
-      ? `${share(moved)} of the keys move, and are misses until they are stored again. The largest share becomes ${imbalance.toFixed(2)}x the mean.${raft}`
-      : `The largest share is ${imbalance.toFixed(2)}x the mean. By replicas: ${evennessText(evenness)}. All clients must use the same number.${raft}`
+      ? `${share(moved)} of the keys move, and are misses until they are stored again. The busiest node then gets ${imbalance.toFixed(2)} times an even share.${raft}`
+      : `The busiest node gets ${imbalance.toFixed(2)} times an even share of the keys.${raft}`
   )
   setText(byId("starved"), starved?.advice ?? "")
   byId("starved").hidden = starved === null
@@ -68,6 +91,6 @@ export const showPlan = ({ evenness, imbalance, moved, moves, placement, shares,
       )
     )
     tables.push(tableOf(["From", "To", "Share"], cells))
-  }
+  } else if (shares.length > 1) tables.push(evennessTable(plan))
   byId("shares").replaceChildren(...tables)
 }

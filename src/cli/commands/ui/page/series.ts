@@ -28,6 +28,27 @@ const windowOf = <N extends Timed>(nodes: ReadonlyArray<N>, values: (node: N) =>
   )
 }
 
+/** The times at the left and right edge of a chart, in epoch milliseconds. */
+export type TimeRange = readonly [from: number, to: number]
+
+/** The times that {@link timeLines} and {@link summed} cover. Undefined while no node has values. */
+export const timeRange = <N extends Timed>(
+  nodes: ReadonlyArray<N>,
+  values: (node: N) => ReadonlyArray<Known>,
+  now: number
+): TimeRange | undefined => {
+  const to = now - newestAge(nodes)
+  return Number.isFinite(to) && nodes.some((node) => values(node).length > 0)
+    ? [to - windowOf(nodes, values), to]
+    : undefined
+}
+
+/** The top of a vertical axis: the next round number from a positive value on. Half of it is round too. */
+export const axisTop = (highest: number): number => {
+  const power = 10 ** Math.floor(Math.log10(highest))
+  return power * ([1, 2, 4, 6, 8].find((step) => step * power >= highest) ?? 10)
+}
+
 /** A line for each node, on one time line: that of a dead node ends where its rows end. */
 export const timeLines = <N extends Timed>(
   nodes: ReadonlyArray<N>,

@@ -24,8 +24,8 @@ const rowOf = (store: StoreSummary): HTMLElement =>
 
 export const showStores = ({ note, stores }: Stores): void => {
   setText(byId("stores-note"), note)
-  byId("stores").hidden = stores.length === 0
-  // What programs see comes first, where they report it.
+  for (const id of ["stores", "stores-terms"]) byId(id).hidden = stores.length === 0
+  // If programs report their stores, this section moves to the top of the page.
   const [section, place] = [byId("stores-section"), stores.length === 0 ? byId("ring-section") : byId("nodes-section")]
   if (section.nextElementSibling !== place) place.before(section)
   byId("stores-rows").replaceChildren(...stores.map(rowOf))
