@@ -36,7 +36,7 @@ describe("the simulation", () => {
     expect(reads).toBeGreaterThan(1000)
   }, 900_000)
 
-  it(`needs no partition as an excuse with failover: "whenDown"`, async () => {
+  it('serves no outdated value with failover: "whenDown", even during a partition', async () => {
     for (let seed = 1; seed <= 6; seed++) {
       expect(violations(World.run(Freshness.whenDown(seed))), `seed ${seed}`).toEqual([])
       await setImmediate()

@@ -99,7 +99,7 @@ for (const algorithm of algorithms) {
       }).pipe(inCluster)
     )
 
-    it.scoped("refuses what cannot be counted, and has no limit if that is infinite", () =>
+    it.scoped("refuses NaN and an infinite window, and passes every call if the limit is infinite", () =>
       Effect.gen(function* () {
         const limiter = yield* own
         for (const wrong of [{ tokens: Number.NaN }, { limit: Number.NaN }, { window: Number.POSITIVE_INFINITY }]) {
@@ -132,7 +132,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when a process stops in the middle of a call, and then writes what is old", () =>
+  it.scoped("when a process stalls in the middle of a call, and later writes an outdated count", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("put")
       const late = yield* Effect.fork(limiter.consume(call))
@@ -183,7 +183,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when callers are interrupted: what was not sent takes nothing, and the others get their answers", () =>
+  it.scoped("when callers are interrupted: unsent calls use no tokens, and the remaining callers are answered", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("add")
       const sent = yield* Effect.fork(limiter.consume(call))
@@ -199,7 +199,7 @@ describe("where clients count, the count is exact", () => {
   )
 })
 
-it.scoped("a slow process gets its turn beside a fast one that never rests", () =>
+it.scoped("a slow process is not starved by a fast one that calls without a pause", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     const away = (millis: number) => limiterOn(anotherProcess(db, (_, __, effect) => Effect.delay(effect, millis)))

@@ -38,7 +38,7 @@ it.effect("a process reports at its end, counts for a minute, and is then taken 
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.scoped("several layers on one client count its numbers once, for as long as the slowest needs", () =>
+it.scoped("several layers on one client make one report, which lasts for the longest interval", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     const misses = Effect.map(Reports.read(db), (all) => all.flatMap(({ stores }) => stores.map((one) => one.misses)))
@@ -53,7 +53,7 @@ it.scoped("several layers on one client count its numbers once, for as long as t
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.effect("an interval that cannot be kept is a defect", () =>
+it.effect("an interval of 0 seconds or of 2 days is a defect", () =>
   Effect.gen(function* () {
     for (const interval of ["0s", "2d"] as const) {
       assert.isTrue(Exit.isFailure(yield* Effect.exit(Effect.provide(Effect.void, Stats.layer({ interval })))))

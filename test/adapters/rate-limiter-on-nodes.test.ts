@@ -70,7 +70,7 @@ for (const algorithm of algorithms) {
   )
 }
 
-it.scoped("a count does not grow with the limiters that share it, and their receipts end", () =>
+it.scoped("a counter stays under 3 KB with 100 limiters, and their receipts expire within a minute", () =>
   Effect.gen(function* () {
     const limiters = yield* Effect.replicateEffect(own, 100)
     yield* Effect.forEach(limiters, ({ consume }) => consume({ ...call, limit: 1000 }))

@@ -93,7 +93,7 @@ for (const [server, start, isSkipped] of [
         )
       }
 
-      it.scoped("setMany does so for each key, and of two entries for a key the last counts", () =>
+      it.scoped("setMany removes keys that another process set differently; a repeated key's last entry wins", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           yield* mine.getMany("a", "b", "c")
@@ -140,7 +140,7 @@ for (const [server, start, isSkipped] of [
         })
       )
 
-      it.scoped("the same value does not outlive the TTL of the later set", () =>
+      it.scoped("if two processes set the same value, it expires by the TTL of the later set", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           yield* mine.get("a")
@@ -208,7 +208,7 @@ describe("with a client that fails open", () => {
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("a key that fails does not keep the old values of the others", () =>
+  it.scoped("setMany removes the old values of the other keys even if one key is invalid", () =>
     Effect.gen(function* () {
       const store = yield* persisted("roles")
       yield* store.get("a")

@@ -100,7 +100,7 @@ describe("a key that is the package's own", () => {
     }
   }
 
-  it.effect("all other keys are those of the cluster, also with a control character", () =>
+  it.effect("keys that only resemble reserved ones reach the node unchanged", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const keys = ["\u0001", "\u0001a", "\u0001tags", "\u0001key:a", "a\u0001tag:a", "tag:a", "\u0002tag:a"]

@@ -47,7 +47,7 @@ describe("a loaded value is stored by a put that runs", () => {
     )
   }
 
-  it.effect("what such a put leaves behind writes like any other", () =>
+  it.effect("a later put by a fiber that the wrapper has forked still wins over a load in flight", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       const [loads, loaded] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]

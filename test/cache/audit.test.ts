@@ -106,7 +106,7 @@ test("an alarm for a near hit has the age and the tags but no value, is counted,
     expect((yield* user("Bea")).name).toBe("Bea")
   }).pipe(Effect.provide(near)))
 
-test("requests for rows that do not exist hide no outdated entry", (logged) =>
+test("an outdated entry is reported although loads of a missing row keep failing", (logged) =>
   Effect.gen(function* () {
     const unknown = Effect.exit(texts.getOrElse("404", Effect.fail("not cached")))
     yield* text("a")
@@ -257,14 +257,14 @@ describe("auditAll", () => {
       expect(defectOf(exit)).toContain("It holds a value, and a fresh load fails")
     }))
 
-  test("takes no real query for failed because the timeout around it was shortened", () =>
+  test("lets a query of 600 ms finish under its 5-second timeout", () =>
     Effect.gen(function* () {
       const query = Effect.promise(() => new Promise<number>((resolve) => setTimeout(resolve, 600, 1)))
       yield* plain.put("1", 1)
       expect(yield* GhostDB.auditAll(plain.getOrElse("1", Effect.timeout(query, "5 seconds")))).toBe(1)
     }))
 
-  test("ends a load that sleeps on the test clock, and leaves out the stamps of both clocks", () =>
+  test("finishes a load that sleeps on the test clock, and ignores values that are the current time", () =>
     Effect.gen(function* () {
       const loads = [
         Effect.delay(Effect.succeed(1), "1 second"),

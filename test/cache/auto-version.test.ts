@@ -100,7 +100,7 @@ for (const [where, make] of Object.entries(places)) {
   })
 }
 
-it("it counts which of two references stands in a place", () => {
+it("the version changes if a field refers to another of two suspended schemas", () => {
   const [text, number] = [Schema.suspend(() => Schema.String), Schema.suspend(() => Schema.Number)]
   const struct = (c: AnySchema) => Schema.Struct({ a: text, b: number, c })
   expect(versionOf(struct(text))).not.toBe(versionOf(struct(number)))

@@ -196,7 +196,7 @@ describe("a secret", () => {
     }).pipe(Effect.provide(GhostDBTest))
   )
 
-  it("has a key that later releases must keep", () => {
+  it("is stored under the SHA-256 of the whole key, a format that must not change", () => {
     const digest = createHash("sha256").update('f:["a",1]').digest("hex")
     const fix = StoreKeys.make("f:", Schema.Tuple(redacted(Schema.String), Schema.Number) as AnySchema)
     expect(fix([Redacted.make("a"), 1]).key).toBe(`f:{sha256:${digest}}`)

@@ -60,7 +60,7 @@ for (const [through, client] of Object.entries(clients)) {
   })
 }
 
-test("a delete that its caller interrupts is made up for", () =>
+test("an interrupted delete is retried in the background", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     yield* plain.put("1", "old")
@@ -79,7 +79,7 @@ const cutShort = (write: (hang: Effect.Effect<void>) => Effect.Effect<unknown, u
     yield* Effect.all([settle, Fiber.interrupt(fiber), heal])
   })
 
-test("a refresh that is interrupted between its effect and its write is made up for", () =>
+test("a refresh that is interrupted before its write removes the old value", () =>
   Effect.gen(function* () {
     yield* names.put("1", "old")
     yield* cutShort((hang) => names.refresh("1", Effect.as(hang, "new")))

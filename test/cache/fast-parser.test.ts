@@ -238,7 +238,7 @@ it("a record of the common kinds is decoded and encoded without Effect's parser"
   expect(alone("write", alone("read", json))).toEqual(json)
 })
 
-it("the limit of depth is exactly that of Effect's way", () => {
+it("accepts and refuses the same nesting depths as the path through Effect's parser", () => {
   const Nested: AnySchema = Schema.Array(Schema.suspend(() => Nested))
   for (const schema of [Nested, Schema.Array(Schema.Array(Schema.Unknown)) as AnySchema]) {
     const codec = ValueCodec.make(schema)
@@ -253,7 +253,7 @@ it("the limit of depth is exactly that of Effect's way", () => {
   }
 })
 
-it("a filter that changes its mind gives no item the members of another", () => {
+it("items keep their own fields if a filter's verdict changes during decoding", () => {
   let now = 0
   const Offer = Schema.Struct({ id: Schema.BigInt, until: Schema.Number })
   const Open = Offer.pipe(Schema.filter(({ until }) => until > now))

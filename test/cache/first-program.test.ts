@@ -119,7 +119,7 @@ for (const [server, start, isSkipped] of servers) {
       })
     )
 
-    test("a process that was blocked does not take its server for silent", patient, ({ link }) =>
+    test("a blocked event loop does not make a read time out", patient, ({ link }) =>
       Effect.gen(function* () {
         yield* Effect.zipRight(name("1", "cached"), link.freeze)
         const read = yield* Effect.fork(name("1", "loaded"))

@@ -61,7 +61,7 @@ describe("getOrElseMany", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.effect("so it is if each key has a timeout or a lock of its own", () =>
+  it.effect("a key that the loader does not return is also left out with a hard timeout or a lock", () =>
     Effect.gen(function* () {
       const loader = (keys: ReadonlyArray<string>) =>
         Effect.succeed(keys.filter((key) => key !== "unknown").map((key) => [key, 1] as const))
@@ -223,7 +223,7 @@ describe("getOrElseMany", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.effect("a failure of a loader of several keys is not that of a getOrElse which waits for one of them", () =>
+  it.effect("if a loader of several keys fails, a getOrElse that waits for one of them runs its own effect", () =>
     Effect.gen(function* () {
       const timeout = { hard: "10 seconds" } as const
       for (const [prefix, first, one] of [

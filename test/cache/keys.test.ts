@@ -76,12 +76,12 @@ describe("keys that differ", () => {
     )
   }
 
-  it("inside a Redacted are told from their decoded copies", () => {
+  it("only inside a Redacted count as different", () => {
     expect(Difference.find(Redacted.make(payroll), Redacted.make({ company: "acme" }))).toEqual([])
     expect(Difference.find(Redacted.make(payroll), Redacted.make({ ...payroll }))).toBeUndefined()
   })
 
-  it("only in their order or their unit are not told from their decoded copies", () => {
+  it("only in the order of a Map or HashSet, or in the unit of a Duration, count as equal", () => {
     const [one, other] = [Object.entries({ a: payroll, b: website }), Object.entries({ b: website, a: payroll })]
     expect(Difference.find(new Map(one), new Map(other))).toBeUndefined()
     expect(
@@ -202,7 +202,7 @@ describe("a key that is changed after the call", () => {
   )
 })
 
-it.effect("a loader's record serves numbers as keys, also where their texts are other keys", () => {
+it.effect("a loader's record { 7: … } answers the numeric key 7, even if keys may be strings too", () => {
   const store = GhostDB.forSchema(Schema.String, { key: Schema.Union(Schema.String, Schema.Number), ttl: 60 })
   const found = store.getOrElseMany([7, "a"], () => Effect.succeed({ 7: "seven", a: "A" }))
   return Effect.map(Effect.provide(found, GhostDBTest), (found) => expect([...found.values()]).toEqual(["seven", "A"]))

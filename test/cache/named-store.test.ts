@@ -75,7 +75,7 @@ describe("a read does not fail", () => {
       expect(logged("because of its key")).toHaveLength(2)
     }))
 
-  test("for a value that does not fit its schema, or an entry that is none", () =>
+  test("for a value that does not fit its schema, or an entry that another program wrote", () =>
     Effect.gen(function* () {
       const counts = GhostDB.store("count", Schema.Int, { ttl })
       const read = counts.getOrElse("1", Effect.succeed(0.5))
@@ -101,7 +101,7 @@ test("a store of forSchema with the same prefix ends its entries, as during a de
     expect((yield* texts.getSomes(keys)).size).toBe(0)
   }))
 
-test("a colon in a name does not let two stores meet", () =>
+test("the stores text and text:draft share no entries", () =>
   Effect.gen(function* () {
     yield* texts.put("draft:7", "other")
     expect(yield* GhostDB.store("text:draft", Schema.String, { ttl }).get("7")).toEqual(Option.none())
@@ -115,7 +115,7 @@ describe("a node that hangs", () => {
       (found) => [...found.values()]
     )
 
-  test("holds a read for half a second, and later ones not at all, while the other nodes serve theirs", () =>
+  test("delays the first read by half a second and later ones not at all, while the other nodes serve their keys", () =>
     Effect.gen(function* () {
       yield* rows("cached")
       yield* (yield* TestCluster).inject("node-1", "hang")
@@ -129,7 +129,7 @@ describe("a node that hangs", () => {
       expect(yield* Effect.forEach(keys, (key) => text(key, "loaded"))).toEqual(values)
     }))
 
-  test("holds no later read when all are dead either, and serves again when it is back", () =>
+  test("delays no later read even if all nodes hang, and serves hits again once it recovers", () =>
     Effect.gen(function* () {
       const { heal, inject, nodes } = yield* TestCluster
       yield* rows("cached")
@@ -207,7 +207,7 @@ describe("lookup", () => {
       expect(shown(result)).toEqual(["old", "miss", 0, null])
     }))
 
-  test("knows no times of a plain entry", () =>
+  test("gives neither an age nor the time left for a plain JSON entry", () =>
     Effect.gen(function* () {
       const look = GhostDB.forSchema(Schema.String, { ttl }).lookup("1", Effect.succeed("a"))
       expect(shown(yield* Effect.zipRight(look, look))).toEqual(["a", "hit", null, null])

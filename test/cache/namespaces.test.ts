@@ -110,7 +110,7 @@ describe("an invalidation ends the entries of a, b, no namespace and a common st
   }
 })
 
-test("a tenant's page ends with the common entry that it has read, whoever expires that", () =>
+test("any tenant's expireTags invalidates the pages that all tenants have built from a common entry", () =>
   Effect.gen(function* () {
     const page = (row: string) =>
       both(() => pages.getOrElse("1", plans.getOrElse("1", Effect.as(GhostDB.dependsOn(["plans"]), row))))
@@ -160,7 +160,7 @@ test("no name or key reaches the entry of another namespace", () =>
     expect((yield* bare.getSomes(["c", "\u0001namespace:a:b:c"])).size).toBe(0)
   }))
 
-test("a namespace that is missing says so", (logged) =>
+test("a missing required namespace or an invalid name is a defect, and a write outside any namespace warns", (logged) =>
   Effect.gen(function* () {
     const strict = GhostDB.store("strict", Schema.String, { ttl: 60, namespace: "required" })
     expect(defectOf(yield* Effect.exit(strict.get("1")))).toContain("demands a namespace")

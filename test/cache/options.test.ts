@@ -65,7 +65,7 @@ describe("untyped code gets a defect that says why", () => {
   }
 })
 
-it.effect("a function that takes the previous value for the key gets the key", () =>
+it.effect("a load function that uses its argument as a string or number gets the key, not the previous value", () =>
   Effect.gen(function* () {
     const store = GhostDB.forSchema(Schema.String, { prefix: "p:", ttl: 1, expiry: "exact" })
     const read = store.getOrElse("7", (key) => Effect.succeed(`/users/${key}/${Number(key) + 1}`))
@@ -93,7 +93,7 @@ it.effect("the index of Effect.forEach is neither an argument nor an option", ()
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.effect("a prefix for each user makes no series for each, and callers that share a lookup all count", () =>
+it.effect("statistics group prefixes beyond the first 100 as other, and count each caller of a shared lookup", () =>
   Effect.gen(function* () {
     for (let user = 0; user < 110; user++) {
       yield* GhostDB.forSchema(schema, { prefix: `of:${user}:` }).getOrElse("a", Effect.succeed(1))

@@ -60,7 +60,7 @@ it.scoped("a caller after another process's write does not share a lookup from b
   })
 )
 
-it.scoped("a caller after a write does not get what one who waits for a lock has read before it", () =>
+it.scoped("a caller after another process's put does not get the old value that a lock's waiter has read", () =>
   Effect.gen(function* () {
     const { a, b, hold, release } = yield* twoProcesses
     const lock = { poll: Schedule.spaced("50 millis") }
@@ -75,7 +75,7 @@ it.scoped("a caller after a write does not get what one who waits for a lock has
   })
 )
 
-it.scoped("a value made of two, between which their tag was expired, is not served", () =>
+it.scoped("an outer value is not cached if the tag of its two inner values expired between their reads", () =>
   Effect.gen(function* () {
     const other = inProcess(yield* (yield* TestCluster).client())
     const inner = tagged("inner:", 60)

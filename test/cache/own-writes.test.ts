@@ -128,7 +128,7 @@ it.effect("no caller after a write joins a lookup that began while the write wai
   }).pipe(Effect.provide(inMemory()))
 )
 
-it.effect("nor one that has read the entry before the write reached the node", () =>
+it.effect("no caller after a write joins a lookup that read the entry before the write reached the node", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })

@@ -433,7 +433,7 @@ it.effect("equivalent schemas created separately share a run; different ones do 
   }).pipe(Effect.provide(inMemory()))
 )
 
-it.effect("classes that contain each other are values like any", () =>
+it.effect("mutually recursive classes are shared and cached like any other value", () =>
   Effect.gen(function* () {
     class Folder extends Schema.Class<Folder>("Folder")({
       name: Schema.String,

@@ -41,7 +41,7 @@ for (const emulateQuirks of [false, true]) {
       )
     }
 
-    it.effect("a process that remembers a tag version does not bring back what a later, lost one has ended", () =>
+    it.effect("entries stay expired if their tag version is lost and a process remembers an older one", () =>
       Effect.gen(function* () {
         yield* Effect.zip(expire, fixed.put("a", 1))
         yield* at(hour, Effect.zip(expire, GhostDB.delete(versionKey)))
@@ -80,7 +80,7 @@ const apart = Effect.gen(function* () {
   return { key, stop: stop(ownerOf(versionKey)), start: (keep: boolean) => start(ownerOf(versionKey), { keep }) }
 })
 
-it.effect("what was loaded while the node of its tag version was away stays when that returns", () =>
+it.effect("a value that was loaded while its tag's node was down is still a hit when that node returns", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart
     yield* stop
@@ -90,7 +90,7 @@ it.effect("what was loaded while the node of its tag version was away stays when
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.scoped("so does what was loaded after the version that the entry began with had been evicted", () =>
+it.scoped("a value loaded while its tag's node was down stays a hit, even if the tag version was evicted before", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart
     yield* (yield* client).delete(versionKey)

@@ -24,7 +24,7 @@ it.effect("a store's requests in one traversal get each tenant's own value", () 
   Effect.map(forTenants(names.request("1")), (found) => expect(found).toEqual([Option.some("Ann"), Option.some("Bea")]))
 )
 
-it.effect("so do the requests of a cached resolver", () => {
+it.effect("a cached resolver's requests in one traversal get each tenant's own value", () => {
   const source = RequestResolver.fromFunction((_: NameOf) => "loaded")
   const resolver = Resolver.cached(source, { store: names, key: ({ id }) => id })
   return Effect.map(forTenants(Effect.request(new NameOf({ id: "1" }), resolver)), (found) =>

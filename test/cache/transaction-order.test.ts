@@ -115,7 +115,7 @@ describe("many removals", () => {
     expect(shape(loop(75_000, "a", "b"))).toEqual(["75000 a", "75000 b", "75000 a"])
   })
 
-  it("repeat a key that was one of several in the call before, whose keys have no order", () => {
+  it("remove a key again if the previous call removed it together with other keys", () => {
     const both = { ...call("a", 0), keys: ["a0", "a1"] }
     expect(shape([both, call("a", 0), call("a", 0)])).toEqual(["2 a", "1 a"])
   })

@@ -178,7 +178,7 @@ describe("a write becomes a removal after the transaction", () => {
     )
   }
 
-  test("and says that it has stored and found nothing", () =>
+  test("and answers NOT_STORED or NOT_FOUND", () =>
     Effect.gen(function* () {
       yield* numbers.put("a", 1)
       const answers = yield* around(Effect.all([writes.put!, writes.add!, writes.delete!, writes.refresh!]))
@@ -296,7 +296,7 @@ describe("Transactions.track", () => {
       expect([steps, yield* seen("a")]).toEqual([1, undefined])
     }))
 
-  test("runs a step before the outermost commit, and what that returns after the removals", () =>
+  test("runs a BeforeCommit step before the outermost commit, and the step's callback after the removals", () =>
     Effect.gen(function* () {
       const { deleted: events, provide } = yield* counting
       const note = (event: string) => Effect.sync(() => void events.push(event))

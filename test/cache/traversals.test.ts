@@ -56,7 +56,7 @@ for (const concurrency of [undefined, 2, "unbounded"] as const) {
       }).pipe(Effect.provide(cluster))
     )
 
-    it.effect("stores nothing from its caller's request cache, and does not wait for a request in there", () =>
+    it.effect("bypasses its caller's request cache, so that a load stores no outdated row", () =>
       Effect.gen(function* () {
         let row = "old"
         const resolver = RequestResolver.fromFunction((_: NameOf) => row)
@@ -155,7 +155,7 @@ for (const concurrency of [undefined, 2, "unbounded"] as const) {
   })
 }
 
-it.effect("the loads that a second visitor waits for go out together, even if their traversal is held up", () =>
+it.effect("loads that another caller waits for go out as one batch, even while their traversal hangs", () =>
   Effect.gen(function* () {
     const { batches, nameOf } = database()
     const [ids, gate] = [["1", "2", "3", "4"], yield* Deferred.make<void>()]

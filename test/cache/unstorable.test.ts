@@ -61,7 +61,7 @@ describe("a ttl function", () => {
     return Effect.map(Effect.provide(effect, log.layer), () => log.lines.map(({ text }) => text))
   }
 
-  it.effect("may give a fraction of seconds, or less than none", () =>
+  it.effect("may return fractions of a second, and stores nothing for 0, -0.5 or -2", () =>
     Effect.gen(function* () {
       const seconds = [59.5, 0.25, 0, -0.5, -2]
       expect(yield* warningsOf(left.putMany(seconds.map((one) => [`${one}`, one] as const)))).toEqual([])

@@ -74,7 +74,7 @@ for (const [name, clients, isSkipped] of [
       )
     }
 
-    it.scopedLive("a refresh that another one overtakes keeps their value if it is the same", () =>
+    it.scopedLive("two overlapping refreshes keep the entry if their values are equal, and remove it otherwise", () =>
       Effect.gen(function* () {
         const [one, other] = yield* clients
         const overtaken = (value: string) =>

@@ -65,7 +65,7 @@ for (const [form, users] of Object.entries({
       it.effect(name, () => Effect.provide(Effect.zipRight(render(read), endsBy("user:7")), cluster))
     }
 
-    it.effect("a cached absence, which that tag ends too", () =>
+    it.effect("a cached absence, which is itself invalidated by the key's tag", () =>
       Effect.gen(function* () {
         yield* users.getOrElseMany(["7"], nobody)
         yield* render(users.getOrElseMany(["7"], () => Effect.die("it is cached")))
@@ -91,7 +91,7 @@ describe("with tags made of the value alone", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.effect("dependsOn names the row, whether its absence is loaded or cached", () =>
+  it.effect("a page gets the dependsOn tag of a missing row, whether its absence is loaded or cached", () =>
     Effect.gen(function* () {
       const read = users.getOrElseMany(["7"], () => Effect.as(GhostDB.dependsOn(["user:7"]), []))
       for (const before of [Effect.void, read]) {
@@ -103,7 +103,7 @@ describe("with tags made of the value alone", () => {
   )
 })
 
-it.effect("a page gets the tags that an inner load has gained when the page stops waiting, whoever leads it", () =>
+it.effect("a page that stops waiting for an inner load still gets the tags that this load has declared so far", () =>
   Effect.gen(function* () {
     const cards = GhostDB.forSchema(Schema.String, { ...exact, prefix: "card:" })
     const card = cards.getOrElse("7", Effect.zipRight(GhostDB.dependsOn(["user:7"]), Effect.never))
@@ -146,7 +146,7 @@ describe("a load that looks at the previous value", () => {
     )
   }
 
-  it.effect("drops them if it makes a new value of other rows", () =>
+  it.effect("does not keep the previous value's tags if it builds a new value from other rows", () =>
     reload(() => Effect.as(fresh, "second")).pipe(
       Effect.zipRight(GhostDB.expireTags(["old"])),
       Effect.zipRight(endsBy("new")),
@@ -187,7 +187,7 @@ it.effect("a load with dependsOn is warned once of a cached resolver whose store
   }).pipe(Effect.provide(cluster))
 )
 
-it.effect("dependsOn reaches its load through a context that was kept from another, running or ended", () =>
+it.effect("dependsOn tags the current load, even if it runs with a context captured in another load", () =>
   Effect.gen(function* () {
     const gate = yield* Effect.makeLatch(false)
     let find: Effect.Effect<void> = Effect.void

@@ -44,7 +44,7 @@ describe("ghostdb serve --replicas", () => {
     })
   )
 
-  it.scopedLive("does not outlast its run in a file that was left behind", () =>
+  it.scopedLive("is not inherited from a nodes file that an earlier run left behind", () =>
     Effect.gen(function* () {
       const left =
         "# Written by ghostdb serve (process 99999999), and removed when it ends.\n# ghostdb: replicas=40\na\n"

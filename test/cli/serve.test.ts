@@ -54,7 +54,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive("takes its own nodes file for left behind, whichever process has the old id", () =>
+  it.scopedLive("replaces a leftover nodes file with its own addresses, even if the process id in it is in use", () =>
     Effect.gen(function* () {
       const [file, port] = [join(yield* temporaryFolder, "gdb.conf"), yield* freePort]
       const content = `# Written by ghostdb serve (process ${process.pid}), and removed when it ends.\n127.0.0.1:${port}\n`

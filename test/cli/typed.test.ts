@@ -122,7 +122,7 @@ describe("nodes that are taken for a file", () => {
 })
 
 describe("no value", () => {
-  live("is not a value that is no JSON", () =>
+  live("is reported as missing instead of as invalid JSON, and --string stores an empty text", () =>
     Effect.gen(function* () {
       const { ghostdb } = yield* cluster({ nodes: 1 })
       const message = "ghostdb: no value: pass it after the key, or through standard input\n"

@@ -65,7 +65,7 @@ describe("a request of the page", () => {
     })
   )
 
-  live("is about the key as it was typed, and needs one", () =>
+  live("keeps the blanks around a key, and refuses an empty key", () =>
     Effect.gen(function* () {
       const { file, ghostdb } = yield* cluster({ nodes: 1 })
       const { post } = yield* ui(file, "--write")

@@ -110,7 +110,7 @@ describe(`failover: "whenDown"`, () => {
     )
   }
 
-  it.scoped("awaits no peer that was down before the owner left", () =>
+  it.scoped("a restarted owner serves its entries without waiting for a peer that was already down", () =>
     Effect.gen(function* () {
       const { nodes, one } = yield* world
       one.way.faultOfB = "Refused"

@@ -86,7 +86,7 @@ describe("fences", () => {
   })
 
   layer(TestCluster.layer({ emulateQuirks: true }))("published servers", (it) => {
-    it.effect("have none", () =>
+    it.effect("hand out no fences, and store a value whatever its fence", () =>
       Effect.gen(function* () {
         const { ask, store } = yield* own
         expect(yield* ask(keys, true)).toEqual(all(undefined))

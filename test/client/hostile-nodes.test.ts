@@ -195,6 +195,6 @@ describe.concurrent("a node that", () => {
   }
 })
 
-it("every hostility has its row in the document", async () => {
+it("hostile-nodes.md lists every misbehaviour that is tested", async () => {
   await expect(document()).toMatchFileSnapshot("./hostile-nodes.md")
 })

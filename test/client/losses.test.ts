@@ -106,7 +106,7 @@ describe("a plain value that JSON cannot hold", () => {
     })
   )
 
-  it.effect("one with cycles is refused as before, and soon", () =>
+  it.effect("a value with cycles is refused as not JSON", () =>
     Effect.gen(function* () {
       const nodes: Array<Record<string, unknown>> = Array.from({ length: 50 }, () => ({ value: Number.NaN }))
       for (const node of nodes) Object.assign(node, { nodes })

@@ -175,7 +175,7 @@ describe("misuse", () => {
     })
   }
 
-  it.effect("a timeout of null is none", () =>
+  it.effect("timeout: null is treated as no timeout", () =>
     Effect.map(
       Effect.provide(Reflect.apply(later.getOrElse, later, ["a", Effect.succeed(1), { timeout: null }]), GhostDBTest),
       (value) => assert.strictEqual(value, 1)
@@ -241,14 +241,14 @@ describe("misuse", () => {
     }
   )
 
-  it("so does one in the options of a store", () => {
+  it("an invalid TTL in a store's options throws an error that names the caller's file", () => {
     assert.throws(
       () => GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: -7 }),
       /^GhostDB\.forSchema of "n:" at .+misuse.test.*: a TTL is/
     )
   })
 
-  it("so does one that is caught in the one file that Node.js loads", async () => {
+  it("an error from the bundle for Node.js names the caller's file too", async () => {
     // Inside the project, so that the bundle finds its dependencies.
     mkdirSync(join(root, "build"), { recursive: true })
     const folder = mkdtempSync(join(root, "build", "misuse-"))

@@ -151,7 +151,7 @@ describe.concurrent("a refused request", () => {
     })
   )
 
-  it.scopedLive("proves that a suspect node lives, if it is the ping after another failure", () =>
+  it.scopedLive("keeps a suspect node live: a 429 in reply to its ping counts as an answer", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* hostile.behave(

@@ -35,7 +35,7 @@ for (const [dialect, configured] of [
 ] as const) {
   const world = worldOf(configured)
   describe(`a ${dialect} node that was away with its entries, for clients with dialect: "${configured}"`, () => {
-    it.effect("serves nothing that was replaced meanwhile, though who replaced it has ended", () =>
+    it.effect("serves no value that was overwritten while it was down, even if the writing client has closed", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -76,7 +76,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("takes over at once for those who have not noticed its return", () =>
+    it.effect("serves its keys at once, also to clients that still believe that it is down", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -117,7 +117,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("keeps them for a client that finds it late, while another node is away", () =>
+    it.effect("keeps its entries if a client notices its return late, while another node is down", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -170,7 +170,7 @@ for (const [dialect, configured] of [
       )
     )
 
-    it.effect("drops them if a fallback node has lost what it knew", () =>
+    it.effect("drops its entries if the fallback nodes have restarted and lost their hints", () =>
       run(
         dialect,
         Effect.gen(function* () {
@@ -189,7 +189,7 @@ for (const [dialect, configured] of [
   })
 }
 
-it.scoped("a node learns from other clients what one wrote that could not reach it, and has ended", () =>
+it.scoped("other clients pass on to a node the hints of a client that could not reach it and has closed", () =>
   Effect.gen(function* () {
     const nodes: Record<string, CacheNode.CacheNode> = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
     const clientWithout = (hidden: string) =>
@@ -232,7 +232,7 @@ describe("what a client has fetched for an owner, and has not passed on", () => 
     return { hints, first: hints.lease("a", 0)! }
   }
 
-  it("goes to the next client soon if it is little, and later if it is much", () => {
+  it("is offered to the next client within 300 ms for 3 keys, and within 2.5 seconds for 90,000", () => {
     expect(leased(3).hints.lease("a", 100)).toBeUndefined()
     expect(leased(3).hints.lease("a", 300)?.keys.listed?.size).toBe(3)
     expect(leased(90_000).hints.lease("a", 1500)).toBeUndefined()
@@ -304,7 +304,7 @@ describe("a tag version that a node makes", () => {
       })
   )
 
-  it.effect("for an expiry by a clock that is behind lives as long as that asked", () =>
+  it.effect("for an expiry from a client whose clock is behind gets the lifetime that this client asked for", () =>
     Effect.gen(function* () {
       const { ends, send } = yield* made
       yield* send("put", { at: 9, id: "a", until: 600_000 }, 660)

@@ -357,7 +357,7 @@ describe("more writes during an outage than a fallback node can list", () => {
       yield* start("a")
     })
 
-  test("cost the owner the written entries, and not the others", (world) =>
+  test("make the owner drop only the entries that were written", (world) =>
     Effect.gen(function* () {
       const { drops, job } = world
       yield* outage(world)

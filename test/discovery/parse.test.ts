@@ -277,7 +277,7 @@ describe("sameServer", () => {
     })
   }
 
-  it("not with another port, and one warning for any number of them", () => {
+  it("tells ports apart, and reports all duplicates in one warning", () => {
     assert.isUndefined(Lines.sameServer(["127.0.0.1", "127.0.0.1:7991", "127.0.0.2"], 7992))
     assert.strictEqual(
       Lines.sameServer(["a", "A", "a:7991", "b", "B"], 7991),

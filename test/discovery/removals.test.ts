@@ -115,7 +115,7 @@ describe.concurrent("removals from a nodes file", () => {
     })
   )
 
-  it.scoped("an address that begins another is added at once, unless that may still be being written", () =>
+  it.scoped("adds 10.0.0.1 beside 10.0.0.12 at once, unless its line may be half written", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       yield* write("10.0.0.12\n")

@@ -252,7 +252,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("takes new nodes for old ones: addresses, names with a digit, or beside a present one", () =>
+      it.scoped("a list with IP addresses, names with a digit, or a current node is not taken for an error page", () =>
         Effect.gen(function* () {
           const { seen, state } = yield* Effect.gen(function* () {
             const all = yield* server

@@ -96,7 +96,7 @@ describe("connecting to a host with several addresses", () => {
     }
   })
 
-  it("once it is cancelled, nothing follows", () => {
+  it("cancelling destroys the socket, tries no further address, and reports no outcome", () => {
     const { at, dialing, outcomes, sockets, tried } = dial(["one", "other"])
     dialing.cancel()
     at(1000)

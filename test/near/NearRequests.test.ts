@@ -89,7 +89,7 @@ describe("concurrent gets through a near cache", () => {
     )
   }
 
-  it.scoped("a request continues while a caller waits for it, and ends with the last", () =>
+  it.scoped("a shared request is interrupted only when its last caller is", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       yield* db.put("key", 1)

@@ -189,7 +189,7 @@ describe("near caches on nodes that cannot tell", () => {
     )
   }
 
-  it.scoped("write a notice again that was overwritten, and clear it away in the end", () =>
+  it.scoped("rewrite an invalidation notice that was overwritten, and remove it after a few seconds", () =>
     Effect.gen(function* () {
       const { near, plain } = yield* start
       const board = Effect.map(plain.get(ReservedKeys.notices), Option.getOrNull)

@@ -188,7 +188,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("nothing is held while nobody tells of others' writes, or when nobody can any more", () =>
+    it.scoped("holds nothing while the stream of invalidations is silent, or after it has failed", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const messages = yield* Queue.unbounded<Invalidations.Invalidation>()

@@ -47,7 +47,7 @@ describe("RingPlan", () => {
     }
   )
 
-  it.prop("deaths tells of each node what death tells, as comparing the rings does", [nodes, replicas], ([all, n]) => {
+  it.prop("RingPlan.deaths equals RingPlan.death for each node", [nodes, replicas], ([all, n]) => {
     const ring = Ring.make(all, { replicas: n })
     assert.deepStrictEqual(
       RingPlan.deaths(ring),

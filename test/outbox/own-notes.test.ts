@@ -36,7 +36,7 @@ const removedBy = <E, R>(body: Effect.Effect<unknown, E, R>, ids = [1, 2, 3, 4])
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a tracked transaction", (it) => {
-    it.effect("removes what its writes stand for, but for savepoints that were undone, and deletes its notes", () =>
+    it.effect("invalidates the rows that it wrote, except in rolled-back savepoints, and deletes its notes", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers()], noPolls)])
         const undone = Effect.ignore(
@@ -65,7 +65,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves the notes to the poll that `RESET ALL` has made it forget", () =>
+    it.effect("loses no invalidation to a `RESET ALL`: the poll applies the remaining notes", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, fill(users, [1, 2])])
         const writes = run("insert into users values (1)", "reset all", "insert into users values (2)")

@@ -50,7 +50,7 @@ describe("Outbox.migration and Outbox.layer", () => {
     }
   })
 
-  it("refuse an interval that is none", () => {
+  it("refuse a pollInterval of 0, of 2 hours, or without a unit", () => {
     for (const pollInterval of ["0 millis", "2 hours", 200]) {
       assert.throws(() => Outbox.layer([], { pollInterval } as never), /pollInterval is/)
     }

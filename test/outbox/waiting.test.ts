@@ -134,7 +134,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is let go when the layer ends", () =>
+    it.effect("fails instead of hanging when the layer closes", () =>
       Effect.gen(function* () {
         const began = yield* Effect.makeLatch()
         const rules = [ofUsers("users", yield* intercepted(Effect.zipRight(began.open, Effect.never)))]
@@ -254,7 +254,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    it.effect("is not needed for the poll to find the notes that a move has taken along", () =>
+    it.effect("is not needed after the outbox has moved to another schema: the poll finds the moved notes", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([ofUsers()], { schema: "public" }))
         yield* Effect.all([Layer.build(Outbox.layer([ofUsers()])), Outbox.awaitApplied, fill(users, [1, 2, 3])])

@@ -123,7 +123,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves the same texts whatever its session prefers", () =>
+    it.effect("writes the same note whatever its session's output settings, such as datestyle", () =>
       Effect.gen(function* () {
         yield* run("create table odd (days daterange, span interval, bytes bytea, part float8)")
         const columns = { days: Schema.String, span: Schema.String, bytes: Schema.String, part: Schema.String }

@@ -37,7 +37,7 @@ const countingLooks = Effect.acquireRelease(
 )
 
 describe("a large cluster", () => {
-  it.scopedLive("of 10,000 nodes is ready without a look at all of them for each one", () =>
+  it.scopedLive("of 10,000 nodes starts without quadratic work", () =>
     Effect.gen(function* () {
       const nodes = addresses(10_000)
       const looks = yield* countingLooks
@@ -52,7 +52,7 @@ describe("a large cluster", () => {
     })
   )
 
-  it.scoped("takes a few looks for a first use, a death or a revival among 10,000 nodes", () =>
+  it.scoped("does constant work for a first use, a death or a revival among 10,000 nodes", () =>
     Effect.gen(function* () {
       const nodes = addresses(10_000)
       let state = ClusterState.make(nodes, { replicas: 10, dialect: undefined, now: 0 })

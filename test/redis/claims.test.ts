@@ -124,7 +124,7 @@ const both = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("claims on a server of their own", () => {
-  it.scopedLive("an entry that ends during the load does not count as written, and another's list stays", () =>
+  it.scopedLive("a claim extends a short TTL only with exact expiry, and leaves another program's list untouched", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
       const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))

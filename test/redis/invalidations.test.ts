@@ -45,7 +45,7 @@ const server = Effect.flatMap(freePort, start)
 describe.skipIf(!isInstalled)("a server", () => {
   const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
 
-  it.scopedLive("tells everybody who listens of each key that changes, in whatever way", () =>
+  it.scopedLive("notifies every listener when a key is written, expires, is evicted or is flushed", () =>
     Effect.gen(function* () {
       const redis = yield* server
       const invalidations = yield* Redis.invalidations({ url: urlOf(redis), prefix: "caf\u00e9 [*]:" })

@@ -81,7 +81,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
 
 const keysOn = (server: string, length: number) => Array.from({ length }, (_, i) => `${server}${i}`)
 
-it.scoped("compares what is doubtful some hundred keys at a time, and once, and logs how many were removed", () =>
+it.scoped("checks each possibly lost write once, in batches of under 500 keys, and logs how many keys it removed", () =>
   Effect.gen(function* () {
     const { doubt, repairs, reply, seen, settled } = yield* repairsOf([...keysOn("a", 2500), ...keysOn("b", 2500)])
     doubt()

@@ -58,7 +58,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scopedLive("is not believed when it has started again from a snapshot, not even the second time", () =>
+    it.scopedLive("serves no overwritten or deleted value after restarting from an old snapshot, even twice", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         yield* db.put("price", "old")

@@ -186,7 +186,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
     })
   )
 
-  it.scopedLive("shows no key in its words", () =>
+  it.scopedLive("has its error quoted without the key", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, (port) => start(port, "--rename-command", "UNLINK", ""))
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })

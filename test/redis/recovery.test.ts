@@ -50,7 +50,7 @@ describe.skipIf(!isInstalled)("after a refusal", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scoped("that passes, tracking is asked for again within a second", () => {
+  it.scoped("with BUSY, tracking is requested again within a second", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       // A user with INFO would not get as far as tracking while a script runs.

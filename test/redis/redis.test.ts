@@ -230,7 +230,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("what a server refuses is named, and a miss is what another program left that is no text", () =>
+  it.scopedLive("errors say why the server refused, and another program's list is read as a miss", () =>
     Effect.gen(function* () {
       const master = yield* Effect.flatMap(freePort, start)
       const { client, port } = master

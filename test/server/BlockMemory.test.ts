@@ -68,7 +68,7 @@ describe("BlockMemory", () => {
     releaseAll()
   })
 
-  it("displaces a record rather than move all others", () => {
+  it("evicts one record instead of compacting all memory", () => {
     const { add, counts, memory, release, releaseAll } = owned(2 ** 27)
     // The gaps are too far apart to be joined, and too short for any record.
     const gaps = Array.from({ length: 127 }, () => [add(2 ** 20), add(4096)][1]!)

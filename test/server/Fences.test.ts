@@ -62,7 +62,7 @@ describe("the history of writes", () => {
   const written = (history: WriteHistory, from: number, since: number) =>
     Array.from({ length: 10_000 }, (_, i) => from + i).filter((key) => history.isWritten(hashOf(key), since)).length
 
-  it("takes fewer than 1 % of other keys for written after a minute at 20,000 writes a second, and misses none", () => {
+  it("has under 1 % false positives and no false negatives after a minute at 20,000 writes a second", () => {
     const history = new WriteHistory()
     const minute = 60 * 20_000
     for (let round = 0; round < 3; round++) {
@@ -140,7 +140,7 @@ for (const dialect of ["v1", "v2", "raft"] as const) {
       )
     }
 
-    it.effect("takes the values of two loads that began before either was stored", () =>
+    it.effect("accepts the second of two overlapping loads after it has stored the first", () =>
       Effect.gen(function* () {
         const { get, put, values } = yield* made
         const [one, other] = [fenceOf(yield* get("")), fenceOf(yield* get(""))]
@@ -150,7 +150,7 @@ for (const dialect of ["v1", "v2", "raft"] as const) {
       })
     )
 
-    it.effect("with emulateQuirks knows of none, as a published server", () =>
+    it.effect("with emulateQuirks neither hands out nor checks fences, like a published server", () =>
       Effect.gen(function* () {
         const node = yield* CacheNode.make({ dialect, emulateQuirks: true })
         expect((yield* node.handle("get", bodyOf(dialect, "a", "x", ""))).body).not.toContain("Fence")

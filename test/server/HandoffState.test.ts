@@ -21,11 +21,11 @@ describe("a node that left at 100 and is settled at 200", () => {
     })
   }
 
-  it("counts from when the client lost it, if that is earlier", () => {
+  it("drops all entries if a client lost it at 50, before its peer's hints begin", () => {
     expect(State.settled(returning, [answered("a", 60)], 50, 200).actions).toContain("DropAllEntries")
   })
 
-  it("is behind again only for a client that lost it later", () => {
+  it("needs another handoff only for a client that lost it at 200 or later", () => {
     const { state } = State.settled(returning, [], undefined, 200)
     expect([undefined, 199, 200].map((lostAt) => State.isBehind(state, lostAt))).toEqual([false, false, true])
     expect(State.settled(state, [answered("a", 300)], 199, 300)).toEqual({ state, actions: [] })

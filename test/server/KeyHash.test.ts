@@ -13,7 +13,7 @@ describe("the hash of keys", () => {
     expect(hash.of(bytes, 63) >>> 0).toBe(0x87178304)
   })
 
-  it("spreads keys that share a bucket as soon as one bit of the secret is another", () => {
+  it("spreads the keys of one bucket over many if any bit of the secret changes", () => {
     const buckets = 1024
     const bucketOf = (hash: KeyHash, key: string) => hash.of(Buffer.from(key), key.length) & (buckets - 1)
     const hash = new KeyHash(...secret)

@@ -408,7 +408,7 @@ describe("a connection that node:http reads", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.live("is not given to it by a listener that is closing", () =>
+  it.live("is not handed to node:http while the listener drains, which answers only the earlier requests", () =>
     Effect.gen(function* () {
       const commands: Array<string> = []
       const server = yield* listener({

@@ -106,7 +106,7 @@ describe("the snapshot of a node", () => {
     })
   )
 
-  it.effect("goes to the node that has taken the place of another", () =>
+  it.effect("is taken over by a second node after the first one has stopped", () =>
     Effect.gen(function* () {
       const file = newFile()
       const old = yield* start(file, "old")

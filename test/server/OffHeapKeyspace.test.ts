@@ -223,7 +223,7 @@ describe("OffHeapKeyspace", () => {
     expect(entries.size(50)).toBe(before / 2)
   })
 
-  it("restores what it gave, in the order of use", () => {
+  it("a copy made by forBucket and restore has the same entries, in the same order of use", () => {
     // Today, and after the seconds have exceeded 31 bits.
     for (const now of [0, Date.UTC(2026, 11, 20), Date.UTC(2099, 0, 1)]) {
       const source = new OffHeapKeyspace(unlimited)
@@ -240,7 +240,7 @@ describe("OffHeapKeyspace", () => {
     }
   })
 
-  it("counts few entries without looking at them, and then only at those near one that has expired", () => {
+  it("size reads no expiry times until an entry expires, and then under 500 of 5,000", () => {
     const entries = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 2 ** 22 })
     for (let i = 0; i < 5000; i++) entries.apply(put(`${i}`, "v", i < 10 ? 1000 : 5000 + i), 0)
     const looks = vi.spyOn(BlockMemory.prototype, "time")
@@ -275,7 +275,7 @@ describe("OffHeapKeyspace", () => {
     expect(entries.length).toBe(0)
   })
 
-  it("keeps the order of use in what it gives, though the clock was ahead for a while", () => {
+  it("a restored copy keeps the order of use, even if the clock was an hour ahead for a while", () => {
     const hour = 3_600_000
     const source = new OffHeapKeyspace(unlimited)
     const uses = [0, 1000, hour + 2000, hour + 3000, 4000, 5000, hour, hour + 5000]

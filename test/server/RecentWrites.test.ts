@@ -8,7 +8,7 @@ import { listen } from "../../src/server/production/Listener.js"
 const ask = (writes: RecentWrites, After?: unknown) => JSON.parse(writes.handle(JSON.stringify({ After }), 0, []).body)
 
 describe("the recent writes of a node", () => {
-  it("are told once each, in short replies, to who keeps up; to others as a write of everything", () => {
+  it("are listed once each, in short replies, and a reader who has fallen behind is told that all keys changed", () => {
     const writes = new RecentWrites()
     const first = ask(writes).Next
     let after = first
@@ -28,7 +28,7 @@ describe("the recent writes of a node", () => {
     expect(ask(writes, first)).toMatchObject({ Keys: null, Next: after })
   })
 
-  it("are all keys for a place that it has not named", () => {
+  it("are reported as a change of all keys to a reader with an invalid cursor", () => {
     const writes = new RecentWrites()
     const [id] = ask(writes).Next.split(" ")
     writes.written("key", 0)

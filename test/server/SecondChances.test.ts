@@ -7,7 +7,7 @@ const granted = (chances: SecondChances, share: number): number => {
   return Array.from({ length: 1000 }).filter(() => chances.grant(share)).length
 }
 
-it("64 evictions pay for one chance, and a hit on a spared entry for eight", () => {
+it("64 evictions earn one second chance, and a hit on a spared entry earns eight", () => {
   const chances = new SecondChances()
   expect(granted(chances, 1 / 1024)).toBe(0)
   chances.evicted(64 / 1024)

@@ -90,7 +90,7 @@ describe("a snapshot", () => {
     })
   )
 
-  it.effect("that is cut or damaged gives what is whole, and says so", () =>
+  it.effect("that is truncated or damaged restores its intact entries, and reports the problem", () =>
     Effect.gen(function* () {
       const source = filled()
       const original = new Map(contents(source).map(([key, value]) => [key, value]))
@@ -159,7 +159,7 @@ describe("a snapshot", () => {
     })
   )
 
-  it.effect("is left alone by the nodes that its writer names as others", () =>
+  it.effect("of node a is refused by its peer b, but restored by a node with a new name", () =>
     Effect.gen(function* () {
       const file = newFile()
       yield* Snapshot.write(file, filled(), "v2", { nodes: ["a", "b"] })

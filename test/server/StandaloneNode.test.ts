@@ -136,7 +136,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("tells its health, its figures, and who it is", () =>
+  it.scopedLive("serves /health and /metrics, and names its version in the Server header", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone()
       yield* ask(port, "POST", "/put", put("k", 1))
@@ -223,7 +223,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("does its chores once a second when it is idle", () =>
+  it.scopedLive("has only one frequent timer when it is idle, of one second", () =>
     Effect.gen(function* () {
       const sleeps: Array<number> = []
       const clock = Clocks.make({

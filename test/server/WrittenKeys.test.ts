@@ -30,7 +30,7 @@ describe("the keys that were written for an absent owner", () => {
     expect(written.listed).toEqual(new Set([before, after, fallbackPrefix]))
   })
 
-  it("stand for all keys if even the tag versions are too many", () => {
+  it("are treated as all keys if the tag versions alone overflow the list", () => {
     expect(writtenOf(keysOf(`\u0001tag:${"k".repeat(1000)}`, 5000)).listed).toBeNull()
   })
 

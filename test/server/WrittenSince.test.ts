@@ -130,7 +130,7 @@ describe("a node that was killed", () => {
     })
   )
 
-  it.effect("knows what was written while its last snapshot was", () =>
+  it.effect("restores no key that was deleted while its last snapshot was being written", () =>
     Effect.gen(function* () {
       const folder = yield* ended(entries)
       const node = yield* start(folder)

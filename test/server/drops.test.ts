@@ -67,7 +67,7 @@ describe("a node logs and counts the entries that it drops", () => {
       expect(logged(lines)).toMatchObject([{ reason: "snapshot_unreadable", entries: 3 }])
     }))
 
-  test("but not those that memory, a command or a handoff without writes has cost", (lines) =>
+  test("but logs nothing for evictions, deletes, flushes, or a handoff without writes", (lines) =>
     Effect.gen(function* () {
       const { address } = yield* standalone({ snapshot: yield* saved, entries: 2 })
       yield* post(address, "handover", { Known: Number.MAX_SAFE_INTEGER })

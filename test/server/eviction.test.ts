@@ -70,7 +70,7 @@ for (const [limit, options] of Object.entries(limits)) {
       expect([kept(hot), kept(sessions), kept(state)]).toEqual([250, 100, 4])
     })
 
-    it("gives a scan a tenth if it is full of values that are read", () => {
+    it("loses only about a tenth of its hot values to a scan of twice its size", () => {
       const { kept, load } = makeNode()
       const hot = keys("hot", 500)
       load([...hot, ...hot])
@@ -79,7 +79,7 @@ for (const [limit, options] of Object.entries(limits)) {
       expect(kept(hot)).toBeGreaterThanOrEqual(445)
     })
 
-    it("keeps a fifth of its size of values that were loaded ahead, and most of the others once they are loaded again", () => {
+    it("keeps unread loaded values in a fifth of its space, and more of them once they are loaded again", () => {
       const { kept, load, put } = makeNode()
       const popular = keys("popular", 400)
       put(keys("old", 500))

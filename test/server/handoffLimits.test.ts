@@ -24,7 +24,7 @@ describe("the hints of a fallback node take bounded memory", () => {
     })
   }
 
-  it("and no owner's filter is given up while another one's list could become a filter", () => {
+  it("and lists of keys are turned into filters before any owner's hints are dropped", () => {
     const hints = new HintStore()
     const owners = Object.entries({ a: 4500, b: 3000, c: 3000 })
     for (const [owner, count] of owners) {

@@ -57,7 +57,7 @@ const run = (snapshot: string, next?: string, host = "127.0.0.1") => {
 }
 
 describe("a folder that cannot be written", () => {
-  it.live("costs the snapshot, which would be old at the next start", () =>
+  it.live("makes the node give up its snapshot, so that the next start restores no outdated value", () =>
     Effect.gen(function* () {
       const file = newFile()
       yield* run(file, "old")

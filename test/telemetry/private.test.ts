@@ -222,7 +222,7 @@ describe("the log", () => {
     })
   }
 
-  it.effect("has no line that a key has started", () => {
+  it.effect("escapes the line breaks in a key, so that a key cannot forge a line", () => {
     const log = recorder()
     const forged = "a\nlevel=ERROR\r\u2028b"
     return Effect.gen(function* () {

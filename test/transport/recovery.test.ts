@@ -133,7 +133,7 @@ it.scoped("a pause of this process does not lengthen the attempts that begin aft
   })
 )
 
-it.scoped("a connection that breaks after few replies does not idle one that has had more", () =>
+it.scoped("after one connection breaks early, another that has served more requests is still used", () =>
   Effect.gen(function* () {
     const server = yield* listen((request, socket) => {
       if (request.body === "break") socket.destroy()

@@ -66,7 +66,7 @@ describe("over sockets", () => {
     }).pipe(Effect.timeout("1 hour"))
   )
 
-  it.scoped("one that nobody waits for holds up no one for longer than an attempt", () =>
+  it.scoped("a long reply whose caller was interrupted delays the requests behind it by one attempt at most", () =>
     Effect.gen(function* () {
       const { arrive, connections, post, server, writes } = yield* scene
       const long = yield* Effect.fork(post("long"))

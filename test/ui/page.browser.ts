@@ -339,7 +339,7 @@ describe("the page", () => {
 })
 
 describe("who may read and write", () => {
-  live("a page from another origin may not, nor may another host name, nor who has no token", () =>
+  live("requests from another origin, with another Host header, or without the token are refused", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 1 })
       const { running, url } = yield* ui([servers[0]!.address], "--write")
