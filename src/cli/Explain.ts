@@ -36,7 +36,10 @@ export interface Explained {
 
 const longestPrefix = 200
 
-/** An entry does not name its store: the prefix of the key whose version fits it best, if the store can be cleared. */
+/**
+ * Guesses the prefix of a clearable store, which its entries do not record. It takes the prefix of the key whose tag
+ * version fits the entry best.
+ */
 const guessPrefix = Effect.fnUntraced(function* (
   backend: Backend,
   key: string,
@@ -77,7 +80,7 @@ const stateOf = Effect.fnUntraced(function* (
     ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
     ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
   ]
-  // The entry with all its versions, and then as if it had only one.
+  // The first record checks all tag versions together. The others check one each, to find which has ended the entry.
   const records = [versions, ...versions.map((one) => [one])].map((some) => ({
     loadedAt: entry.loadedAt,
     seen: some.map(({ record }) => record),

@@ -26,7 +26,10 @@ export interface NodeSnapshot {
   /** The last round trips, the oldest first. */
   readonly roundTrips: ReadonlyArray<Known>
   readonly entries: Known
-  /** From the node's own rows; null while it is dead. `rowAgeMillis` is the age of the last one. */
+  /**
+   * This and the next figures come from the node's last row of metrics, and are null while it is dead. `rowAgeMillis`
+   * is the age of that row.
+   */
   readonly requestsPerSecond: Known
   readonly hitsPerSecond: Known
   readonly missesPerSecond: Known
@@ -35,7 +38,7 @@ export interface NodeSnapshot {
   readonly systemBytes: Known
   readonly rowAgeMillis: Known
   readonly rowPeriodMillis: Known
-  /** Between consecutive rows, the oldest first. */
+  /** The requests a second between consecutive rows of metrics, the oldest first. */
   readonly requests: ReadonlyArray<Known>
   readonly hits: ReadonlyArray<Known>
   readonly misses: ReadonlyArray<Known>

@@ -12,7 +12,7 @@ import * as outputErrors from "./terminal/outputErrors.js"
 
 outputErrors.endProcess()
 
-// In case the process ends before the program does.
+// This exit code applies if the event loop runs empty before the command has finished.
 process.exitCode = exitCodes.bug
 
 Effect.runCallback(

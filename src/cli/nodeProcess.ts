@@ -12,7 +12,7 @@ import type { StandaloneNode } from "../server/StandaloneNode.js"
 import type { NodeSettings } from "./commands/serve/settings.js"
 import type { NodeMessage, ParentMessage } from "./nodeProgram.js"
 
-/** Beside this file, as source and in the bundle. */
+/** The path of the program that a node's process runs. It is beside this file, in the source and in the bundle. */
 const program = fileURLToPath(new URL("nodeProgram.js", import.meta.url))
 
 /** How long a node has to end before it is killed: for its clients and its last snapshot. */
@@ -29,12 +29,12 @@ const stableTime = 60_000
 const askInterval = Duration.seconds(5)
 
 /**
- * A node hangs that leaves so many questions in a row without an answer: a minute. The busiest node answers within a
- * second. It is the questions that count, and not the time: a machine that was suspended has asked once.
+ * The number of unanswered health checks in a row after which a node counts as hung. They take a minute, and the
+ * busiest node answers within a second. Counting checks instead of time spares the nodes of a suspended machine.
  */
 const maxUnanswered = 12
 
-/** Without an error if the process has ended. */
+/** Sends a message to a node's process, and ignores the error if that has ended. */
 const send = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => {})
 
 const ended = (child: ChildProcess): Effect.Effect<string> =>
@@ -152,7 +152,7 @@ export const make = (
       renew: (credentials) =>
         Effect.try({
           try: () => {
-            // The node's process would end at certificates that it cannot use.
+            // The certificates are checked here, because unusable ones would crash the node's process.
             if (credentials.tls !== undefined) tlsOptions(credentials.tls)
             settings = { ...settings, ...credentials }
             if (current !== undefined) send(current.child, { _tag: "Renew", credentials })

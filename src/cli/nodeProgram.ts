@@ -21,7 +21,7 @@ export type NodeMessage =
   | { readonly _tag: "Failed"; readonly problem: string }
   | { readonly _tag: "Here" }
 
-/** If the parent has ended, nobody needs it. */
+/** Sends a message to the parent, and ignores the error if that has ended. */
 const send = (message: NodeMessage): void => void process.send?.(message, undefined, undefined, () => {})
 
 const ended = Effect.async<void>((resume) => {
@@ -47,7 +47,7 @@ const serve = (settings: NodeSettings, isLogJson: boolean) =>
       onFailure: ({ message }) => Effect.sync(() => send({ _tag: "Failed", problem: message })),
       onSuccess: ({ port, renew }) => {
         send({ _tag: "Started", port })
-        // The parent has tried the certificates.
+        // A renewal should not fail here, since the parent has already checked the certificates.
         return Effect.forever(Effect.flatMap(Queue.take(renewals), (next) => Effect.orDie(renew(next))))
       }
     }),
@@ -56,7 +56,7 @@ const serve = (settings: NodeSettings, isLogJson: boolean) =>
     withLog(isLogJson, log)
   )
 
-// Those of a terminal reach every process there: the parent ends this one.
+// A terminal sends these signals to the parent too. They are ignored here, because the parent stops this process.
 for (const signal of ["SIGINT", "SIGHUP", "SIGQUIT"] as const) process.on(signal, () => {})
 
 process.on("message", (message: ParentMessage) => {

@@ -13,7 +13,10 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
       )
     : Effect.void
 
-/** The role of a command that places no keys. No command claims a ring, so that a slip at the prompt alarms no program. */
+/**
+ * The role of a command that places no keys. Commands never announce their ring to the nodes, so that a wrong option
+ * causes no warnings in running programs.
+ */
 export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
 
 /** The role of a command that places keys. It notes each difference once. */

@@ -9,13 +9,13 @@ export interface StoreSummary extends StoreStats, AuditStats {
   readonly conclusion: string
 }
 
-/** A share of fewer says little. */
+/** The fewest lookups or reloads from which a conclusion is drawn. */
 const enough = 20
 
-/** About what a lookup over a network takes. */
+/** The typical time of a cache lookup over a network, in milliseconds. */
 const lookupMillis = 1
 
-/** The conclusion has no figures, since those stand beside it. */
+/** One sentence of advice from a store's numbers. It repeats none of them, since the table shows them beside it. */
 export const conclusionOf = ({
   hits,
   loadMillis,

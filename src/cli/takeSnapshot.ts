@@ -15,7 +15,7 @@ const slowFactor = 3
 const leastSlow = 5
 
 /**
- * So few that a node that has become slow is seen after three pings, and so many that one slow answer does not count.
+ * The number of pings whose median decides whether a node is slow. Three slow answers count, and a single one does not.
  */
 const recentPings = 5
 
@@ -29,7 +29,7 @@ const isSlow = (millis: number, cluster: number): boolean => millis > Math.max(c
 
 const rowsKept = 60
 
-/** More than enough for `rowsKept` rates: a server may write several rows within the same second. */
+/** How many rows are read to get `rowsKept` rates. A server may write several rows within the same second. */
 const rowsRead = 32 * rowsKept
 
 const nodeSnapshot = (view: Monitor.NodeView, clusterMillis: number, now: number): NodeSnapshot => {
@@ -42,7 +42,7 @@ const nodeSnapshot = (view: Monitor.NodeView, clusterMillis: number, now: number
   const requests = ratesOf(Monitor.Rates.requests)
   const hits = ratesOf((row) => row.GetRequests - row.CacheMiss)
   const misses = ratesOf((row) => row.CacheMiss)
-  // What a dead node recorded last is history.
+  // A dead node has no current figures, whatever its last row says.
   const current = (value: Known | undefined): Known => (view.status === "dead" ? null : (value ?? null))
   return {
     node: view.node,

@@ -46,7 +46,7 @@ const broadcast = <A>(
       })
     const answers = yield* runOnAll(nodes)
     if (operation === "flush") {
-      // A node that has returned meanwhile would learn of it from nobody.
+      // Nodes that were revived during the flush are flushed too, since no handoff would tell them of it.
       const asked = new Set(nodes.map(({ node }) => node))
       answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
     }

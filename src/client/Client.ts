@@ -140,7 +140,7 @@ const start = Effect.fnUntraced(function* (
   )
 })
 
-/** For untyped code: the compiler accepts nothing else. */
+/** Whether the nodes are an array of strings. Only untyped code can pass anything else. */
 const isList = (nodes: unknown): boolean => Array.isArray(nodes) && nodes.every((node) => typeof node === "string")
 
 /** A `post` that first does any work that is due, and that would otherwise run in the background. */

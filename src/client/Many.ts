@@ -117,7 +117,9 @@ class Batch<A> {
   #left: Array<Left> = []
   #inFlight = 0
   #failures = 0
-  /** What replies, which are read outside the fiber, leave for it to run; once for each name. */
+  /**
+   * Effects for the batch's fiber to run, at most one for each name. Reply handlers add them, since they have no fiber.
+   */
   #deferred: Map<unknown, Effect.Effect<void>> | undefined
   /** Errors that keys share, by what has caused them. */
   #errors: Map<string, NoMoreServers> | undefined
@@ -151,7 +153,7 @@ class Batch<A> {
       if (this.#inFlight > 0) return Effect.zipRight(this.restore(change), proceed)
       const results = this.#results
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
-      // Effect refers to what has waited until the next full garbage collection: it must not keep all the values.
+      // The results are released here, because Effect keeps the batch reachable until the next full garbage collection.
       this.#results = []
       return Effect.succeed(results)
     })
@@ -185,7 +187,8 @@ class Batch<A> {
       }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
-        // One key asks for all with its route. But a failed attempt is its own, and so is a node that is gone.
+        // Of the keys with the same route, only one runs as a single command, and the others wait for what it finds. A
+        // key whose attempt has failed, or whose node is gone, runs by itself.
         const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
         if (exhausted !== undefined) this.#settle(index, Either.left(exhausted))
         else if (singles.has(question) || singles.size === maxSingles) this.#left.push(one)
@@ -275,7 +278,7 @@ class Batch<A> {
     this.#landed(1)
   }
 
-  /** Keys are out of flight. Wakes the fiber if there is something to do. */
+  /** Records that this many keys are no longer in flight, and wakes the fiber if it has something to do. */
   #landed(keys: number): void {
     this.#inFlight -= keys
     if (this.#inFlight > 0 && this.#left.length === 0 && this.#deferred === undefined) return

@@ -79,7 +79,7 @@ const noted = (failures: ReadonlyArray<NodeFailure>, failure: NodeFailure): Read
     ? failures
     : [...failures, failure]
 
-/** No node is left. Why the nodes are dead says more than the failures of this command. */
+/** The failures to report when no node is left: why the nodes are dead if that is known, or else the command's own. */
 const exhausted = (
   { only }: Destination,
   { failures }: Progress,

@@ -22,9 +22,7 @@ import { defaultPoll, load, type RemovalOptions, type Watched, watched } from ".
 const firstSteps =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it; for a list of nodes, use Client.layer({ nodes })"
 
-/**
- * Why the file cannot be read. The system's message has the path, which is in front of it anyway, and may be secret.
- */
+/** Says why the file cannot be read. It leaves out the system's message, whose path may hold a secret. */
 const reasonOf = (file: string, error: Error): string => {
   const code = HttpError.codeOf(error) ?? HttpError.reasonOf(error)
   switch (code) {
@@ -49,7 +47,7 @@ const readText = (fs: Files, file: string) =>
   Effect.flatMap(fs.readFileString(file), (text) =>
     text.startsWith(utf16)
       ? Effect.flatMap(fs.readFileString(file, "utf-16le"), (text) =>
-          // The mark in the other byte order.
+          // A reversed byte-order mark means that the file is big-endian.
           text.startsWith("\ufffe") ? fs.readFileString(file, "utf-16be") : Effect.succeed(text)
         )
       : Effect.succeed(text)

@@ -20,7 +20,7 @@ const attempt = <A>(call: (signal: AbortSignal) => Promise<A>): Effect.Effect<A,
   Effect.tryPromise({ try: call, catch: asError })
 
 const changesIn = Effect.fnUntraced(function* (directory: string, matters: (changed: string) => boolean) {
-  // One waiting event stands for all, since each causes the same reading.
+  // The queue keeps only the latest event, since one reading of the file covers them all.
   const events = yield* Queue.sliding<Effect.Effect<void, Error>>(1)
   const start = () =>
     watch(directory, (_, name) => {

@@ -27,8 +27,8 @@ export { isUrl, redact } from "./Source.js"
 export type { RemovalOptions, Watched } from "./Watched.js"
 export type { WatchUrlOptions } from "./WatchUrl.js"
 
-// Files and HTTP are those of @effect/platform, which takes as long to load as all of the client: only who reads nodes
-// waits for it.
+// These modules are loaded on demand, because they import @effect/platform, which takes as long to load as the whole
+// client.
 const files = /* @__PURE__ */ Effect.promise(() => import("./WatchFile.js"))
 const urls = /* @__PURE__ */ Effect.promise(() => import("./WatchUrl.js"))
 

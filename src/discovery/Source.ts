@@ -44,7 +44,7 @@ export const redact = (source: string): string => {
 
 const isAddress = (path: string): boolean => /[:,]|^[\d.]+$/.test(path) && Either.isRight(validate(path.split(",")))
 
-/** What a path that no file can be meant by is instead; undefined for any other. */
+/** Advice for a path that looks like a mistake, such as a misspelt URL or a node's address. Otherwise undefined. */
 export const mistaken = (path: string): string | undefined =>
   redact(path) !== path
     ? "there is no such file, and this is not a URL that begins with http:// or https://"

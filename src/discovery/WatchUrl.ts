@@ -73,7 +73,7 @@ const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 
 const mostRedirections = 10
 
-/** Where a redirection leads, or why it is not followed: what was asked for in secret is not sent in plain text. */
+/** The target of a redirect, or why it is refused. A redirect from https to http is never followed. */
 const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Either.Either<NodesUrl, string> => {
   if (!URL.canParse(location, url.href)) return Either.left("the server redirects to what is not a URL")
   const target = new URL(location, url.href)
@@ -226,7 +226,7 @@ export const watchUrl = Effect.fnUntraced(function* (
     )
   }))
   const result = yield* watched({ file: source.shown, content: first.content, readings, doubt }, options)
-  // At the start, nothing tells a page of one word from the name of a node.
+  // This is only a warning: without earlier nodes, an error page of one word cannot be told from a host name.
   if (first.isHtml && isPage([], result.nodes))
     yield* Effect.logWarning(
       `${source.shown}: a web page names the nodes ${result.nodes.join(", ")}: if it is an error page, they are replaced once the URL has the nodes`

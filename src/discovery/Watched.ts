@@ -89,7 +89,7 @@ export interface Source {
   readonly doubt?: ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined) | undefined
 }
 
-/** For intervals: it does not follow the wall clock when that is set. */
+/** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
 export const monotonicMillis = Effect.map(Clock.currentTimeNanos, (nanos) => Number(nanos) / 1e6)
 
 /** Emits at the time that was set. Setting a new time replaces one that is still pending. */

@@ -23,7 +23,7 @@ const shortest = 100
 
 const longest = 1000
 
-/** Time does not mend a line that is not an address. */
+/** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line. */
 const isAbsent = ({ line }: NodesFileError): boolean => line === undefined
 
 /** The source as soon as it can be used. Each new reason to wait is logged. `name` names it there. */

@@ -38,7 +38,9 @@ export interface Owner {
    * connections.
    */
   replyCount: number
-  /** Whether the request checks that the node is alive: its reply is short, so that a long one is none. */
+  /**
+   * Whether the request is a health check. Its reply must be short, so parts of a long one do not count as progress.
+   */
   readonly isUrgent: (request: PendingRequest) => boolean
   /** The connection may have room for waiting requests. */
   readonly onWritable: () => void
@@ -98,7 +100,7 @@ export class Connection {
    * took bytes.
    */
   private progressAt: number
-  /** The same without parts of replies. */
+  /** Like `progressAt`, but a part of a reply does not count. */
   private repliedAt: number
   /** Bytes of a reply since then. */
   private partial = 0
@@ -294,7 +296,7 @@ export class Connection {
     this.drain()
   }
 
-  /** Closes a connection that stayed open: there is no limit. */
+  /** Lifts the assumed request limit and closes this connection, which the node has left open beyond that limit. */
   outlive(): void {
     this.owner.limit.lift()
     this.fail(idle)

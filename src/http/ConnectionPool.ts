@@ -77,7 +77,7 @@ export class ConnectionPool implements Owner {
     return next
   }
 
-  /** No deadline passes earlier. */
+  /** A lower bound for the deadlines of all waiting and sent requests. */
   get nextDeadline(): number {
     return Math.min(this.queue.nextDeadline, this.inFlightDeadline)
   }
@@ -178,7 +178,7 @@ export class ConnectionPool implements Owner {
     process.nextTick(flush, this)
   }
 
-  /** Gives each request to a connection without another; only if there is none, and none to come, behind others. */
+  /** Writes each request to an idle connection. It pipelines only if no connection is idle or being opened. */
   private spread(): void {
     while (this.queue.length > 0) {
       const [first] = this.connections.filter(({ room }) => room > 0).sort((a, b) => a.load - b.load)
@@ -209,10 +209,10 @@ export class ConnectionPool implements Owner {
   }
 }
 
-/** How many connections requests are spread over, if there are not more. */
+/** The number of connections that requests are spread over, unless the pool is larger anyway. */
 const spreadConnections = 16
 
-/** How long they are spread, in attempts. */
+/** How long requests are spread, in multiples of `attemptTimeout`. */
 const spreadAttempts = 10
 
 const flush = (pool: ConnectionPool): void => pool.flush()

@@ -13,7 +13,7 @@ export interface Dialer {
   readonly now: () => number
 }
 
-/** How long an address has the field to itself, in milliseconds: the recommendation of RFC 8305. */
+/** The milliseconds after which the next address is tried as well, as RFC 8305 recommends. */
 const headStart = 250
 
 /**
@@ -79,7 +79,10 @@ export class Dialing {
     })
   }
 
-  /** An address has failed. That one has no route says less than how another failed. */
+  /**
+   * Records that an address has failed, and tries the next. Any other error is preferred to `Unreachable`, which says
+   * least.
+   */
   private fail(error: Error | undefined): void {
     if (this.error === undefined || failureOfSystemError(this.error).reason === "Unreachable") this.error = error
     if (this.tried < this.addresses.length) this.tryNext()

@@ -193,7 +193,7 @@ export class ReplyParser {
   /** Takes a line of a chunked body and returns where it ends, -1 if it is incomplete. */
   private takeLine(chunk: Buffer, at: number): number {
     const end = chunk.indexOf("\r\n", at, "latin1")
-    // If the line break is missing, the last byte may be its first.
+    // The last byte of an incomplete line is not counted, since it may be the CR of the line break.
     const length = (end === -1 ? chunk.length - 1 : end) - at
     if (length > (this.state === "trailers" ? maxHeadBytes : maxChunkLine)) {
       throw new ReplyError("an overlong line in a chunked body")
@@ -212,7 +212,7 @@ export class ReplyParser {
     if (end === -1) {
       checkVersion(text, from)
       const last = text.indexOf("\r\n\r\n", from)
-      // If the empty line is missing, the last three bytes may be its first.
+      // The last three bytes of an incomplete head are not counted, since they may begin the final CRLF CRLF.
       if ((last === -1 ? text.length - 3 : last) - from > maxHeadBytes) {
         throw new ReplyError(`a head of more than ${maxHeadBytes} bytes`)
       }

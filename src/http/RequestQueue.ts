@@ -40,7 +40,7 @@ export class PendingRequest {
   writtenAt = 0
 
   constructor(
-    /** Up to the digits of the Content-Length. */
+    /** The request's HTTP head, up to the digits of its Content-Length. */
     readonly head: string,
     private requester: Requester | undefined,
     private readonly index: number,

@@ -24,7 +24,8 @@ const read = (reply: unknown): Located => {
 
 export const locate = (connections: Connections, node: string, key: string): Effect.Effect<Located> =>
   Effect.gen(function* () {
-    // A published raft server would write an unknown command into its log.
+    // Only nodes of this package are asked, because a published raft server would write the unknown command into its
+    // log.
     if (!(yield* request(connections, node, greet)).replaces) return {}
     return yield* request(connections, node, {
       command: "locate",

@@ -94,9 +94,7 @@ export const make = Effect.fnUntraced(function* ({
     detail: `no answer within ${Duration.format(Duration.decode(limit))}`
   }
 
-  /**
-   * Whether a node that has broken off an exchange over HTTP answers over TLS, if only to say that it trusts nobody.
-   */
+  /** Whether the node speaks TLS. A certificate error or a TLS alert counts as a yes. */
   const speaksTls = (node: string) =>
     transport.connect({ ...settings, protocol: "https", headers: {}, attemptTimeout: limit * 0.9 }).pipe(
       Effect.flatMap((encrypted) => request(encrypted, node, Dialects.ping)),
@@ -107,7 +105,10 @@ export const make = Effect.fnUntraced(function* ({
       })
     )
 
-  /** A broken exchange over HTTP with a node that speaks TLS has another cause. `left` is the time to find that out. */
+  /**
+   * Replaces the fault of a plain HTTP request by `needsTls` if the node speaks TLS. The check may take `left`
+   * milliseconds.
+   */
   const explained = (node: string, fault: Fault, left: number): Effect.Effect<Fault> =>
     settings.protocol === "https" || !(fault.reason === "Reset" || fault.status === 400)
       ? Effect.succeed(fault)

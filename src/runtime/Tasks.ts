@@ -6,7 +6,7 @@ import * as Fibers from "./Fibers.js"
 type Task = Fiber.RuntimeFiber<unknown, unknown>
 
 export class Tasks {
-  /** A service that a user has written has tasks too, but nothing tells when it ends. */
+  /** `isOfClient` is false for a service that a user has written, whose closing cannot be observed. */
   constructor(readonly isOfClient = false) {}
 
   /** This is set when the client has closed. */

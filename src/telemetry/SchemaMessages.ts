@@ -5,10 +5,10 @@ import { showPath } from "../model/Losses.js"
 import { escaped, shorten } from "../model/shown.js"
 import * as SchemaParts from "./SchemaParts.js"
 
-/** A suspended schema may make new nodes without end. */
+/** The most nodes of a schema that are visited, since a suspended schema may make new ones without end. */
 const mostNodes = 10_000
 
-/** A union has a problem for each of its members. */
+/** The most problems that a message lists. A union would otherwise add one for each of its members. */
 const mostProblems = 5
 
 /** The nodes of a schema that `childrenOf` leads to, the nearest first. */

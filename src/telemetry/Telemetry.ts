@@ -33,7 +33,10 @@ const ownDurations = boundaries([
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 10
 ])
 
-/** Effect 3 compares boundaries by identity, so each copy of the package would have a series of its own. Effect 4 has a list. */
+/**
+ * The histogram's boundaries. On Effect 3, all copies of the package share one object, because it compares boundaries
+ * by identity and would make a series for each. On Effect 4 they are a plain list.
+ */
 const durations = Array.isArray(ownDurations) ? ownDurations : perProcess("durations/1", () => ownDurations)
 
 /** Records the outcomes of the commands with one name. */

@@ -71,11 +71,14 @@ export const withReason = <E extends object>(error: E, reason: string): E => {
 export const pretty = (cause: Cause.Cause<unknown>): string => {
   const error = Fibers.errorsOf(cause).find((error) => holdsValue(error))
   if (error === undefined) return Cause.pretty(cause)
-  // Only an object holds a value.
+  // The cast is safe, because `holdsValue` is true only for objects.
   return `${nameOf(error)}: ${reasons.get(error as object) ?? "a value does not match its schema, and is not shown"}`
 }
 
-/** Logs without a tracer making an event of the line, which it does only for spans of its own. The ids stay the same. */
+/**
+ * Logs a line without adding it to the current span as an event. It runs under an external span with the same ids, to
+ * which a tracer adds no events.
+ */
 export const fromSpans = (log: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.flatMap(Effect.serviceOption(Tracer.ParentSpan), (span) => {
     if (span._tag === "None") return log

@@ -75,7 +75,7 @@ interface OpenRequest {
 
 /** A node's requests. */
 interface NodeRequests {
-  /** Up to the command. */
+  /** The node's base URL, to which the command's name is appended. */
   readonly url: string
   readonly turns: ReturnType<typeof makeTurns>
   readonly open: Set<OpenRequest>

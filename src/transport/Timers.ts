@@ -10,7 +10,7 @@ export interface RequestTimer {
   /** The slices that are left of the attempt; 0 while it waits to be sent. */
   slices: number
   sliceEndsAt: number
-  /** The slices that the attempt has had. More than those of an attempt are only for a reply that arrives slowly. */
+  /** The number of slices that the attempt has used. It exceeds `slicesOfAttempt` only while a reply arrives slowly. */
   used: number
 }
 

@@ -76,7 +76,7 @@ const connections = (
         if (status !== undefined) return Effect.succeed({ status, body: "" })
         return Effect.fail("_tag" in error ? faultOf(error) : error)
       }),
-      // Its spans would hold the headers, as would errors in the spans of its middleware.
+      // Tracing is off, because the spans of the HttpClient and its middleware would expose the headers.
       Effect.withTracerEnabled(false),
       (exchanged) =>
         Effect.flatMap(Headers.currentRedactedNames, (names) =>

@@ -505,8 +505,8 @@ export interface StoreOf<
    */
   readonly clear: Effect.Effect<void, NoMoreServers | KE, Self>
   /**
-   * {@link StoreOf.get} as a request: the requests of one `Effect.forEach` or `Effect.all` with `batching` are sent to
-   * the cluster together, without duplicate keys.
+   * {@link StoreOf.get} as a request that Effect can batch, as in `Effect.forEach` or `Effect.all`. The requests of a
+   * batch are sent together, without duplicate keys.
    *
    * @example
    * import { Effect, Option, Schema } from "effect"

@@ -46,7 +46,8 @@ export const assist = Effect.fnUntraced(function* (
   }
   const tree = Command.withSubcommands(Command.make("ghostdb"), Arr.map(commands, commandOf))
   yield* Command.run(tree, { name: "ghostdb", version, executable: "ghostdb" })(["node", "ghostdb", ...words]).pipe(
-    // It prints with colours wherever the output goes, and prints errors as well as failing with them.
+    // The console is replaced because @effect/cli prints colours even into a pipe, and prints the errors that it
+    // returns.
     Console.withConsole({
       ...(yield* Effect.console),
       log: (...parts) => print(hasColour(output) ? parts.join(" ") : stripVTControlCharacters(parts.join(" "))),

@@ -13,7 +13,7 @@ import * as Explain from "../Explain.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { escapeControls, print, span, toJson } from "../terminal/output.js"
 
-/** The node that has served a key, and the dead owner in whose place. */
+/** Finds the node that serves a key. If that is a fallback node, it also names the dead owner. */
 const placeOf = (key: string, replicas: number) =>
   Effect.map(topologyNow, ({ dead, leader, live }) => {
     const nodes = [...live, ...dead].map(({ node }) => node)

@@ -29,7 +29,9 @@ interface OnEntry extends OnKey {
   readonly namespace: Option.Option<string>
 }
 
-/** A variable that is not set gives an empty name, which must not stand for the entry of no tenant. */
+/**
+ * The tenant that `--namespace` names. An empty name is refused, since it usually comes from an unset shell variable.
+ */
 const ownerOf = ({ namespace }: OnEntry): Effect.Effect<Owners.Owner, UsageError> =>
   Option.contains(namespace, "")
     ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
@@ -84,7 +86,7 @@ const printValue = ({ connection, json, key, namespace, string }: GetOptions) =>
     )
   )
 
-/** More than fits in a request. Reading stops there. */
+/** The most bytes that are read from standard input. This is more than fits in a request. */
 const maxInput = defaults.maxRequestBytes * 4
 
 const noValue = new UsageError({ message: "no value: pass it after the key, or through standard input" })
@@ -108,10 +110,10 @@ const input = Effect.flatMap(Standard, ({ input }) =>
 /** How to store what is not JSON. */
 const asText = { notJson: "--string stores text as it is", inexact: "put it in quotes, or use --string" }
 
-/** No path is longer. */
+/** The maximum length of a path. A longer value is not looked up as a file. */
 const longestPath = 4096
 
-/** A value that is no JSON but the name of a file, as in `put k data.json`: its content is meant. */
+/** Fails with advice if the value is the name of a file, as in `put k data.json`: the user means its content. */
 const refuseFileName = (command: string, key: string, text: string, ttl: Ttl) =>
   Effect.gen(function* () {
     if (text.length > longestPath || isJson(text)) return

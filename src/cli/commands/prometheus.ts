@@ -229,7 +229,7 @@ const ofStores: ReadonlyArray<
   ["loads", "Keys that were loaded.", (store) => store.loads],
   ["load_time_seconds", "Seconds that loads took.", (store) => store.loadMillis / 1000],
   ["time_saved_seconds", "Seconds of loading that hits have saved.", (store) => store.savedMillis / 1000],
-  // Exporters that add no unit to a name, and dashboards that were made for them, use these two.
+  // The next two are aliases without a unit, for dashboards that were made for exporters that add none.
   ["load_time", "The same as load_time_seconds.", (store) => store.loadMillis / 1000],
   ["time_saved", "The same as time_saved_seconds.", (store) => store.savedMillis / 1000],
   ["reloads", "Loads that replaced a value because of its age.", (store) => store.reloads],

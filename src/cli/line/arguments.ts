@@ -79,7 +79,7 @@ const missing = {
 /** ` (did you mean …?)`, if one of the names is similar; otherwise empty. */
 const suggestion = (word: string, known: ReadonlyArray<{ readonly name: string }>, prefix = ""): string => {
   const [nearest] = known
-    // Comparing takes time in proportion to the length of both.
+    // Names of a very different length are skipped first, because the edit distance is slow for a long word.
     .filter(({ name }) => Math.abs(name.length - word.length) <= farthest)
     .map(({ name }) => ({ name, distance: levensteinDistance(word, name, defaultConfig) }))
     .filter(({ distance, name }) => distance <= farthest && distance < name.length)

@@ -7,7 +7,9 @@ import type { Parser } from "./values.js"
 export interface Parameter<A = unknown> {
   /** A setting is an option with a value, a flag one without. */
   readonly kind: "argument" | "setting" | "flag"
-  /** Of an option, without the hyphens; of an argument, as in the usage line: `KEY`, or `[KEY]` if it is optional. */
+  /**
+   * An option's name without the hyphens, or an argument's as in the usage line: `KEY`, or `[KEY]` if it is optional.
+   */
   readonly name: string
   /** What stands for a setting's value in the help. */
   readonly placeholder?: string | undefined
@@ -46,7 +48,7 @@ export const flag = (name: string, description: string): Parameter<boolean> => (
   kind: "flag"
 })
 
-/** The same as a word after the command. */
+/** Turns an option into a positional argument. */
 export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kind: "argument" })
 
 const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kind === "string"

@@ -8,7 +8,7 @@ const isPlain = (word: string): boolean => /^[\w@%+=:,./-]+$/.test(word)
 const shells = {
   posix: (word: string) => `'${word.replaceAll("'", "'\\''")}'`,
   cmd: (word: string) => `"${word.replaceAll('"', '\\"')}"`,
-  // Version 5 drops double quotes that have no backslash.
+  // Double quotes get a backslash, because PowerShell 5 drops them otherwise.
   powershell: (word: string) => `'${word.replaceAll("'", "''").replaceAll('"', '\\"')}'`
 }
 
@@ -39,7 +39,7 @@ export const isJson = (text: string): boolean => {
   }
 }
 
-/** Longer text is not worth a guess: no one typed it. */
+/** The longest text whose quotes are guessed. A longer one was not typed by hand. */
 const longest = 1000
 
 /**

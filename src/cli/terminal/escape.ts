@@ -14,7 +14,7 @@ export const escapeControls = (text: string): string => text.replace(harmful, es
 export const escapeControlsInLines = (text: string): string =>
   text.replace(harmful, (character) => (character === "\n" || character === "\t" ? character : escape(character)))
 
-/** The indentation of a deeper value could be many times as long as the value. */
+/** The deepest nesting that is printed with indentation. Beyond it, the blanks could far outweigh the value. */
 const mostIndented = 32
 
 const isDeeper = (value: unknown, levels: number): boolean =>

@@ -24,8 +24,8 @@ const replace = (before: (error: Error) => void, after: (error: Error) => void):
     stream.off("error", before).off("error", after).on("error", after)
 }
 
-/** Ends the process: output is missing. */
+/** Makes a failed write end the process, since its output would be incomplete. */
 export const endProcess = (): void => replace(goOn, end)
 
-/** Goes on without it, for servers: their clients matter more than their log. */
+/** Makes the process ignore failed writes. Servers use this, since their clients matter more than their log. */
 export const ignore = (): void => replace(end, goOn)

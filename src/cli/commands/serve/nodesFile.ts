@@ -34,7 +34,7 @@ const isAlive = (id: number): boolean => {
  * container; but only this process listens on these addresses.
  */
 const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean => {
-  // That process may have had any `--replicas`.
+  // The line with `replicas` is ignored, since the earlier process may have had another `--replicas`.
   const content = found.replace(/^(.*\n)# ghostdb: replicas=\d+\n/, "$1")
   const id = writer(content)
   return id !== undefined && (!isAlive(id) || content === contentOf(id, addresses))
@@ -44,7 +44,7 @@ const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean =>
 export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
   Effect.gen(function* () {
     const fs = yield* FileSystem.FileSystem
-    // A named pipe would be waited for.
+    // Only a regular file is read, because reading a named pipe would block.
     const isFile = Effect.map(fs.stat(file), ({ type }) => type === "File")
     const isOurs = Effect.map(fs.readFileString(file), (content) => isLeftOver(content, addresses))
     if (!force && (yield* fs.exists(file)) && !((yield* isFile) && (yield* isOurs))) {

@@ -20,7 +20,7 @@ import { nodesFile } from "./nodesFile.js"
 import { credentialsOf, isProduction, optionsOf, type ServeOptions, settingsOf } from "./settings.js"
 import * as Signals from "./signals.js"
 
-/** More nodes than this are for trying out, and share a process. */
+/** The most nodes for development that get a process each. With more, all of them share this process. */
 const maxProcesses = 64
 
 const version = (): string => createRequire(import.meta.url)("effect-ghostdb/package.json").version

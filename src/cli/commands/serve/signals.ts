@@ -11,7 +11,7 @@ import { credentialsOf, type ServeOptions } from "./settings.js"
 
 const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 
-/** On a terminal, SIGHUP says that it is gone. Only the system knows: `isTTY` stays as it was. */
+/** Whether the terminal has closed, which also causes a SIGHUP. `isTTY` does not change then, but `isatty` does. */
 const hasLostTerminal = (): boolean => process.stderr.isTTY === true && !isatty(2)
 
 export interface Signals {
@@ -60,7 +60,7 @@ export const renewing = (
     const credentials = yield* credentialsOf(options)
     const now = yield* Clock.currentTimeMillis
     const message = Certificates.ended(credentials.tls, now)
-    // If the certificate in use has ended too, nothing is lost, and the operator can still change the tokens.
+    // An expired certificate is refused, unless the one in use has expired too: tokens must still be renewable then.
     if (message !== undefined && Certificates.ended(inUse.tls, now) === undefined) yield* new UsageError({ message })
     yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
     inUse = credentials

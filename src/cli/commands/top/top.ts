@@ -129,7 +129,7 @@ const draw = (monitor: Monitor.Monitor, source: string) =>
       if (!model.paused) shown = yield* snapshotNow(monitor)
       const lines = view(shown, model, source, size, paint).map((line) => inCharset(line, env))
       yield* terminal.display(home + lines.map((line) => line + clearToEndOfLine).join("\r\n") + clearBelow)
-      // Nobody can read faster than this.
+      // This pause limits the frame rate.
       yield* Effect.sleep(redrawEvery)
     })
     const readKey = Effect.gen(function* () {

@@ -74,7 +74,7 @@ const addressesIn = (body: unknown, name: string) => {
  */
 const mostPoints = 200_000
 
-/** What a node costs besides its points, in points: its address is read, and listed in the answer. */
+/** The least cost of a node, counted in points of the ring. It covers parsing its address and listing it. */
 const pointsOfNode = 20
 
 const costOf = (nodes: number, replicas: number): number => nodes * Math.max(replicas, pointsOfNode)

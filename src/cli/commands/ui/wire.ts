@@ -32,7 +32,7 @@ export interface Plan extends Change {
 /** The numbers that programs report of their stores. */
 export interface Stores {
   readonly stores: ReadonlyArray<StoreSummary>
-  /** What they are, or why there are none. */
+  /** A sentence that explains the numbers, or says why there are none. */
   readonly note: string
 }
 

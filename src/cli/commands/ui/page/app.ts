@@ -167,7 +167,7 @@ const source = new EventSource("events")
 source.addEventListener("started", ({ data }) => {
   const { nodes, writes }: StreamStart = JSON.parse(data)
   setText(byId("source"), nodes)
-  // The line may be too short for it.
+  // The tooltip has the whole text, since the heading may cut it off.
   byId("source").title = nodes
   form("write").hidden = !writes
   void plan()
