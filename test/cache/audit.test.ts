@@ -143,6 +143,10 @@ describe("there is no alarm", () => {
     "in a transaction",
     Effect.all([sessions.put("1", "a"), Transactions.around(sessions.getOrElse("1", Effect.succeed("b")))])
   )
+  quiet(
+    "for a batch whose loader fails, which does not say for which key",
+    Effect.all([batch({ 1: "a", 2: "b" }), texts.getOrElseMany(["1", "2"], () => Effect.fail("none"))])
+  )
   quiet("for a load that fails", Effect.all([text("a"), texts.getOrElse("1", Effect.fail("down"))]))
   quiet(
     "for values that are equivalent",

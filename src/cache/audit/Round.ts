@@ -29,7 +29,7 @@ export interface Subject<A, E, R> extends Omit<Reader<A, E, R>, "loads"> {
 export interface Options
   extends Pick<Auditing.Auditing, "findings">,
     Pick<Auditing.AuditLoad, "reloadsNewer" | "visited"> {
-  /** This hears of each failure that the store would not cache, and says whether that counts as a difference. */
+  /** This hears of each failure that the store would not cache for this key, and says whether that counts as a difference. */
   readonly onFailure: (key: string) => boolean
 }
 
@@ -63,7 +63,9 @@ const loadAndCompare = <A, E, R>(subject: Subject<A, E, R>, suspects: ReadonlyAr
       if (exit?._tag === "Failure" && Cause.isInterruptedOnly(exit.cause)) continue
       const isFirst = suspect.loads.length === 0
       const differs = yield* differsAfter(subject, suspect, exit)
-      if (suspect.loads.at(-1)?._tag === "Error" && !options.onFailure(suspect.key)) continue
+      // A failure of several keys does not say which row is gone, even if the store would cache it.
+      const isUnexplained = exit?._tag === "Failure" && suspects.length > 1
+      if ((isUnexplained || suspect.loads.at(-1)?._tag === "Error") && !options.onFailure(suspect.key)) continue
       if (isFirst) StoreStats.countAudit(subject.backend.context, subject.entries.name, "audited")
       if (differs) differing.push(suspect)
     }

@@ -64,10 +64,13 @@ export const around = (scene: Scene, action: Read, own: Load | undefined, call: 
       if (action.dependsOn !== undefined) yield* scene.code.GhostDB.dependsOn([action.dependsOn])
       for (const inner of action.inner ?? []) if (inner.do !== "transaction") yield* innerRead(scene, inner)
       yield* Effect.sleep(action.takes ?? 1)
-      const failure = new Failed({ ids: [-scene.moment()] })
-      if (result !== undefined && Exit.isFailure(result)) return yield* Effect.fail(failure)
-      // A failure that the store caches would say that the row is gone, which no program does without an invalidation.
-      if (action.gives === "failure") return yield* cachesFailures(keys) ? Effect.die(failure) : Effect.fail(failure)
+      const hasFailed = result !== undefined && Exit.isFailure(result)
+      if (hasFailed || action.gives === "failure") {
+        const failure = new Failed({ ids: [-scene.moment()] })
+        // For a cached value, a failure that the store caches would say that its row was deleted without an invalidation.
+        const mayBeValue = !hasFailed || keysOf(scene.stores[action.store]!.wayOf(action), action).length > 1
+        return yield* mayBeValue && cachesFailures(keys) ? Effect.die(failure) : Effect.fail(failure)
+      }
       // A call that has not ended is one inside an audit, and has missed these keys.
       const things = result?.value.filter(({ key }) => keys.includes(key)) ?? keys.map(placeholder)
       return things.map((thing) => current(scene, thing))
