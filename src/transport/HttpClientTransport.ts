@@ -18,7 +18,7 @@ export interface HttpClientTransportOptions {
 }
 
 /**
- * A transport over any `HttpClient` of `@effect/platform`: for Bun, Deno and edge runtimes, and for users who want the
+ * A transport over any `HttpClient` of Effect: for Bun, Deno and edge runtimes, and for users who want the
  * middleware of their own client. It costs many times as much as the default transport of `GhostDBLive`.
  *
  * Connections are up to the `HttpClient`, and with them the options `connections`, `idleTimeout`, `pipelining` and

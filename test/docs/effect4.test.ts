@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
-import { programsOf, suitesOf } from "../../src/build/programs.js"
+import { programsOf, suitesOf } from "./programs.js"
 import { published, root } from "./snippets.js"
 
 const text = (file: string) => readFileSync(join(root, file), "utf8")

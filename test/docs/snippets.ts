@@ -3,7 +3,8 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { importingRoot, lineOf, programsOf, suitesOf } from "../../src/build/programs.js"
+import { importingRoot } from "../../src/build/imports.js"
+import { lineOf, programsOf, suitesOf } from "./programs.js"
 
 /** The project's folder. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))

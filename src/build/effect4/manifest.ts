@@ -34,16 +34,22 @@ const mainVersion: string = main.version
 /** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
 const [major = 0, ...rest] = mainVersion.split(".")
 
-/** The edition has the main line's subpaths, and the files that `entries.ts` writes for it. */
+/**
+ * The edition has the main line's subpaths, and the files that `entries.ts` writes for it. Each is also exported under
+ * `/v4`, so that the guide holds for this package too.
+ */
 const exports = Object.entries<string | { readonly types: string }>(main.exports)
   .filter(([name]) => !name.startsWith("./v4"))
-  .map(([name, target]) => {
-    if (typeof target === "string") return [name, target]
+  .flatMap(([name, target]): ReadonlyArray<readonly [string, unknown]> => {
+    if (typeof target === "string") return [[name, target]]
     const file = `${editions.alone.fileOf(name.slice(1))}.js`
-    return [
-      name,
-      { types: target.types, module: `./dist/${file}`, node: `./dist/node/${file}`, default: `./dist/${file}` }
-    ]
+    const files = {
+      types: target.types,
+      module: `./dist/${file}`,
+      node: `./dist/node/${file}`,
+      default: `./dist/${file}`
+    }
+    return [name, `./v4${name.slice(1)}`].map((subpath) => [subpath, files])
   })
 
 /** The main line's package.json with the peers of Effect 4. */

@@ -100,7 +100,7 @@ export interface FreshnessOptions<
    */
   readonly lock?: boolean | LockOptions | undefined
   /**
-   * `"fail"`: a stored value that does not decode is a `ParseError`. `"miss"`: it counts as a miss, so that old entries
+   * `"fail"`: a stored value that does not decode fails the read. `"miss"`: it counts as a miss, so that old entries
    * do not break a deploy that changes the schema. Default `"fail"`, because that does not hide a wrong schema.
    */
   readonly onDecodeError?: D

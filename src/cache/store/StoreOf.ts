@@ -102,7 +102,7 @@ export interface StoreOf<
   readonly get: (key: K) => Effect.Effect<Option.Option<A>, OE | KE | E, Self | R>
   /**
    * Stores a value, replacing an existing one. A value that JSON cannot represent exactly, such as `NaN` or a lone
-   * surrogate, is a `ParseError` that names the key and the path.
+   * surrogate, fails with an error that names the key and the path.
    *
    * `NOT_STORED` if the value is too large, or if the store's `ttl` is a function and returns 0. The old value is then
    * removed.

@@ -3,7 +3,7 @@
  * invalidate that value. So no program forgets an invalidation. The loads of audits are not in the history, and the other
  * judges therefore demand all that they would without them.
  */
-import { Effect, Exit } from "effect"
+import { Effect, type Exit } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import * as Auditing from "../../../src/cache/audit/Auditing.js"
 import type { Change, History, Value } from "./History.js"
@@ -64,11 +64,11 @@ export const around = (scene: Scene, action: Read, own: Load | undefined, call: 
       if (action.dependsOn !== undefined) yield* scene.code.GhostDB.dependsOn([action.dependsOn])
       for (const inner of action.inner ?? []) if (inner.do !== "transaction") yield* innerRead(scene, inner)
       yield* Effect.sleep(action.takes ?? 1)
-      const hasFailed = result !== undefined && Exit.isFailure(result)
-      if (hasFailed || action.gives === "failure") {
+      if (result?._tag === "Failure" || action.gives === "failure") {
         const failure = new Failed({ ids: [-scene.moment()] })
         // For a cached value, a failure that the store caches would say that its row was deleted without an invalidation.
-        const mayBeValue = !hasFailed || keysOf(scene.stores[action.store]!.wayOf(action), action).length > 1
+        const mayBeValue =
+          result?._tag !== "Failure" || keysOf(scene.stores[action.store]!.wayOf(action), action).length > 1
         return yield* mayBeValue && cachesFailures(keys) ? Effect.die(failure) : Effect.fail(failure)
       }
       // A call that has not ended is one inside an audit, and has missed these keys.

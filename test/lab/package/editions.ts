@@ -6,7 +6,7 @@ import type { Plugin } from "esbuild"
 import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { effect4, root } from "../../../src/build/effect4/paths.js"
-import { importingV4 } from "../../../src/build/programs.js"
+import { importingV4 } from "../../../src/build/imports.js"
 
 /** The major version of Effect. */
 export type Edition = 3 | 4

@@ -54,10 +54,10 @@ const shown = (value: number) =>
 
 /** What a reader needs to know above the table. */
 export const legend = [
-  "The CPU time that a call takes in your process, and that time divided by another library's, so below 1 is faster (`npm run bench`).",
+  "The table has the CPU time of a call in your process (`npm run bench`). The columns with ÷ divide that time by another library's, so below 1 means that this package is faster.",
   "A record has 1 KB and 15 fields, and a list has 100 records. Only this package checks them against a schema.",
   "Calls that reach the server run 64 at a time.",
-  "Effect's column is its `Cache` for near hits, and its Redis store for the rate limit.",
+  "The column for Effect compares near hits with Effect's `Cache`, and the rate limit with Effect's Redis store.",
   'The store is a `GhostDB.store`, and the last column compares it with one of `forSchema` that has only `expiry: "exact"`.',
   "Another library's round trips are named where they differ."
 ].join(" ")

@@ -3,8 +3,10 @@
  * as they are, and `Schema.toCodecJson` derives their JSON.
  *
  * That function is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for an
- * optional member that is undefined, and a string for `NaN`: other entries and keys than those that earlier releases
- * and the edition for Effect 3 write and read.
+ * optional member that is undefined, and a string for `NaN`: other entries and keys than those that the edition for
+ * Effect 3 writes and reads.
+ *
+ * COMPAT(0.3.0, data): stored entries and keys have that form too.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

@@ -1,4 +1,5 @@
 /** Finds the programs in a page of the manual, for the tests that run them. */
+import { importingRoot } from "../../src/build/imports.js"
 
 /** The line of a position in a text, from 1. */
 export const lineOf = (text: string, index: number): number => text.slice(0, index).split("\n").length
@@ -38,10 +39,3 @@ export const programsOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Past
 /** The files of a page that vitest runs. */
 export const suitesOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
   filesOf(text, edition).filter(isSuite)
-
-/** A program that imports the package's edition for Effect 4. */
-export const importingV4 = (code: string): string => code.replace(/(?<= from "effect-ghostdb)(?=["/])/g, "/v4")
-
-/** A program that imports the package's root, as README's comment tells those who have Effect 3. */
-export const importingRoot = (code: string): string =>
-  code.replace(/(?<= from "effect-ghostdb)\/v4(.*?")(?: \/\/.*)?/g, "$1")
