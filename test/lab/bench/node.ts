@@ -23,7 +23,7 @@ const costs = [
   { label: "get of 1 MB between such puts, CPU µs", task: "get", bytes: 1_000_000, count: 10 }
 ] as const
 
-const labels = [...costs.map(({ label }) => label), "p99 of small gets beside puts of 1 MB, ms"]
+const labels = [...costs.map(({ label }) => label), "p99 latency of small gets during concurrent puts of 1 MB, ms"]
 
 /** A round's figure is the mean of so many turns, because a collection of garbage falls into only some of them. */
 const turns = 8

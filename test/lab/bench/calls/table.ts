@@ -55,11 +55,11 @@ const shown = (value: number) =>
 /** What a reader needs to know above the table. */
 export const legend = [
   "The table has the CPU time of a call in your process (`npm run bench`). The columns with ÷ divide that time by another library's, so below 1 means that this package is faster.",
-  "A record has 1 KB and 15 fields, and a list has 100 records. Only this package checks them against a schema.",
+  "A record has 1 KB and 15 fields, and a list has 100 records. Only this package validates the values against a schema.",
   "Calls that reach the server run 64 at a time.",
-  "The column for Effect compares near hits with Effect's `Cache`, and the rate limit with Effect's Redis store.",
-  'The store is a `GhostDB.store`, and the last column compares it with one of `forSchema` that has only `expiry: "exact"`.',
-  "Another library's round trips are named where they differ."
+  "The column for Effect compares near-cache hits with Effect's `Cache`, and the rate limit with Effect's Redis store.",
+  'The store is a `GhostDB.store`, and the last column compares it with a `forSchema` store that sets only `expiry: "exact"`.',
+  "If another library needs a different number of round trips, that number is in parentheses."
 ].join(" ")
 
 /** The table, in Markdown. */
