@@ -17,6 +17,7 @@ import {
   ready,
   restart,
   type Server,
+  save,
   until,
   urlOf
 } from "./servers.js"
@@ -110,7 +111,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       const [away, restarted, healthy] = servers
       const { db, logged, skip } = yield* processOf(options)
       yield* call(restarted, "set", `ghostdb:${b}`, '"old"')
-      yield* call(restarted, "save")
+      yield* save(restarted)
       expect(yield* db.flush).toBe("FLUSHED")
       yield* db.put(c, "new")
       const scans = yield* callsOf(healthy, "scan")
@@ -139,7 +140,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
         })
       const loads = [yield* load(a), yield* load(b)]
       // The restart brings back a claim that another process has removed.
-      yield* call(servers[0], "save")
+      yield* save(servers[0])
       yield* call(servers[0], "del", `ghostdb:${a}`)
       yield* kill(servers[0])
       yield* ready([yield* restart(servers[0])])
@@ -186,7 +187,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* Effect.replicateEffect(Effect.zipRight(skip(5000), db.get(c)), 7)
 
       yield* db.put(a, "old")
-      yield* call(replica, "save")
+      yield* save(replica)
       yield* db.delete(a)
       yield* kill(replica)
       yield* restart(replica)

@@ -105,6 +105,9 @@ export const call = ({ client }: Server, name: string, ...args: ReadonlyArray<st
 export const until = (server: Server, [name, ...args]: readonly [string, ...Array<string>], expected: RegExp) =>
   poll(call(server, name, ...args), (reply) => expected.test(String(reply)))
 
+/** Writes a snapshot. A server refuses that while it is saving one for a replica. */
+export const save = (server: Server) => poll(Effect.exit(call(server, "save")), (exit) => exit._tag === "Success")
+
 /** Ends a server, and waits until it has. */
 export const kill = ({ child, client }: Server, signal: NodeJS.Signals = "SIGKILL") =>
   Effect.promise(() => {

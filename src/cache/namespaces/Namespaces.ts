@@ -20,7 +20,11 @@ export const current: Effect.Effect<Namespace> = /* @__PURE__ */ Fibers.withCall
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Traversals.apart(namespace.owner, (part) => local.locallyWith(part, () => namespace), effect)
+  Traversals.apart(
+    namespace.owner,
+    <B, F, S>(part: Effect.Effect<B, F, S>) => local.locallyWith(part, () => namespace),
+    effect
+  )
 
 /** Runs an effect for a tenant, in place of any that its caller has. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
