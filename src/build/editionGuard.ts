@@ -33,7 +33,7 @@ const classGuardTypes = ({ effect }: Edition) => `type CheckedClass<A, Remedy> =
 type TagAndSchema = typeof import("effect/Scope").Scope & typeof import("effect/Schema").String;
 `
 
-/** The types in a declaration that a use of the value meets. For a function, that is its first argument or its result. */
+/** The types of a declaration that get a guard. A required first argument is preferred, because every call checks it. */
 const typesOf = (node: ts.Node): ReadonlyArray<ts.TypeNode | undefined> => {
   if (ts.isClassDeclaration(node)) {
     return node.members.filter((one) => ts.getCombinedModifierFlags(one) & ts.ModifierFlags.Static).flatMap(typesOf)
@@ -75,6 +75,6 @@ export const guarded = (
   return `${text}${guardTypes(edition)}${hasClass ? classGuardTypes(edition) : ""}`
 }
 
-/** A published declaration file without its guards, for tools that read how its types are written. */
+/** A declaration file of the main package without its guards, for tools that read how its types are written. */
 export const unguarded = (text: string): string =>
   text.replace(/(?<=: )Checked(?:Class)?<(.*?), "With Effect [^"]*">/gs, "$1")

@@ -10,7 +10,7 @@ export interface Edition {
   readonly folder: string
   /** The folder of the compiled modules and their declarations. */
   readonly modules: string
-  /** The file of a subpath such as `/Redis`, without its extension. */
+  /** The file of a subpath such as `/Redis`, without its extension. Its path is a message: `entries.ts` says why. */
   readonly fileOf: (subpath: string) => string
   /** What the compiler says to a program that imports one of these subpaths beside the other version of Effect. */
   readonly remedy: (subpaths: ReadonlyArray<string>) => string
@@ -19,7 +19,7 @@ export interface Edition {
 const importing = (effect: number, name: string) => (subpaths: ReadonlyArray<string>) =>
   `With Effect ${effect}, import ${subpaths.map((subpath) => `'${name}${subpath}'`).join(" or ")}`
 
-/** `alone` is the second package, which has only the edition for Effect 4. */
+/** `alone` is the package of `npm run build:effect4`, for programs that import the Effect 4 edition without `/v4`. */
 export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
   root: {
     effect: 3,

@@ -16,8 +16,8 @@ import { type Edition, editions, entryPoints } from "./editions.js"
 import { write } from "./files.js"
 
 /**
- * Makes each entry point, and each module that is loaded when it is needed, import the main one. So they share one file,
- * and not one for each set of them.
+ * Makes each entry point, and each module that is loaded when it is needed, import the main one. Otherwise esbuild would
+ * write a chunk for each combination of entry points that share a module. `sideEffects` keeps it from dropping the import.
  */
 const oneFile = (main: string): Plugin => ({
   name: "one-file",

@@ -7,7 +7,7 @@ import * as Names from "./Names.js"
 import * as Noter from "./Noter.js"
 import { literal, qualified } from "./Quote.js"
 
-/** The table of 0.2.0, which is read as one queue of new notes that are all at the same place. */
+/** The table of 0.2.0, which is read as one queue. It has no transaction ids, so each poll reads it from the start. */
 export const layout: Layout = {
   hasTransactions: false,
   size: "1",
@@ -23,7 +23,7 @@ export const layout: Layout = {
   postpone: []
 }
 
-/** A rule's trigger function of 0.2.0. Its source has the texts of `Noter.marksOf` too. */
+/** A rule's trigger function of 0.2.0. `Noter.marksOf` recognizes its source as it does today's. */
 export const noter = (schema: string, rule: string): string => `${qualified(schema, Names.functions(rule)[1])}()`
 
 /**
@@ -49,7 +49,7 @@ export const installedBy = (rule: string, table: string, noter: string): string 
     end`
 
 /**
- * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. Without
- * it, an update splits a packed note into one for each row. Dropping the trigger would lock the table against writers.
+ * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. That
+ * trigger splits an updated note of many rows into one for each row. Dropping it would lock the table against writers.
  */
 export const settings = { "ghostdb.reads_packs": "on" }

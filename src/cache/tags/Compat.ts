@@ -1,18 +1,18 @@
 /**
  * COMPAT(0.2.0, data): Reads the tagged entries of releases up to 0.2.0, whose loads made no tag versions. A tag without
  * a version counted as never expired, and an entry recorded that absence as `?`, followed by the node's epoch if it had
- * one. Such an entry is valid again when the version of an expiry is gone.
+ * one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired first.
  */
 import type { ClientContext } from "../../backend/ClientContext.js"
 import { perOwner } from "../../model/perProcess.js"
 import { isAbsence } from "./TagIds.js"
 
 /**
- * The id to compare with the current one, for a record without a token. It is undefined if only times can decide. For
- * the records of later releases it is always their one field.
+ * The id that an entry has recorded for a tag, given the fields of a record without a token. It is undefined if the ids
+ * cannot be compared, so that the caller must compare times. Later releases write a single field, which is that id.
  */
 export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
-  // An entry that was stored on a fallback node also has the id that the tag had on its owner.
+  // An entry that was stored on a fallback node also has the id that the tag had on its usual node.
   if (id === currentId || ownerId === currentId) return currentId
   // Of two absences, one from a server without epochs says nothing about the other.
   return isAbsence(id) && isAbsence(currentId) && (id === "?" || currentId === "?") ? undefined : id
@@ -28,8 +28,8 @@ export const noteEntry = (context: ClientContext, record: string | undefined, ex
 }
 
 /**
- * The time until which the version of an expiry must live to keep such entries invalid. One of them shows that there
- * are others, which are assumed to outlive it by `margin` milliseconds at most.
+ * The time until which a tag version from `expireTags` must live to keep such entries invalid. One such entry shows
+ * that there are others, which are assumed to outlive it by `margin` milliseconds at most.
  */
 export const versionsNeededUntil = (context: ClientContext, margin: number): number =>
   latest(context).expiresAt + margin

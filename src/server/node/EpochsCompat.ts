@@ -1,6 +1,7 @@
 /**
- * COMPAT(0.2.0, data): An epoch is a name that a node gives to a missing tag version, and changes when it may have lost
- * that version. Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
+ * COMPAT(0.2.0, data): A tag may have no version because it was never expired, or because the node has lost its version.
+ * An epoch tells the two apart: it is a name for the missing version, which the node changes after each possible loss.
+ * Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
  *
  * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
  * the id of a tag's first version, but tell versions apart by their tokens.
@@ -40,8 +41,8 @@ export class Epochs {
   }
 
   /** The epoch of a missing tag version. A client that gets it twice knows that the tag was not expired in between. */
-  of(place: string): string {
-    const hash = this.hash.ofText(place)
+  of(key: string): string {
+    const hash = this.hash.ofText(key)
     let count = this.#pinned.use(hash)
     if (count === undefined) {
       count = this.#losses?.[hash & (groups - 1)] ?? 0
