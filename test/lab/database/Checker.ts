@@ -89,7 +89,8 @@ export const start = (settings: Settings) =>
       yield* Layer.build(PgClient.layer({ url: Redacted.make(databaseUrl) })),
       SqlClient.SqlClient
     )
-    const rows = rowsOf(mode) + (settings.audit === undefined ? 0 : quietRows)
+    const isAudited = settings.audit !== undefined
+    const rows = rowsOf(mode) + (isAudited ? quietRows : 0)
     for (const statement of schemaOf(rows)) yield* sql.unsafe(statement)
     const hasOutbox = (mode.grace !== undefined || mode.hasRulesOnly === true) && settings.hasOutbox !== false
     if (hasOutbox) yield* sql.unsafe(Outbox.migration(rulesOf(GhostDB.forSchema(Row, { key: Schema.Number }), mode)))
@@ -145,7 +146,7 @@ export const start = (settings: Settings) =>
     yield* Effect.all(workers, { concurrency: "unbounded" })
     if (mode.grace !== undefined) yield* inBackground(watchCommits(sql, note))
     if (hasOutbox) yield* inBackground(watchNotes(sql, note))
-    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, cutCache, startWorker }))
+    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, isAudited, cutCache, startWorker }))
 
     const verdict = Effect.gen(function* () {
       if (failure !== undefined) return yield* Effect.die(failure)

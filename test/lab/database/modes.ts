@@ -14,6 +14,8 @@ export type Write = (id: number, token: string) => Effect.Effect<unknown, unknow
 export interface Scene {
   readonly sql: SqlClient.SqlClient
   readonly note: (event: Event) => void
+  /** Whether the workers audit their hits. */
+  readonly isAudited: boolean
   /** Makes the cache unreachable for this many milliseconds. Only a mode that fails open can do that. */
   readonly cutCache: (millis: number) => Effect.Effect<void>
   /** Starts a further worker, which is killed when the scope closes. */
@@ -166,7 +168,14 @@ export const forgetting =
 const kills = ({ startWorker }: Scene) =>
   Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
 
-const outages = ({ cutCache }: Scene) => Effect.forever(Effect.zipRight(Effect.sleep(2000), cutCache(500)))
+/**
+ * Cuts the cache off again and again. An audit needs six seconds for an alarm, and an outage ends it without a verdict.
+ * So with audits, every third pause is long enough for them.
+ */
+const outages = ({ cutCache, isAudited }: Scene) =>
+  Effect.forever(
+    Effect.forEach(isAudited ? [2000, 2000, 20_000] : [2000], (pause) => Effect.delay(cutCache(500), pause))
+  )
 
 /** The outbox is at most a second late, after the cache is back and the replica has the row. */
 const late = { rows: 500, grace: 1000 }

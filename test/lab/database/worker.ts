@@ -30,6 +30,10 @@ const logger = Logger.make(({ message }) => {
   events.push(alarm === undefined ? { kind: "trouble", what: String(message).slice(0, 100) } : { kind: "alarm", alarm })
 })
 
+/** Describes an error by its innermost cause, because a `SqlError` itself only says that a statement has failed. */
+const reasonOf = (error: unknown): string =>
+  error instanceof Error && error.cause !== undefined ? reasonOf(error.cause) : String(error).split("\n")[0]!
+
 let audited = 0
 const noteAudits = Effect.flatMap(GhostDB.storeStats, (stores) => {
   const before = audited
@@ -77,7 +81,7 @@ const work = Effect.gen(function* () {
   })
   const repeated = (step: Effect.Effect<unknown, unknown, GhostDB>, longestPause: number) =>
     step.pipe(
-      Effect.catchAllCause((cause) => note({ kind: "trouble", what: Cause.pretty(cause).split("\n")[0]! })),
+      Effect.catchAllCause((cause) => note({ kind: "trouble", what: reasonOf(Cause.squash(cause)) })),
       Effect.zipRight(repository.pause(longestPause * assignment.pace)),
       Effect.forever,
       Effect.forkScoped
