@@ -43,6 +43,8 @@ export interface Found extends Validity {
   readonly json: Json
   /** The entry, or why it is not valid. */
   readonly entry: Either.Either<StoredEntry, ParseResult.ParseError>
+  /** True if a load of the key has ended since this read, so that the value needs no further reload. */
+  readonly isReplaced?: boolean
 }
 
 /** Writes and reads entries of one format. */

@@ -11,7 +11,6 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Backend, CommandError, KeyResult } from "../../backend/Backend.js"
-import * as Batch from "../../backend/Batch.js"
 import { originOf } from "../../backend/Origins.js"
 import { KeyError } from "../../model/GhostDBError.js"
 import * as JsonValue from "../../model/JsonValue.js"
@@ -28,6 +27,7 @@ import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as Enclosing from "../tags/Enclosing.js"
 import * as PendingRead from "../tags/PendingRead.js"
+import * as BatchLookup from "./BatchLookup.js"
 import * as Load from "./Load.js"
 import { LoadTimeout } from "./LoadTimeout.js"
 import type { Culprit, Hits, Lookup, LookupError, Missing, Outcome, Source } from "./Lookup.js"
@@ -219,29 +219,16 @@ const findOne = <A, E, R>(caller: Caller<A, E, R>, key: string, first: Step<A, E
 
 // Reading
 
-/**
- * Reads the keys that no other caller reads or loads. A lookup of several keys is as slow as its slowest node, so a load
- * may store one of them meanwhile. That key is read once more, since its miss would start a needless load.
- */
+/** Reads the keys that no other caller reads or loads. */
 const read = <A, E, R>(
   caller: Caller<A, E, R>,
   keys: ReadonlyArray<string>
 ): Effect.Effect<SingleFlight.Leading<Outcome<A, E>>> => {
-  const lookUp = (targets: ReadonlyArray<{ readonly key: string }>) => {
-    const keys = targets.map(({ key }) => key)
-    return Entries.findMany(caller.backend, caller.entries, keys, caller.settings.fixedTags)
-  }
   const targets = keys.map((key) => ({ key }))
-  return caller.flights.lead(caller, "lookup", targets, (led) =>
-    Effect.flatMap(lookUp(led), (all) => {
-      const overtaken = led.filter(({ flight }, at) => flight.isOvertaken && all[at]?._tag === "Right")
-      if (overtaken.length === 0) return Effect.succeed(all.map(outcomeOf<A, E>))
-      return Effect.map(lookUp(overtaken), (again) => {
-        const latest = Batch.zip(overtaken, again)
-        return Array.from(Batch.zip(led, all), ([one, first]) => outcomeOf<A, E>(latest.get(one) ?? first))
-      })
-    })
-  )
+  return caller.flights.lead(caller, "lookup", targets, (led) => {
+    const flights = led.map(({ flight }) => flight)
+    return Effect.map(BatchLookup.run(caller, flights), (results) => results.map(outcomeOf<A, E>))
+  })
 }
 
 /** This is {@link read} for one key that no other caller asks for. Most such reads hit, and never enter the loop. */
@@ -358,7 +345,7 @@ const afterFound = <A, E, R>(caller: Caller<A, E, R>, found: Found, isOwn: boole
     if (served._tag === "Absence") return Fibers.succeed({ _tag: "Answer" })
     if (served._tag === "Failure") return answer(Exit.fail(served.error))
     const { previous, value } = served
-    if (previous === undefined) return answer(Exit.succeed(value))
+    if (previous === undefined || found.isReplaced === true) return answer(Exit.succeed(value))
     const old = { key, origin, compared, found, previous }
     if (ReloadPauses.isPaused(backend.context, clock, old)) return answer(Exit.succeed(value))
     return Effect.flatMap(Load.refresh(caller, old), (joined): Next<A, E, R> => {
