@@ -23,7 +23,7 @@ export const excuseForMiss = (time: Timeline, read: Read, until: number): string
 
 /** R12: a caller who has a stale value does not wait for its reload. */
 const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
-  const { staleFor, timeout } = read.entry.options
+  const { lock, staleFor, timeout } = read.entry.options
   const hasWaited = read.got.includes(load) && (timeout?.soft === undefined || load.kind === "failure")
   // R6: a load does wait. L15: a resolver knows only fresh values.
   if (staleFor === undefined || !hasWaited || read.isNested || read.way === "resolve") return undefined
@@ -42,6 +42,9 @@ const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
       changes.every((one) => keeps(one) && isOrderly(time, one, read.by) && one.began > time.storedBy(value))
     )
   }
+  // R12: a caller who has found no value, and waits for a lock, takes only a fresh one.
+  const atFirst = contentsFor(time, read, read.began)
+  if (lock && (typeof atFirst === "string" || !atFirst.every(isKept))) return undefined
   const contents = contentsFor(time, read, load.madeAt)
   return typeof contents !== "string" && contents.every(isKept)
     ? ["R12, a wait in spite of a stale value", `#${contents[0]?.value.id} was kept`]
@@ -119,6 +122,13 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   const isLocked = entry.options.lock && until < other.ended && until - read.began < 4000 && until - theirs.began < 9000
   if (isLocked && isUndisturbed) return ["R11, a load in spite of the lock", `another client was loading #${other.id}`]
 
+  // R12: a write of the key ends the pause, and a near cache may show another client's write late.
+  const isSeenLate = (change: Change) =>
+    change.entry === entry &&
+    change.by?.client !== by.client &&
+    change.began < until &&
+    time.heardBy(by, change.ended) > theirs.began
+  if (by.nearCaches.length > 0 && time.history.changes.some(isSeenLate)) return undefined
   const hasFailed = other.kind === "failure" && !other.isAbandoned && isReload(other)
   const isTooSoon = until < other.ended + (entry.options.reloadBackoff ?? shortestBackoff) - 1
   return isSameClient && isUndisturbed && hasFailed && isTooSoon && isReload(load) && !read.isNested
