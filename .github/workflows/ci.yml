@@ -6,6 +6,11 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      stages:
+        description: Stages or groups of .ci/run, with spaces between them
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -15,24 +20,39 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  list:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      stages: ${{ steps.list.outputs.stages }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        shell: bash
+        env:
+          NAMES: ${{ inputs.stages || 'default' }}
+        run: |
+          stages=$(xargs bash .ci/run --list <<<"$NAMES" | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "stages=$stages" >>"$GITHUB_OUTPUT"
+
   stage:
-    name: ${{ matrix.stage }}, Node.js ${{ matrix.node }}
+    name: ${{ matrix.stage }}
+    needs: list
     strategy:
       fail-fast: false
       matrix:
-        stage: [quick, check, servers, browser, effect4, package]
-        node: [20, 22, 24]
+        stage: ${{ fromJSON(needs.list.outputs.stages) }}
     runs-on: ubuntu-latest
     # Runs as root, who may install the servers and the browser that some tests need.
-    container: node:${{ matrix.node }}
-    timeout-minutes: 60
+    container: node:20
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-      # The folder belongs to another user, and a test clones it.
+      # The folder belongs to another user, and some stages clone it.
       - run: git config --global safe.directory '*'
       # It installs Valkey, and PostgreSQL 12 and 18.
       - uses: mamba-org/setup-micromamba@v3
-        if: matrix.stage == 'servers'
+        if: contains(fromJSON('["valkey", "postgres", "newest"]'), matrix.stage)
         with:
           init-shell: none
       - run: bash .ci/run ${{ matrix.stage }}

@@ -1,11 +1,14 @@
 name: Nightly
 
-# What takes too long for each change. It also runs before a release.
+# What takes too long for each change.
 on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
-  workflow_call:
+    inputs:
+      stages:
+        description: Stages or groups of .ci/run, with spaces between them
+        default: default nightly
 
 permissions:
   contents: read
@@ -13,18 +16,5 @@ permissions:
 jobs:
   stages:
     uses: ./.github/workflows/ci.yml
-
-  nightly:
-    runs-on: ubuntu-latest
-    # Runs as root, who may install the servers.
-    container: node:20
-    timeout-minutes: 180
-    steps:
-      - uses: actions/checkout@v5
-      # The folder belongs to another user, and the stage clones it.
-      - run: git config --global safe.directory '*'
-      # It installs Valkey.
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
-      - run: bash .ci/run nightly
+    with:
+      stages: ${{ inputs.stages || 'default nightly' }}

@@ -12,7 +12,9 @@ concurrency: publish
 
 jobs:
   check:
-    uses: ./.github/workflows/nightly.yml
+    uses: ./.github/workflows/ci.yml
+    with:
+      stages: default release
 
   pack:
     runs-on: ubuntu-latest

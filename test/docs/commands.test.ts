@@ -3,7 +3,6 @@ import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import { laboratories } from "../lab/laboratories.js"
-import { slow } from "../slow.js"
 import { root } from "./snippets.js"
 
 const text = (file: string) => readFileSync(join(root, file), "utf8")
@@ -29,11 +28,6 @@ it("every script that is named is in package.json", () => {
 it("every laboratory that is named is in the list", () => {
   const names = laboratories.map(({ name }) => name)
   expect(unknown(/npm run lab -- ([a-z-]+)/g, names)).toEqual([])
-})
-
-it("every entry in the list of slow tests names a test file", () => {
-  const tests = files.filter((file) => file.endsWith(".test.ts"))
-  expect(slow.filter((start) => !tests.some((file) => file.startsWith(start)))).toEqual([])
 })
 
 it("the list has every laboratory's main program, and only files that exist", () => {

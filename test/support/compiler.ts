@@ -1,6 +1,6 @@
 /**
  * Runs the TypeScript compiler on modules that exist only in a test. It is the native compiler, in its own process: it takes a
- * quarter of the time, and does not block this process. `npm run check` uses the other compiler.
+ * quarter of the time, and does not block this process.
  */
 import { execFile } from "node:child_process"
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"

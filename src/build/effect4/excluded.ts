@@ -38,7 +38,8 @@ export const files: Readonly<Record<string, string>> = {
   "test/docs/public.ts": "the main line's reference",
   "test/docs/reference.test.ts": "the main line's reference",
   "test/growth.test.ts": "also reads the sources of the command, which are the main line's",
-  "test/quick.config.ts": "the second package always runs all its tests",
+  "test/quick/": "the main line's `npm test`",
+  "test/stages.test.ts": "the main line's stages",
   "test/setup.ts": "restores what `layer` of @effect/vitest changes; the functions here change nothing",
   "test/telemetry/open-telemetry.test.ts": "what @effect/opentelemetry exports, which is of Effect 3",
   "test/architecture.test.ts": "the folders are those of the main line's sources"

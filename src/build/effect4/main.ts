@@ -93,7 +93,6 @@ write(
   readFileSync(join(root, "vitest.config.ts"), "utf8")
     .replace("resolve: { alias }", `resolve: { alias: [...alias, ${aliases.join(", ")}] }`)
     .replace("test: {", `test: { testNamePattern: /^(?!.*(?:${Object.keys(excluded.tests).map(escaped).join("|")}))/s,`)
-    .replace(`"./test/globalSetup.ts"`, `path("./test/globalSetup.ts")`)
     // `layer` does not change the tests' own `it`, so that there is nothing to restore.
     .replace('setupFiles: ["./test/setup.ts"],', "")
 )

@@ -1,7 +1,7 @@
 /**
  * Tests `effect-ghostdb/v4` as users get it: packed, and installed beside the newest Effect 4. It runs the programs of
  * the documents, the examples and the programs written for releases, and tests with the real `@effect/vitest`. It also
- * tries the package of this edition alone. It needs `npm run build` and `npm run build:effect4`.
+ * tries the package of this edition alone. It needs `npm run build:tarball` and `npm run build:effect4`.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -69,7 +69,7 @@ const imported = [
   "@effect/vitest@4",
   "vitest@5"
 ]
-await install(folder, (await support.pack(folder, { build: false })).tarball, ...imported)
+await install(folder, support.tarball, ...imported)
 await support.checkWrongImports(folder, 4, [process.execPath])
 
 const { metafile } = await build({
@@ -130,7 +130,7 @@ for (const path of ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts
 const all = [...programs, ...suites, ...compiled]
 for (const [name, code] of all) writeFileSync(join(folder, `${name}.ts`), code)
 const written = all.map(([name]) => `${name}.ts`)
-await support.compile(folder, ["--exactOptionalPropertyTypes", "false", ...written])
+await support.compile(folder, ["--exactOptionalPropertyTypes", "false", ...written], "tsc")
 
 const effect = `Effect ${support.versionOf(folder, "effect")}`
 const tested = await support.succeed(node, ["node_modules/vitest/vitest.mjs", "run", ".test.ts"], folder, {

@@ -2,36 +2,35 @@
  * Runs the suite of the second package, and checks that every test of the main line also runs there, or that a reason says why
  * not. Exits with 1 if a test fails, or if a reason is missing.
  *
- * `--quick` leaves out the files in `long`. Other arguments are the JSON reports of a run of the main line, which save the
- * minute that vitest needs to list its tests.
+ * `--stage NAME` runs only the files of a stage, and those that Effect 4 alone has. Another argument is the JSON report
+ * of a run of the main line with these files, which saves the time that vitest needs to list its tests.
  */
 import { spawnSync } from "node:child_process"
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join, relative } from "node:path"
+import { join, relative, resolve } from "node:path"
 import process from "node:process"
 import { parseArgs } from "node:util"
 import * as excluded from "../../../src/build/effect4/excluded.js"
 import { replacing, root, target } from "../../../src/build/effect4/paths.js"
+import { filesOf } from "../../stages.js"
 
-const { positionals: reports, values } = parseArgs({ allowPositionals: true, options: { quick: { type: "boolean" } } })
+const {
+  positionals: [mainReport],
+  values: { stage }
+} = parseArgs({ allowPositionals: true, options: { stage: { type: "string", default: "effect4-all" } } })
 
-/** These take a third of the time. They put load on what shorter files test too, or test SQL and parsers without Effect. */
-const long = [
-  /\.more\.test/,
-  /^test\/(pressure|http)\//,
-  /^test\/outbox\/(administration|checker|killed|replicas|triggers|writers)\./,
-  /^test\/server\/(eviction|NodeServer)\./,
-  /^test\/client\/(hostile-nodes|many)\./
-]
+const ownFiles = readdirSync(replacing, { recursive: true, encoding: "utf8" }).filter(
+  (file) => file.endsWith(".test.ts") && !existsSync(join(root, file))
+)
+const files = [...filesOf(stage), ...ownFiles]
 
 const folder = mkdtempSync(join(tmpdir(), "ghostdb-effect4-"))
 
 /** Runs vitest in a package. Returns its exit status, and the content of its output file. */
-const vitest = (cwd: string, args: (file: string) => ReadonlyArray<string>) => {
-  const file = join(folder, "tests.json")
+const vitest = (cwd: string, file: string, args: ReadonlyArray<string>) => {
   const program = join(root, "node_modules", "vitest", "vitest.mjs")
-  const { status } = spawnSync(process.execPath, [program, ...args(file)], { cwd, stdio: "inherit" })
+  const { status } = spawnSync(process.execPath, [program, ...args], { cwd, stdio: "inherit" })
   return { status, content: JSON.parse(readFileSync(file, "utf8")) }
 }
 
@@ -72,22 +71,15 @@ const reasonOf = (file: string, name: string): string | undefined =>
   Object.entries(excluded.tests).find(([part]) => name.includes(part))?.[1] ??
   (existsSync(join(replacing, file)) ? "written anew for Effect 4" : undefined)
 
-/** The tests of the files in some reports. Each report of a file has all its tests, also those that it has skipped. */
-const listedIn = (reports: ReadonlyArray<string>) => {
-  const files = reports.flatMap((file): Report["testResults"] => JSON.parse(readFileSync(file, "utf8")).testResults)
-  return testsIn({ testResults: [...new Map(files.map((file) => [file.name, file])).values()] })
-}
-
-const listed = reports.length > 0 ? listedIn(reports) : vitest(root, (file) => ["list", `--json=${file}`]).content
+const list = join(folder, "list.json")
+const listed =
+  mainReport === undefined
+    ? vitest(root, list, ["list", ...files, `--json=${list}`]).content
+    : testsIn(JSON.parse(readFileSync(mainReport, "utf8"))).filter(({ file }) => files.includes(relative(root, file)))
 const main = byFile(listed, root)
-const leftOut = values.quick ? [...main.keys()].filter((file) => long.some((pattern) => pattern.test(file))) : []
-const { content: report, status } = vitest(target, (file) => [
-  "run",
-  ...leftOut.map((file) => `--exclude=${file}`),
-  "--reporter=default",
-  "--reporter=json",
-  `--outputFile.json=${file}`
-])
+const output = resolve(process.env.TEST_REPORT ?? join(folder, "report.json"))
+const reporters = ["--reporter=default", "--reporter=json", `--outputFile=${output}`]
+const { content: report, status } = vitest(target, output, ["run", ...files, ...reporters])
 rmSync(folder, { recursive: true })
 
 const passed = testsIn(report).filter(({ status }) => status === "passed")
@@ -100,9 +92,7 @@ let expected = sizeOf(main)
 let unexplained = 0
 for (const [file, names] of main) {
   const others = new Set(run.get(file))
-  const reasons = names
-    .filter((name) => !others.has(name))
-    .map((name) => (leftOut.includes(file) ? "not in a quick run" : reasonOf(file, name)))
+  const reasons = names.filter((name) => !others.has(name)).map((name) => reasonOf(file, name))
   for (const reason of new Set(reasons)) {
     const count = reasons.filter((other) => other === reason).length
     line(-count, `${file}: ${reason ?? "NO REASON"}`)

@@ -1,7 +1,7 @@
 /**
  * Tries the packed package at the ends of its ranges of versions, where the suite does not run: `npm run test:ends`,
- * after `npm run build` and `npm run build:effect4`. The programs in `test/lab/ends` check what the package assumes of
- * Effect's behaviour, which types do not show. The suite has the other ends: Effect 3.22 and 4.1.0.
+ * after `npm run build:tarball` and `npm run build:effect4`. The programs in `test/lab/ends` check what the package
+ * assumes of Effect's behaviour, which types do not show. The suite has the other ends: Effect 3.22 and 4.1.0.
  */
 import { doesNotMatch, ok } from "node:assert/strict"
 import { rmSync, writeFileSync } from "node:fs"
@@ -23,15 +23,11 @@ const ends = [
 
 const programs = ["limiter", "transaction", "traversal"]
 
-const packed = support.temporary("packed")
-process.on("exit", () => rmSync(packed, { recursive: true }))
-const { tarball } = await support.pack(packed, { build: false })
-
 const tryEnd = async ({ name, packages, sources }: (typeof ends)[number], folder: string) => {
   writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
   // Without `--prefer-offline`, npm asks the registry which versions are the newest.
   const options = ["--no-audit", "--no-fund", "--ignore-scripts"]
-  await support.succeed("npm", ["install", ...options, tarball, ...packages], folder)
+  await support.succeed("npm", ["install", ...options, support.tarball, ...packages], folder)
   await build({
     absWorkingDir: sources,
     alias: { "effect-ghostdb": name },

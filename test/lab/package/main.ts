@@ -3,8 +3,8 @@
  * steps word for word, with each package manager and each Effect. Then it installs the packed package beside Effect 3,
  * and runs README's first program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on
  * nodes of each dialect.
- * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` packs the existing build, and `--quick` makes
- * three of the eight installs.
+ * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` takes the tarball that `npm run build:tarball` has
+ * written. `--quick` installs only that tarball, by npm, and tries one dialect.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -193,21 +193,27 @@ const commands = async (dialect: string) => {
   await prints(["frobnicate"], 2, /^$/)
 }
 
+const isQuick = process.argv.includes("--quick")
+
 try {
-  const { tarball } = await support.pack(folder, { build: !process.argv.includes("--no-build") })
+  const { tarball } = support
+  if (!process.argv.includes("--no-build")) await support.pack()
   for (const edition of editions) await declarations.check(tarball, edition)
-  await inOneCommand(tarball)
-  await newcomer.followAll(tarball, process.argv.includes("--quick"))
+  await newcomer.fromTarball(tarball)
+  if (!isQuick) {
+    await inOneCommand(tarball)
+    await newcomer.fromGit(tarball)
+  }
   await install(tarball)
   console.log("packed and installed")
   await bundles()
   await startUp()
   await stackTrace()
-  await support.checkWrongImports(folder, 3, [process.execPath])
+  if (!isQuick) await support.checkWrongImports(folder, 3, [process.execPath])
   await withoutRedis()
   await prints(["--help"], 0, /serve/)
   await prints(["get", "key"], 2, /^$/)
-  for (const dialect of ["v1", "v2", "raft"]) {
+  for (const dialect of isQuick ? ["v2"] : ["v1", "v2", "raft"]) {
     await support.serving(folder, ["--dialect", dialect, "--port", "0", "--replicas", "40"], async () => {
       if (dialect === "v2") await programs()
       await commands(dialect)

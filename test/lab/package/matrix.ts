@@ -2,8 +2,8 @@
  * Tests both editions of the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers,
  * Jest; `npm run matrix`.
  *
- * `npm run matrix -- runtimes peers` runs only these groups. `--quick` runs a selection that takes three minutes, all
- * groups at the same time. `--no-build` packs the existing build. Prints tables in Markdown.
+ * `npm run matrix -- runtimes peers` runs only these groups. `--no-build` takes the tarball that
+ * `npm run build:tarball` has written. Prints tables in Markdown.
  */
 import { ok } from "node:assert/strict"
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -20,9 +20,8 @@ import * as tools from "./tools.js"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
-  options: { quick: { type: "boolean" }, "no-build": { type: "boolean" } }
+  options: { "no-build": { type: "boolean" } }
 })
-const isQuick = values.quick === true
 const isWanted = (group: string) => positionals.length === 0 || positionals.includes(group)
 
 const folder = support.temporary("matrix")
@@ -171,7 +170,6 @@ const managers = async (tarball: string, { edition, served }: Project) => {
   const yarnBinary = async () =>
     join(await tools.tool("yarn4", ["@yarnpkg/cli-dist@4"]), "node_modules/@yarnpkg/cli-dist/bin/yarn.js")
   await program("Yarn 4, PnP", yarn4("pnp"), [process.execPath, await yarnBinary(), "node"])
-  if (isQuick) return
   await program("npm", (path) => install(path))
   await program("Yarn 4, node_modules", yarn4("node-modules"))
   await program("Yarn 1", async (path) => {
@@ -299,12 +297,11 @@ const runtimes = async (project: Project) => {
       return `${await runContract(entry, served, binary, ...args)} (${version})`
     })
   const bun = async () => [await tools.bun()]
-  const nodes = isQuick ? ["latest"] : ["20.15", "20", "22", "24", "latest"]
+  const nodes = ["20.15", "20", "22", "24", "latest"]
   for (const version of nodes) await contract(`Node ${version}`, "live", async () => [await tools.node(version)])
   await contract("Bun", "live", bun)
   await contract("Deno", "live", denoCommand)
   await workers(project)
-  if (isQuick) return
   await contract("Node 20", "fetch", () => Promise.resolve([process.execPath]))
   await contract("Bun", "fetch", bun)
   await contract("Deno", "fetch", denoCommand)
@@ -324,7 +321,7 @@ const typescript = async (tarball: string, edition: Edition) => {
   ] as const
   // Effect 4 needs TypeScript 5.9.
   const versions = [...(edition === 3 ? ["5.4", "5.5", "5.6", "5.7", "5.8"] : []), "5.9", "latest"]
-  for (const version of isQuick ? versions.slice(0, 1) : versions) {
+  for (const version of versions) {
     const compiler = await tools.tool(`typescript-${version}`, [`typescript@${version}`])
     for (const [module, moduleResolution] of resolutions) {
       for (const skipLibCheck of [true, false]) {
@@ -345,7 +342,6 @@ const typescript = async (tarball: string, edition: Edition) => {
           return others.length === 0 ? "compiles" : `compiles; ${others.length} errors in packages of others`
         })
       }
-      if (isQuick) break
     }
   }
 }
@@ -353,7 +349,6 @@ const typescript = async (tarball: string, edition: Edition) => {
 // Jest
 
 const inJest = async (tarball: string, { edition, served }: Project) => {
-  if (isQuick) return
   const path = makeFolder(`jest-${edition}`, {})
   await install(path, tarball, `effect@${edition}`, "ioredis")
   copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
@@ -381,14 +376,14 @@ const wrongImports = async ({ edition, served }: Project) => {
 }
 
 const peers = async (tarball: string, project: Project) => {
-  if (!isQuick) await wrongImports(project)
+  await wrongImports(project)
   for (const [name, edition, packages] of peerSets) {
-    if (edition !== project.edition || (isQuick && name !== "lowest")) continue
+    if (edition !== project.edition) continue
     await cell(`peers, Effect ${edition}`, name, async () => {
       const path = makeFolder(`peers-${name}`, {})
       await install(path, tarball, ...packages)
       await writeContract(path, edition)
-      // Uses its own nodes, because the contract flushes them, and other contracts may be running.
+      // Uses its own nodes, because the contract flushes them.
       const result = await serving(path, () => runContract("live", path, process.execPath))
       const adapters = ["KeyValueStore", "Persistence", "Resolver", "NearCache", "GhostDBTest", "HttpClientTransport"]
       const imports = adapters.map((name) => `await import("${support.nameOf(edition)}/${name}")`).join(";")
@@ -411,16 +406,14 @@ const tryEdition = async (tarball: string, edition: Edition) => {
       typescript: () => typescript(tarball, edition),
       jest: () => inJest(tarball, project)
     }
-    const wanted = Object.entries(groups).flatMap(([name, run]) => (isWanted(name) ? [run] : []))
-    if (isQuick) await Promise.all(wanted.map((run) => run()))
-    else for (const run of wanted) await run()
+    for (const [name, run] of Object.entries(groups)) if (isWanted(name)) await run()
   })
 }
 
 try {
   mkdirSync(home)
-  const { tarball } = await support.pack(folder, { build: values["no-build"] !== true })
-  for (const edition of editions) await tryEdition(tarball, edition)
+  if (values["no-build"] !== true) await support.pack()
+  for (const edition of editions) await tryEdition(support.tarball, edition)
 } finally {
   rmSync(folder, { recursive: true, force: true })
 }

@@ -90,7 +90,8 @@ const follow = (edition: Edition, install: string, programs: ReadonlyArray<strin
       for (const [, command = "", output = ""] of session) deepStrictEqual(await shell(command), output, command)
     })
     const seconds = ((performance.now() - started) / 1000).toFixed(0)
-    console.log(`README's first steps beside Effect ${effect}, by ${install}: ok (${seconds} s)`)
+    const node = (await shell("node --version")).trim()
+    console.log(`README's first steps on Node.js ${node} beside Effect ${effect}, by ${install}: ok (${seconds} s)`)
   })
 
 /** Bun installs the sources without building them, and ends with 0. Both editions and the command name the remedy. */
@@ -110,11 +111,13 @@ const unbuilt = (url: string) =>
     console.log("the package says that it is not built: ok")
   })
 
-/**
- * Follows README with a repository that has the last commit, and the packed package in its branch `built`. A quick run
- * tries each package manager once, and not with each edition.
- */
-export const followAll = (tarball: string, isQuick: boolean): Promise<void> =>
+/** Follows README with the packed package, beside each Effect. */
+export const fromTarball = async (tarball: string): Promise<void> => {
+  for (const edition of editions) await follow(edition, `npm install ${JSON.stringify(tarball)}`)
+}
+
+/** Follows README with a repository that has the last commit, and the packed package in its branch `built`. */
+export const fromGit = (tarball: string): Promise<void> =>
   inEmptyFolder(async (clone) => {
     await support.succeed("git", ["clone", "--quiet", support.root, "."], clone)
     await support.succeed("bash", [join(support.root, ".github", "push-built.sh"), tarball, clone], clone)
@@ -127,7 +130,6 @@ export const followAll = (tarball: string, isQuick: boolean): Promise<void> =>
     await follow(3, pnpm, [await tools.pnpm()])
     await follow(4, bun, [await tools.bun()])
     await unbuilt(url)
-    if (isQuick) return
     await follow(3, npm)
     await follow(4, pnpm, [await tools.pnpm()])
     await follow(3, bun, [await tools.bun()])

@@ -2,9 +2,9 @@
 import { deepStrictEqual, ok } from "node:assert/strict"
 import { type ChildProcess, execFile, spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, mkdtempSync, readFileSync, realpathSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
-import { join } from "node:path"
+import { dirname, join } from "node:path"
 import process from "node:process"
 import { setTimeout as delay } from "node:timers/promises"
 import { importingRoot } from "../../../src/build/imports.js"
@@ -55,13 +55,24 @@ export const succeed = async (
   return stdout
 }
 
-/** Packs the project into a folder, after a new build unless `build` is false. */
-export const pack = async (folder: string, { build = true } = {}): Promise<{ readonly tarball: string }> => {
-  const scripts = build ? [] : ["--ignore-scripts"]
-  const packed = await succeed("npm", ["pack", "--json", ...scripts, "--pack-destination", folder], root)
+/** The packed package. `npm run build:tarball` writes it once for all checks. */
+export const tarball = join(root, "build", "package.tgz")
+
+interface Packed {
+  readonly filename: string
+  readonly files: ReadonlyArray<{ readonly path: string }>
+  readonly unpackedSize: number
+}
+
+/** Builds the project, and packs it into {@link tarball}. */
+export const pack = async (): Promise<Packed> => {
+  const folder = dirname(tarball)
+  mkdirSync(folder, { recursive: true })
+  const output = await succeed("npm", ["pack", "--json", "--pack-destination", folder], root)
   // The build's output comes first.
-  const [{ filename }] = JSON.parse(packed.slice(packed.search(/^\[/m)))
-  return { tarball: join(folder, filename) }
+  const [packed]: [Packed] = JSON.parse(output.slice(output.search(/^\[/m)))
+  renameSync(join(folder, packed.filename), tarball)
+  return packed
 }
 
 /** npm options for temporary folders. */
@@ -71,12 +82,16 @@ export const quiet = ["--no-audit", "--no-fund", "--prefer-offline"]
 export const versionOf = (folder: string, name: string): string =>
   JSON.parse(readFileSync(join(folder, "node_modules", name, "package.json"), "utf8")).version
 
-/** Runs this project's TypeScript in a folder, with strict options and the types of Node.js. */
-export const compile = (folder: string, args: ReadonlyArray<string>): Promise<string> => {
+/** Runs one of this project's compilers in a folder, with strict options and the types of Node.js. */
+export const compile = (
+  folder: string,
+  args: ReadonlyArray<string>,
+  compiler: "tsgo" | "tsc" = "tsgo"
+): Promise<string> => {
   // Effect's own declarations need types that it does not install.
   const options = "--strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --target es2022 --types node"
   const types = ["--typeRoots", join(root, "node_modules", "@types")]
-  return succeed(join(root, "node_modules", ".bin", "tsc"), [...options.split(" "), ...types, ...args], folder)
+  return succeed(join(root, "node_modules", ".bin", compiler), [...options.split(" "), ...types, ...args], folder)
 }
 
 /** The subpaths that each edition has, such as `/Redis`. That of the main entry point is empty. */

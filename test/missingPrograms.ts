@@ -1,0 +1,18 @@
+/** Says after a run which programs the skipped tests need. */
+import { isInstalled } from "./redis/programs.js"
+import * as Postgres from "./support/postgres.js"
+import { hasBash, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
+
+const missing = Object.entries({
+  "Redis 7 or newer (redis-server, redis-cli)": isInstalled,
+  PostgreSQL: Postgres.isInstalled,
+  bash: hasBash,
+  mkfifo: hasMkfifo,
+  // No program makes up for another system.
+  "script, stty and tty": hasTerminal || !isLinux
+}).flatMap(([name, isThere]) => (isThere ? [] : [name]))
+
+export const teardown = (): void => {
+  // The line comes last, so that it stands beside the runner's count of skipped tests.
+  if (missing.length > 0) console.log(`To run the tests that this machine skips, install: ${missing.join("; ")}.`)
+}

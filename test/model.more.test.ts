@@ -1,0 +1,19 @@
+/** The rest of the model test's short run, which `model.test.ts` begins. */
+import { expect, it } from "vitest"
+import { shortRun } from "./lab/model/shortRun.js"
+import { isInstalled } from "./redis/programs.js"
+import { expectNoFinding, quickSeeds, replay, timeout } from "./support/model.js"
+
+for (const [at, { name, seeds, servers }] of shortRun.entries()) {
+  it.skipIf(servers === "redis" && !isInstalled)(
+    `on ${name}, the programs get no old value, make no needless load, and recover`,
+    { timeout },
+    () => expectNoFinding(servers, at === 0 ? quickSeeds + 1 : 1, seeds)
+  )
+}
+
+it("the judges find the faults of the last release", async () => {
+  const lines = (await replay("nodes", "--released", "all")).filter((line) => line.startsWith("0.3.0"))
+  expect(lines.length).toBeGreaterThan(2)
+  expect(lines.filter((line) => line.endsWith(": no finding"))).toEqual([])
+})

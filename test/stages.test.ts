@@ -1,0 +1,51 @@
+/** Each test belongs to a stage, and `.ci/run` has each stage. */
+import { readdirSync, readFileSync } from "node:fs"
+import { expect, it } from "vitest"
+import { beyondShare } from "./quick/shares.js"
+import { filesOf, listed, stages } from "./stages.js"
+
+const text = (file: string) => readFileSync(file, "utf8")
+
+const files = ["src", "test", "examples"]
+  .flatMap((top) => readdirSync(top, { recursive: true }).map((file) => `${top}/${file}`))
+  .filter((file) => /\.(test|spec)\.\w+$/.test(file))
+
+const script = text(".ci/run")
+const scheduled = [...script.matchAll(/^(?:default|release|nightly)=\((.*)\)$/gm)]
+  .flatMap(([, words = ""]) => words.split(" "))
+  .filter((word) => !word.includes("$"))
+
+it("every test file belongs to one of the stages servers, long and valkey, unless it is written for Effect 4", () => {
+  const run = ["servers", "long", "valkey"].flatMap(filesOf)
+  expect(files.filter((file) => !run.includes(file) && !file.startsWith("src/build/effect4/replace/"))).toEqual([])
+})
+
+it("the stage servers runs every quick file, for the cases that need a server", () => {
+  expect(filesOf("servers")).toEqual(expect.arrayContaining(filesOf("quick")))
+})
+
+it("a file that no list names runs for each change, unless it needs Valkey", () => {
+  const stagesOf = (file: string) => Object.keys(stages).filter((stage) => stages[stage]?.(file))
+  expect(stagesOf("test/cache/new.test.ts")).toEqual(expect.arrayContaining(["quick", "servers", "effect4"]))
+  expect(stagesOf("test/redis/new.test.ts")).toEqual(expect.arrayContaining(["servers", "valkey"]))
+  expect(stagesOf("test/redis/new.valkey.test.ts")).toEqual(["valkey"])
+})
+
+it("every entry of the lists names a test file", () => {
+  expect(listed.filter((part) => !files.some((file) => file.includes(part)))).toEqual([])
+})
+
+it("every stage runs for each change or at night, and CONTRIBUTING has a row for it", () => {
+  const defined = Array.from(script.matchAll(/^stage_([\w-]+)\(\)/gm), ([, stage]) => stage)
+  expect(scheduled.toSorted()).toEqual(defined.toSorted())
+  expect(scheduled).toEqual(expect.arrayContaining(Object.keys(stages)))
+  expect(scheduled.filter((stage) => !text(".github/CONTRIBUTING.md").includes(`\n| \`${stage}\``))).toEqual([])
+})
+
+it("a quick file that grows beyond its share is reported", () => {
+  const times = new Map(Array.from({ length: 99 }, (_, at) => [`${at}.test.ts`, 1000]))
+  expect(beyondShare(times)).toEqual([])
+  expect(beyondShare(times.set("grown.test.ts", 11_000))).toEqual([
+    "grown.test.ts took 11.0 s, and its share is 8.8 s."
+  ])
+})
