@@ -1,6 +1,6 @@
-# A node of GhostDB: docker build --tag ghostdb:0.4.0 examples/deploy
+# A node of GhostDB: docker build --tag ghostdb:0.5.0 examples/deploy
 FROM node:22-slim
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 # The package comes from npm, unless its file is in this folder: npm pack --pack-destination examples/deploy
 COPY Dockerfile *.tgz /tmp/package/
 RUN npm install --global "$(ls /tmp/package/effect-ghostdb-$VERSION.tgz 2>/dev/null || echo effect-ghostdb@$VERSION)"
@@ -12,5 +12,5 @@ EXPOSE 7991
 HEALTHCHECK --interval=10s CMD ["node", "-e", "fetch('http://127.0.0.1:7991/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 # Saving the entries may take longer than the 10 seconds that Docker waits: docker run --stop-timeout 120
 STOPSIGNAL SIGTERM
-# Options that follow the image's name are added: docker run ghostdb:0.4.0 --memory 4g
+# Options that follow the image's name are added: docker run ghostdb:0.5.0 --memory 4g
 ENTRYPOINT ["ghostdb", "serve", "--nodes", "1", "--host", "0.0.0.0", "--data", "/data"]

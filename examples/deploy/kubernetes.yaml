@@ -96,7 +96,7 @@ spec:
       containers:
         - name: ghostdb
           # Built from the Dockerfile beside this file, and pushed to your registry.
-          image: ghostdb:0.4.0
+          image: ghostdb:0.5.0
           args: ["--memory", "1g", "--token", "@/etc/ghostdb/token"]
           securityContext:
             allowPrivilegeEscalation: false

@@ -27,9 +27,5 @@ export const replicasOf = (self: NodeList, option: number | undefined): number =
 export const isOverridden = (self: NodeList, option: number | undefined): boolean =>
   self.length > 1 && self.replicas !== undefined && replicasOf(self, option) !== self.replicas
 
-/**
- * The line of a nodes file that sets the number.
- *
- * COMPAT(0.3.0, neighbour): It has the form of a comment, so that 0.3.0 can read the same file.
- */
+/** The line of a nodes file that sets the number. It is a comment to a reader that does not know it. */
 export const replicasLine = (replicas: number): string => `# ghostdb: replicas=${replicas}`

@@ -4,9 +4,22 @@
  */
 import { RateLimiter } from "@effect/experimental"
 import type { Scope } from "effect"
-import { Clock, Deferred, Effect, Fiber, Option, Redacted, Request, RequestResolver, Schema, TestClock } from "effect"
+import {
+  Clock,
+  Deferred,
+  Effect,
+  Fiber,
+  Option,
+  Redacted,
+  Request,
+  RequestResolver,
+  Schema,
+  Struct,
+  TestClock
+} from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
+import { ofNamedStores } from "./namedStores.js"
 import { isSince, type Release } from "./releases.js"
 
 /** One kind of entry. The keys and tags of two kinds differ, since the tests store all kinds side by side. */
@@ -514,10 +527,29 @@ const since7b125c3: Kinds = {
   }
 }
 
+const since65f182a: Kinds = {
+  ...ofNamedStores,
+  // All reports lie in one place, so this kind takes the place of the earlier one. It adds the counts of audits.
+  "a report of stores": {
+    write: ({ GhostDB, Stats }) =>
+      GhostDB.store("reported", User, { ttl: "1 hour", version: 1, readTimeout: "1 minute" })
+        .getOrElse("1", Effect.succeed(ann))
+        .pipe(Effect.repeatN(2), GhostDB.auditAll, Effect.provide(Stats.layer({ interval: "1 hour" }))),
+    read: ({ GhostDB, Reports }) =>
+      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
+        reports.flatMap(({ stores }) =>
+          stores.map(Struct.pick("store", "hits", "misses", "loads", "audited", "outdated"))
+        )
+      ),
+    expected: [{ store: "reported", hits: 2, misses: 1, loads: 1, audited: 2, outdated: 0 }]
+  }
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
   ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {}),
   ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {}),
-  ...(isSince("0.3.0-7b125c3", release) ? since7b125c3 : {})
+  ...(isSince("0.3.0-7b125c3", release) ? since7b125c3 : {}),
+  ...(isSince("0.4.0-65f182a", release) ? since65f182a : {})
 })

@@ -11,6 +11,7 @@ import * as first from "./0.1.0-61ab8d7/program.js"
 import * as second from "./0.1.0-450521b/program.js"
 import * as fourth from "./0.2.0-8f2ed6e/program.js"
 import * as fifth from "./0.3.0-7b125c3/program.js"
+import * as sixth from "./0.4.0-65f182a/program.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -27,7 +28,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
   "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis)),
   "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis)),
-  "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis))
+  "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis)),
+  "0.4.0-65f182a": Effect.zipRight(sixth.program, withRedis(sixth.onRedis))
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

@@ -26,7 +26,14 @@ export type Release = typeof current & {
 export const sources: Release = { ...current, KeyValueStore, Outbox, Persistence, RateLimiter, Redis, Reports }
 
 /** The folders of the releases on record, the oldest first: a version and the commit from which it was built. */
-export const releases = ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e", "0.3.0-7b125c3"] as const
+export const releases = [
+  "0.1.0-61ab8d7",
+  "0.1.0-450521b",
+  "0.1.0-7e3bb5f",
+  "0.2.0-8f2ed6e",
+  "0.3.0-7b125c3",
+  "0.4.0-65f182a"
+] as const
 
 /** The folder of a release on record. */
 export type ReleaseName = (typeof releases)[number]
@@ -82,10 +89,12 @@ export const nodesOf = (release: Release): Effect.Effect<Place, never, Scope.Sco
           Effect.map((context) => Context.get(context, GhostDB)),
           Effect.orDie
         ),
-      // To each node, whichever has the key.
+      // To each node, whichever has the key. Kinds may share a tag version, and a node would keep the later one.
       write: ({ key, value }) =>
         Effect.forEach(servers, ({ node }) =>
-          node.handle("put", `{"Gobj":{"Key":${JSON.stringify(key)},"Value":${value},"TTL":-1}}`)
+          Effect.forEach(["delete", "put"] as const, (command) =>
+            node.handle(command, `{"Gobj":{"Key":${JSON.stringify(key)},"Value":${value},"TTL":-1}}`)
+          )
         ),
       entries: Effect.map(
         Effect.forEach(servers, ({ node }) => node.entries),

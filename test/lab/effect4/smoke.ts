@@ -112,7 +112,14 @@ for (const file of readdirSync(join(target, "examples")).filter((file) => file.e
   kind.set(nameOf(file), translated(join("examples", file)))
 }
 const surface = Surface.make(target)
-for (const release of ["0.1.0-61ab8d7", "0.1.0-450521b", "0.1.0-7e3bb5f", "0.2.0-8f2ed6e", "0.3.0-7b125c3"]) {
+for (const release of [
+  "0.1.0-61ab8d7",
+  "0.1.0-450521b",
+  "0.1.0-7e3bb5f",
+  "0.2.0-8f2ed6e",
+  "0.3.0-7b125c3",
+  "0.4.0-65f182a"
+]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
   deepStrictEqual(problems, [])
