@@ -12,8 +12,10 @@ for (const [at, { name, seeds, servers }] of shortRun.entries()) {
   )
 }
 
-it("the judges find the faults of the last release", async () => {
-  const lines = (await replay("nodes", "--released", "all")).filter((line) => line.startsWith("0.3.0"))
+it("the judges find the faults of 0.3.0", async () => {
+  const lines = (await replay("nodes", "--released", "all", "--release", "0.3.0-7b125c3")).filter((line) =>
+    line.startsWith("0.3.0")
+  )
   expect(lines.length).toBeGreaterThan(2)
   expect(lines.filter((line) => line.endsWith(": no finding"))).toEqual([])
 })

@@ -6,7 +6,6 @@ import type { Namespace, NearPlan, Program, Step, StorePlan } from "./Program.js
 export interface Caller {
   readonly client: number
   readonly tenant: number
-  readonly isReleased: boolean
   /** Whether a command may be dropped without an error. */
   readonly failsOpen: boolean
   readonly isPerRequest: boolean

@@ -99,7 +99,7 @@ export interface Step {
   readonly client: number
   /** With `"both"`, its callers are of the two tenants in turn. */
   readonly tenant?: 1 | "both"
-  /** With `"all"`, its callers are in each namespace and in none, in turn. The last release is always in none. */
+  /** With `"all"`, its callers are in each namespace and in none, in turn. */
   readonly namespace?: Namespace | "all"
   /** So many fibers run the actions at once. */
   readonly callers?: number
@@ -112,7 +112,7 @@ export interface Step {
 
 export type Action = Read | Write | Expire | Clear | Flush | Transaction
 
-/** The ways that load what they miss. One that does not fit a store or a release falls back to `getOrElse`. */
+/** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
 export const loadingWays = [
   "getOrElse",
   "lookup",

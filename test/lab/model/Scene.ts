@@ -32,8 +32,6 @@ export type Act = Effect.Effect<void, never, GhostDB>
 export const keysOf = (way: string, { key, withOther }: Read | Write) =>
   withOther && /Many|rows|Somes/.test(way) ? [key, 1 - key] : [key]
 
-/** Runs an action in a namespace. Without one, or in the last release, it stays where its caller is. */
+/** Runs an action in a namespace. Without one, it stays where its caller is. */
 export const inNamespace = (scene: Scene, namespace: Namespace | undefined, act: (scene: Scene) => Act): Act =>
-  namespace === undefined || scene.by.isReleased
-    ? act(scene)
-    : scene.code.GhostDB.withNamespace(act({ ...scene, namespace }), namespace)
+  namespace === undefined ? act(scene) : scene.code.GhostDB.withNamespace(act({ ...scene, namespace }), namespace)

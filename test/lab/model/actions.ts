@@ -386,7 +386,7 @@ const unlessRefused = (
   attempt: (store: Store) => Effect.Effect<unknown, unknown, GhostDB>
 ): Act => {
   const { name, options, owner } = scene.entryOf(action.store, action.key, scene.namespace)
-  if (options.namespace !== "required" || owner !== undefined || scene.by.isReleased) return act()
+  if (options.namespace !== "required" || owner !== undefined) return act()
   return Effect.map(Effect.exit(attempt(scene.stores[action.store]!)), (exit) => {
     if (Exit.isFailure(exit) && /demands a namespace/.test(String(Cause.squash(exit.cause)))) return
     scene.history.breaches.push({

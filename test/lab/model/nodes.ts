@@ -81,7 +81,7 @@ export const nodes = (
         const { nodes } = yield* fromEither(
           NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n"))
         )
-        // Every other process takes the ring from the file. A release ignores that line, and needs the option.
+        // Every other process takes the ring from the file. A release gets the option, since 0.3.0 ignores that line.
         const ring = isReleased || clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
         return yield* Effect.provide(
           Client.make({ ...ring, metrics: false, failOpen, failover, maxRequestBytes }),

@@ -16,7 +16,6 @@ const layersOf = ({ tenants }: Program, { layers }: ClientPlan): ReadonlyArray<L
 export const callerOf = (program: Program, plan: ClientPlan, client: number, tenant: number): Caller => ({
   client,
   tenant,
-  isReleased: plan.isReleased === true,
   failsOpen: plan.failOpen === true || plan.layers.includes("failOpen"),
   isPerRequest: plan.isPerRequest === true,
   isWrapped: program.tenants !== undefined || plan.layers.includes("count"),

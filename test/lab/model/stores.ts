@@ -91,9 +91,6 @@ const optionsOf = (at: number, plan: StorePlan, version: number) => {
   }
 }
 
-/** The last release has no `GhostDB.store`, so it spells out those of the defaults that it knows. */
-const ofRelease = ({ audit, isNamed, namespace, readTimeout, ...known }: StorePlan): StorePlan => known
-
 /** The options are known only at run time, so every store has the type of one with exact expiry and keys that are texts. */
 const typed = (code: Code, options: object) => code.GhostDB.forSchema(Thing, options as { readonly expiry: "exact" })
 
@@ -114,8 +111,8 @@ export interface Store {
   readonly write: (write: Write, things: ReadonlyArray<Thing>) => Call<ReadonlyArray<unknown>>
 }
 
-export const make = (code: Code, at: number, given: StorePlan, { client, isReleased }: Caller): Store => {
-  const plan = isReleased ? ofRelease(effective(given)) : effective(given)
+export const make = (code: Code, at: number, given: StorePlan, { client }: Caller): Store => {
+  const plan = effective(given)
   const options = optionsOf(at, plan.isNamed ? given : plan, client % 2)
   // A named store is told none of its defaults, and takes its prefix from its name if it can.
   const named = {
@@ -132,7 +129,6 @@ export const make = (code: Code, at: number, given: StorePlan, { client, isRelea
 
   const wayOf: Store["wayOf"] = ({ do: way }) =>
     (way === "cached" && (plan.key !== undefined || plan.clearable || plan.isNamed)) ||
-    (way === "lookup" && isReleased) ||
     (way === "cachedFunction" && plan.key !== "arguments")
       ? "getOrElse"
       : way

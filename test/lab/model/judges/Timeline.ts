@@ -123,9 +123,9 @@ export class Timeline {
     return isRepaired && client === by.client && began < until && rollsBackAt - repairWindow - 1000 < ended
   }
 
-  /** Whether a change is sent again if it fails (R15). The last release does that only for transactions (V14). */
-  isRetried({ by, isInTransaction, isOwed }: Change): boolean {
-    return isOwed === true && (isInTransaction || by?.isReleased === false)
+  /** Whether a change is sent again if it fails (R15). */
+  isRetried({ isOwed }: Change): boolean {
+    return isOwed === true
   }
 
   /** By when the retry of a change has succeeded. It waits its turn behind those of other keys (R15). */
@@ -178,10 +178,5 @@ export class Timeline {
     const latest = time + latenessOf(by)
     const soon = time + holdingTime(by) + this.margin(by, time)
     return this.isCalm(by, {}, time - latenessOf(by), soon) ? soon : Math.max(latest, soon)
-  }
-
-  /** Whether one of the callers runs the last release, in a program that also has clients of this source (V14). */
-  isEarlierRelease(...callers: ReadonlyArray<Caller | undefined>): boolean {
-    return this.history.program.clients.some(({ isReleased }) => !isReleased) && callers.some((by) => by?.isReleased)
   }
 }

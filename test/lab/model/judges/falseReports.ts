@@ -28,7 +28,7 @@ const isOutcomeTrue = (time: Timeline, read: Read, value: Value, { outcome }: Re
 
 const isAgeTrue = (time: Timeline, { ended }: Read, value: Value, { age, outcome }: Report): boolean => {
   if (outcome === "miss") return age === 0
-  if (age === undefined) return !value.entry.options.isNamed || value.by.isReleased
+  if (age === undefined) return !value.entry.options.isNamed
   // R20: the age counts from the expiry of a tag that the load has inherited afterwards.
   const isRaised =
     value.reads.length > 0 &&

@@ -57,8 +57,6 @@ const unsharedRequest = (time: Timeline, read: Read, load: Value): Objection => 
   if (read.isNested || read.began - read.step.at >= 0.01 || read.step.givesUpAfter !== undefined) return undefined
   // Behind a wrapper, only callers with the same services form a batch, and each transaction adds a service.
   if (read.by.isWrapped && read.step.actions.some((action) => action.do === "transaction")) return undefined
-  // V14: behind a wrapper, 0.3.0 splits a batch whose callers have spans.
-  if (read.by.isWrapped && time.isEarlierRelease(read.by)) return undefined
   const twin = time.history.values.find(
     ({ entry, id, read: theirs }) =>
       id < load.id &&

@@ -9,9 +9,6 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
   const isRetried = time.isRetried(change)
   // V1: an invalidation that has failed, and is not sent again, has invalidated nothing.
   if (!(isDone || isRetried) || by === undefined) return Infinity
-  // V14: behind a wrapper that renames keys and fails open, 0.3.0 takes a value that is too large for an outage.
-  const isRenamed = time.history.program.tenants !== undefined
-  if (time.isEarlierRelease(by) && isRenamed && by.failsOpen && change.value?.ttl === 0) return Infinity
   const troubles = time.troubles(by, time.placeOf(change), began, ended)
   const isDisturbed = troubles.some(
     ({ client = by.client, from, rollsBackAt = from }) => client === by.client && rollsBackAt <= ended
@@ -33,7 +30,6 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
 const isHiddenFrom = (time: Timeline, change: Change, by: Caller): boolean =>
   change.by === by &&
   time.isRetried(change) &&
-  !by.isReleased &&
   !by.isPerRequest &&
   !time
     .troubles(by, time.placeOf(change), change.began, change.ended)
@@ -60,22 +56,15 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
 /** Whether a change ends a value. */
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   if (change.value === value) return false
-  const { by, entry, kind, reads } = value
-  // V14: 0.3.0 knows only the tags of values, not those of absences, failures and reads that got nothing.
-  const knowsValuesOnly = time.isEarlierRelease(by)
-  if (knowsValuesOnly && change.tag !== undefined && kind !== "value") return false
-  // V14: nor does it know of namespaces, so its entries in a common store do not end by a tenant's tag.
-  if (by.isReleased && change.tag !== undefined && change.namespace !== undefined) return false
-  const parts = reads.flatMap(({ got }) =>
-    got.length === 1 && (got[0]?.kind === "value" || !knowsValuesOnly) ? got : []
-  )
+  const { by, entry, reads } = value
+  const parts = reads.flatMap(({ got }) => (got.length === 1 ? got : []))
 
   // R5: a tag ends what has inherited it, also from a read that got no value.
   if (change.tag !== undefined && entry.options.inheritTags) {
     if (parts.some((part) => ends(time, change, part))) return true
     const wasAsked = ({ ended, entry, fixedTags: tags, got }: Read) =>
       got.every(({ kind }) => kind === "absence") && ended < change.began && names(change, { entry, tags })
-    if (!knowsValuesOnly && reads.some(wasAsked)) return true
+    if (reads.some(wasAsked)) return true
   }
   if (!names(change, value)) return false
 
@@ -102,9 +91,6 @@ export const dueFor = (time: Timeline, change: Change, read: Read, value: Value)
     .filter(isBack)
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
   const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by), ...repairs)
-  // V14: two near caches of 0.3.0 above a wrapper that renames keys can miss a write.
-  const hasTwo = by.nearCaches.length > 1 && time.history.program.tenants !== undefined
-  if (hasTwo && !read.isNested && time.isEarlierRelease(by)) return Infinity
   // V7: a near cache is late, but not for its own caller's changes. R4: a load does not read from it.
   return read.isNested || (change.by === by && holds === change.ended) ? holds : time.heardBy(by, holds)
 }

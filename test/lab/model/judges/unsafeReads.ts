@@ -60,7 +60,7 @@ const patienceOf = (time: Timeline, read: Read): number => {
   const { program, reads } = time.history
   const { lock, readTimeout } = entry.options
   // R16: the callers of a batched traversal wait for each other.
-  if (readTimeout === undefined || by.isReleased || step.isBatched) return Infinity
+  if (readTimeout === undefined || step.isBatched) return Infinity
   // R11: it may have waited for a lock, also for one that its holder could not release.
   const mayHold = (one: Read) =>
     one.asked !== asked && asked.includes(one.entry) && one.began < ended && began < one.ended + lease
@@ -76,10 +76,10 @@ const patienceOf = (time: Timeline, read: Read): number => {
 
 export const unsafeReads = (time: Timeline): ReadonlyArray<Finding> => [
   ...time.history.mishaps
-    .filter(({ by, readOf }) => readOf?.isNamed && readOf.onOutage === undefined && !by.isReleased)
+    .filter(({ readOf }) => readOf?.isNamed && readOf.onOutage === undefined)
     .map(({ what }) => ({ rule: "R16, a read that fails", detail: what })),
   ...time.history.reads.flatMap((read) => {
-    if (read.hasExtraColumn && read.entry.options.isNamed && !read.by.isReleased)
+    if (read.hasExtraColumn && read.entry.options.isNamed)
       return {
         rule: "R16, a miss that differs from a hit",
         detail: `${shown(read)} got a column that the schema lacks`
