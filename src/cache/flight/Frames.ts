@@ -24,10 +24,18 @@ export interface Framed {
   readonly frames: Array<Frame>
 }
 
+/** The frame of work that is done for all of these. */
+export const join = (joins: ReadonlyArray<Frame>): Frame => ({
+  loads: [...new Set(joins.flatMap(({ loads }) => loads))],
+  outer: undefined,
+  joins,
+  waiters: undefined
+})
+
 export const innermost = /* @__PURE__ */ Fibers.inherited<Frame | undefined>(
   `effect-ghostdb/${version}/frame`,
   undefined,
-  (joins) => ({ loads: [...new Set(joins.flatMap(({ loads }) => loads))], outer: undefined, joins, waiters: undefined })
+  join
 )
 
 /** Runs an effect in a new frame, as the work of these flights. */

@@ -5,23 +5,40 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Metric from "effect/Metric"
+import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Scheduler from "effect/Scheduler"
+import * as Fibers from "./Fibers.js"
 import * as Probes from "./Probes.js"
 
 // Resolvers
 
 /**
  * Effect gives a resolver's fiber its caller's scheduler as a service, even the default one, which a context usually
- * leaves out. With a scheduler of the user's, every fiber has that service, and a resolver cannot be told.
+ * leaves out. With a scheduler of the user's, every fiber has that service, and a resolver cannot be told. A
+ * `ManagedRuntime` builds its layers with the same mark, so the fibers and contexts that a layer keeps have it too.
  */
 export const hasResolverMark = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) === Context.get(Context.empty(), Scheduler.Scheduler)
 
+/**
+ * Whether no service has entered a context after the mark. That is usual in a resolver, and unusual for the mark of a
+ * `ManagedRuntime`, which comes before the services of its layers.
+ */
+export const endsWithResolverMark = (context: Context.Context<never>): boolean => {
+  const keys = [...context.mapUnsafe.keys()]
+  const mark = keys.indexOf(Scheduler.Scheduler.key)
+  const later = new Set<unknown>(keys.slice(mark + 1))
+  later.delete(References.CurrentLogAnnotations.key)
+  return [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
+}
+
 /** The scheduler is a reference, which is no requirement of an effect, so the context keeps its type. */
 export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
-  Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>
+  hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
 
 const marksResolvers = /* @__PURE__ */ Probes.once(() => {
   const resolver = RequestResolver.make<Request.Request<boolean>>(([entry]) =>
@@ -39,6 +56,43 @@ const marksResolvers = /* @__PURE__ */ Probes.once(() => {
 
 /** Whether the fiber with this context runs a resolver. In doubt, the answer is yes. */
 export const mayBeResolver = (context: Context.Context<never>): boolean => !marksResolvers() || hasResolverMark(context)
+
+// Forks
+
+/** A fork, by the ids of the new fiber and of its parent. */
+export interface Fork {
+  readonly id: number
+  readonly parent: number
+}
+
+const forkWith = (context: Context.Context<never>): Fork | undefined => {
+  const parent = Fiber.getCurrent()
+  // Effect does not say which fiber starts, but it numbers them in order.
+  return parent?.context === context ? { id: Effect.runFork(Effect.void).id - 1, parent: parent.id } : undefined
+}
+
+const showsForks = /* @__PURE__ */ Probes.once(() => {
+  const forks: Array<number | undefined> = []
+  const context = Context.make(Metric.FiberRuntimeMetrics, {
+    recordFiberStart: (context) => void forks.push(forkWith(context)?.id),
+    recordFiberEnd: () => {}
+  }).pipe(Context.add(Scheduler.Scheduler, Context.get(Context.empty(), Scheduler.Scheduler)))
+  const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => undefined)
+  const request = Effect.request(
+    Request.of<Request.Request<void>>()(),
+    RequestResolver.setDelayEffect(resolver, Effect.void)
+  )
+  const exit = Effect.runForkWith(context)(Effect.forkDetach(request, { startImmediately: true })).pollUnsafe()
+  // Of the program, its fork and the batch, only the second may count.
+  return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
+})
+
+/** The fiber whose start Effect is reporting with this context, if it is a fork. In doubt, it is none. */
+export const startingFork = (context: Context.Context<never>): Fork | undefined => {
+  // The probe starts fibers too, so it comes second.
+  const fork = forkWith(context)
+  return showsForks() ? fork : undefined
+}
 
 // Deferreds
 
@@ -125,6 +179,12 @@ export const check = async (report: (missing: Probes.Missing) => void): Promise<
     lacks(
       "the Scheduler service in the context of a resolver",
       "a read inside a load waits only briefly for another caller's load of its key, and then loads it again"
+    )
+  }
+  if (!showsForks()) {
+    lacks(
+      "the way in which forks get their ids and contexts",
+      "a tenant's fork with the context of a ManagedRuntime's layer counts as a resolver, until it calls withNamespace"
     )
   }
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")
