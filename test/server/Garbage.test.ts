@@ -11,6 +11,8 @@ it("a node above its limit frees what long values have left", async () => {
   const value = new WeakRef(values[0]!)
   // A WeakRef keeps its target until the next turn.
   await setImmediate()
+  // The value survives these collections of young objects, so only a full one can free it.
+  for (let request = 0; request < 4; request++) keepWithin(Infinity)(megabyte, 0)
   values.pop()
   moved(0, 32 * megabyte)
   expect(value.deref() === undefined).toBe(true)
