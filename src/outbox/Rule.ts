@@ -7,6 +7,7 @@ import * as Owners from "../cache/namespaces/Owners.js"
 import * as Internals from "../cache/store/Internals.js"
 import { unknownOptions } from "../model/GhostDBConfig.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
+import { refuseOldSchema } from "../model/oldSchema.js"
 import { illegal, shown } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
 
@@ -139,6 +140,7 @@ const check = <C extends Columns, K>({ columns, keys, name, schema, table, tags 
   if (schema !== undefined) checkName("schema", schema)
   for (const [column, decoder] of Object.entries(columns ?? {})) {
     checkName("a column", column)
+    refuseOldSchema(decoder)
     if (!Schema.isSchema(decoder)) throw illegal("columns has a schema for each name, as { id: Schema.String }")
   }
   const given = [keys, tags].filter((derive) => derive !== undefined)

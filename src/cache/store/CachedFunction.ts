@@ -5,6 +5,7 @@ import * as Schema from "effect/Schema"
 import type { NoMoreServers } from "../../model/GhostDBError.js"
 import type { DeleteResult } from "../../model/GhostDBService.js"
 import * as misuse from "../../model/misuse.js"
+import { refuseOldSchema } from "../../model/oldSchema.js"
 import { illegal, shown } from "../../model/shown.js"
 import type { Encoded } from "../keys/KeyEncoding.js"
 import type { Written } from "../options/StoreOptions.js"
@@ -109,6 +110,7 @@ export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
   const refuse = (problem: string) => illegal(problem)
   if (typeof f !== "function") throw refuse(`it takes a function and its options, not ${shown(f)}`)
   if (typeof prefix !== "string" || prefix === "") throw refuse('each function needs a prefix of its own, as "rate:"')
+  refuseOldSchema(args)
   const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
   if (!Array.isArray(elements) || !Array.isArray(rest)) throw refuse("args is a Schema.Tuple of the arguments")
   return rest.length > 0 ? Infinity : elements.length
