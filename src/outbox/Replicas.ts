@@ -9,6 +9,7 @@ import type * as Scope from "effect/Scope"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Health } from "./Health.js"
 import type { Key, Notes } from "./Notes.js"
+import * as RealTime from "./RealTime.js"
 
 /** For how many milliseconds a new note waits for a replica's answer. Readers of the primary need its removal now. */
 const patience = 100
@@ -46,7 +47,7 @@ const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
           Fibers.forkIn(scope)
         )
       if (!isUrgent && !wasSuspect) return yield* Fiber.join(answer)
-      const present = yield* Fibers.timeoutOption(Fiber.join(answer), patience)
+      const present = yield* RealTime.timeoutOption(Fiber.join(answer), patience)
       if (Option.isNone(present) && running > 1) isSuspect = true
       return Option.getOrElse(present, () => nothing)
     })

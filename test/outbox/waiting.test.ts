@@ -2,7 +2,7 @@
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { drizzle } from "drizzle-orm/node-postgres"
-import { Effect, Fiber, Layer } from "effect"
+import { Effect, Fiber, Layer, TestContext } from "effect"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { CompiledQuery, Kysely, PostgresDialect } from "kysely"
@@ -117,6 +117,19 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const write = Effect.zipRight(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
         assert.deepStrictEqual(yield* removedBy(write), [1])
       }).pipe(isolated())
+    )
+
+    it.effect("waits in real time under a test clock, for a note that is taken and through an outage", () =>
+      Effect.gen(function* () {
+        yield* Effect.all([start([ofUsers()]), Outbox.awaitApplied])
+        const lease = `update ${notes} set due = clock_timestamp() + interval '300 milliseconds'`
+        const write = Effect.zipRight(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
+        assert.deepStrictEqual(yield* removedBy(write), [1])
+        const transaction = libraries.kysely!(yield* openPool, `insert into users values (2); ${lease}`)
+        assert.deepStrictEqual(yield* removedBy(transaction), [2])
+        yield* Effect.asVoid(outage)
+        assert.match((yield* Effect.flip(awaited("insert into users values (3)"))).message, /cannot be reached/)
+      }).pipe(isolated(), Effect.provide(TestContext.TestContext))
     )
 
     it.effect("is told when the cache is down, the notes get no further, or no layer runs", () =>
