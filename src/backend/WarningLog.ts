@@ -2,16 +2,20 @@
 import * as Effect from "effect/Effect"
 import { escaped } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
+import { Lru } from "../runtime/Lru.js"
 import * as ClientContext from "./ClientContext.js"
 
 const interval = 60_000
+
+/** A client remembers this many messages. Some name a store, and a program may make one for each user. */
+const keptMessages = 2000
 
 interface LoggedWarning {
   readonly loggedAt: number
   readonly suppressed: number
 }
 
-const warnings = /* @__PURE__ */ ClientContext.slot(() => new Map<string, LoggedWarning>())
+const warnings = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, LoggedWarning>(keptMessages))
 
 /**
  * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
@@ -35,11 +39,16 @@ export const warn = (
     return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
   })
 
-const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+const logged = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, true>(keptMessages))
 
 /** Logs a warning about a store's options, once for a client. */
-export const warnOnce = (context: ClientContext.ClientContext, message: string): Effect.Effect<void> => {
-  if (logged(context).has(message)) return Effect.void
-  logged(context).add(message)
-  return Effect.logWarning(message)
+export const warnOnce = (
+  context: ClientContext.ClientContext,
+  message: string,
+  reason?: string
+): Effect.Effect<void> => {
+  if (logged(context).use(message)) return Effect.void
+  logged(context).set(message, true)
+  const warning = Effect.logWarning(message)
+  return reason === undefined ? warning : Effect.annotateLogs(warning, { reason: escaped(reason) })
 }
