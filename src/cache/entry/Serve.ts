@@ -17,6 +17,7 @@ import * as Enclosing from "../tags/Enclosing.js"
 import type { Entries } from "./Entries.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 import * as Freshness from "./Freshness.js"
+import * as RoundTrip from "./RoundTrip.js"
 
 /** One call that reads a store. */
 export interface Reader<A, F, R> {
@@ -81,7 +82,7 @@ const serveBy = <A, F, R>(
     case "Failure":
       if (settings.failures === undefined) return miss
       // A cached failure that does not decode is a miss, since the effect will give a new one.
-      return Eager.map(recover("miss", settings.failures.decode(freshness.entry.json)), (error) =>
+      return Eager.map(orMiss(reader, settings.failures.decode(freshness.entry.json)), (error) =>
         Option.isNone(error) ? { _tag: "Miss" } : { _tag: "Failure", error: error.value }
       )
     case "Absence":
@@ -103,12 +104,13 @@ export const ingredientOf = (backend: Backend, { compared }: Found, staleSince: 
 
 /** Decodes the value of a hit. Every hit passes here, of `get` or `getOrElse`, and of one key or many. */
 const hit = <A, F, R>(
-  { entries, settings }: Reader<A, F, R>,
+  reader: Reader<A, F, R>,
   found: Found,
   _tag: "Hit" | "Stale",
   entry: StoredEntry,
   needsRefresh: boolean
 ): Effect.Effect<Served<A, F>, ParseError, R> => {
+  const { entries, settings } = reader
   const previous = needsRefresh ? entry : undefined
   // A near cache that shares values has a slot for each. If this store has filled it, the value has the store's type.
   if (found.decoded?.store === entries.decode)
@@ -116,7 +118,7 @@ const hit = <A, F, R>(
   const decoded = decode(entries, found, entry)
   if (settings.onDecodeError === "fail" || Eager.valueOf(decoded) !== undefined)
     return Eager.map(decoded, (value) => ({ _tag, value, previous }))
-  return Eager.map(recover("miss", decoded), (value) =>
+  return Eager.map(orMiss(reader, decoded), (value) =>
     Option.isNone(value) ? { _tag: "Miss" } : { _tag, value: value.value, previous }
   )
 }
@@ -136,6 +138,13 @@ const decode = <A, R>(
   }
   return value
 }
+
+/** Gives none for an entry that does not decode. A transparent store logs that, since it reads only its own version. */
+const orMiss = <A, F, R, B>({ backend, entries }: Reader<A, F, R>, decoded: Effect.Effect<B, ParseError, R>) =>
+  recover(
+    "miss",
+    entries.isTransparent ? RoundTrip.warnIfUnreadable(backend.context, entries.name.text, decoded) : decoded
+  )
 
 /** Gives none if decoding fails or throws, unless `onDecodeError` is `"fail"`. */
 export const recover = <A, R>(

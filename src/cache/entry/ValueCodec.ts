@@ -10,7 +10,6 @@ import type { Json } from "../../model/Json.js"
 import * as JsonValue from "../../model/JsonValue.js"
 import * as Losses from "../../model/Losses.js"
 import { shown } from "../../model/shown.js"
-import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
 import * as SchemaParts from "../../telemetry/SchemaParts.js"
@@ -28,11 +27,6 @@ export interface ValueCodec<A, R> {
   readonly encode: (key: string, value: A) => Effect.Effect<Json, ParseResult.ParseError, R>
   /** Decodes untrusted JSON. If a decoder of the user's throws, the effect dies. */
   readonly decode: (json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>
-  /**
-   * The value that a hit would give. One that JSON cannot hold only passes the schema, and one that does not even do that
-   * stays as it is. `json` is the result of `encode`, if that is at hand.
-   */
-  readonly roundTrip: (value: A, json?: Json) => Effect.Effect<A, never, R>
   /** Formats a path in the JSON, without the names that are part of a value, such as the keys of a record. */
   readonly showPath: (path: ReadonlyArray<PropertyKey>) => string
 }
@@ -123,21 +117,7 @@ export const make = <A, I, R>(schema: Schema.Schema<A, I, R>): ValueCodec<A, R> 
       throw Withheld.thrownBySchema(defect)
     }
   }
-  const asStored = (json: Json) => decode(JsonValue.copy(json))
-  return {
-    encode: toJson,
-    showPath: (path) => SchemaMessages.paths(schema.ast)(path),
-    decode,
-    roundTrip: (value, json) =>
-      orElse(
-        () => (json === undefined ? Eager.flatMap(toJson("", value), asStored) : asStored(json)),
-        () =>
-          orElse(
-            () => Effect.flatMap(Schema.encode(schema)(value), (encoded) => Schema.decode(schema)(encoded)),
-            () => Fibers.succeed(value)
-          )
-      )
-  }
+  return { encode: toJson, showPath: (path) => SchemaMessages.paths(schema.ast)(path), decode }
 }
 
 /** Goes on with `otherwise` if a schema fails or throws. */

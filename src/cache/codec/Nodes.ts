@@ -1,0 +1,82 @@
+/** Questions about a schema's nodes, for code that walks through a value beside its schema. */
+import type { AST } from "effect/SchemaAST"
+import type { List, Shape, Struct } from "./Shape.js"
+import { guardOf, shapeOf } from "./shapeOf.js"
+
+/** Keeps the answer of a function for each node. */
+export const memoized = <A>(make: (ast: AST) => A): ((ast: AST) => A) => {
+  const known = new WeakMap<AST, A>()
+  return (ast) => {
+    const made = known.get(ast) ?? make(ast)
+    known.set(ast, made)
+    return made
+  }
+}
+
+export const shape: (ast: AST) => Shape = /* @__PURE__ */ memoized(shapeOf)
+
+const guard = /* @__PURE__ */ memoized(guardOf)
+
+/** Whether a value has a node's type. A filter that throws refuses it. */
+export const accepts = (ast: AST, value: unknown): boolean => {
+  try {
+    return guard(ast)(value)
+  } catch {
+    return false
+  }
+}
+
+/** The members of a union, and of the unions among them. Any other node is its own only member. */
+export const members = (ast: AST): ReadonlyArray<AST> => {
+  const own = shape(ast)
+  return own._tag === "Union" ? own.members.flatMap(members) : [ast]
+}
+
+/** The nodes that describe the parts of a decoded value. */
+export const parts = (ast: AST): ReadonlyArray<AST> => {
+  const own = shape(ast)
+  if (own._tag === "Struct") return [...own.fields, ...own.records].map(({ type }) => type)
+  if (own._tag === "List") return [...own.elements, ...own.rest]
+  if (own._tag === "Union") return own.members
+  return own._tag === "Declared" ? own.parameters : []
+}
+
+/** The struct that a node is, or that it has as its only parameter, as a class does. */
+export const struct = (ast: AST): Struct | undefined => {
+  const own = shape(ast)
+  if (own._tag === "Struct") return own
+  const [only, ...others] = own._tag === "Declared" ? own.parameters : []
+  return only === undefined || others.length > 0 ? undefined : struct(only)
+}
+
+export const typeOfItem = ({ elements, rest }: List, at: number, length: number): AST | undefined =>
+  elements[at] ?? rest[Math.max(rest.length - (length - at), 0)]
+
+/** The properties of an object that a struct declares, each with its type. */
+export const properties = ({ fields, records }: Struct, value: object): ReadonlyMap<PropertyKey, AST> => {
+  const types = new Map<PropertyKey, AST>()
+  for (const { name, type } of fields) if (name in value) types.set(name, type)
+  for (const { parameter, type } of records) {
+    for (const name of Object.keys(value)) {
+      const isKey = accepts(parameter, name) || (String(Number(name)) === name && accepts(parameter, Number(name)))
+      if (isKey && !types.has(name)) types.set(name, type)
+    }
+  }
+  return types
+}
+
+/** The required fields of a struct that have one fixed value, such as `_tag`. */
+export const discriminants = ({ fields }: Struct): ReadonlyMap<PropertyKey, unknown> =>
+  new Map(
+    fields.flatMap(({ isOptional, name, type }) => {
+      const own = shape(type)
+      return own._tag === "Literal" && !isOptional ? [[name, own.literal] as const] : []
+    })
+  )
+
+/** How far an object is from a struct, by the fields that it lacks. A wrong discriminant outweighs all of those. */
+export const distance = (struct: Struct, value: object): number => {
+  const missing = struct.fields.filter(({ isOptional, name }) => !isOptional && !(name in value))
+  const wrong = [...discriminants(struct)].filter(([name, literal]) => Reflect.get(value, name) !== literal)
+  return wrong.length + missing.length / (struct.fields.length + 1)
+}

@@ -1,0 +1,37 @@
+/** Describes the decoded side of a schema's node in the same terms for both versions of Effect. */
+import type { AST } from "effect/SchemaAST"
+
+export interface Field {
+  readonly name: PropertyKey
+  readonly type: AST
+  readonly isOptional: boolean
+}
+
+export interface Struct {
+  readonly _tag: "Struct"
+  readonly fields: ReadonlyArray<Field>
+  readonly records: ReadonlyArray<{ readonly parameter: AST; readonly type: AST }>
+}
+
+export interface List {
+  readonly _tag: "List"
+  readonly elements: ReadonlyArray<AST>
+  /** The type of any number of further items, and then those of the last items. */
+  readonly rest: ReadonlyArray<AST>
+}
+
+/** A class, or a container such as an `Option` or a `Map`. The one parameter of a class is the struct of its fields. */
+export interface Declared {
+  readonly _tag: "Declared"
+  readonly parameters: ReadonlyArray<AST>
+  /** Replaces what a container holds, and leaves an instance of a class as it is. Anything else gives undefined. */
+  readonly map: (value: unknown, f: (type: AST, part: unknown) => unknown) => unknown
+}
+
+export type Shape =
+  | Struct
+  | List
+  | Declared
+  | { readonly _tag: "Union"; readonly members: ReadonlyArray<AST> }
+  | { readonly _tag: "Literal"; readonly literal: unknown }
+  | { readonly _tag: "Leaf" }

@@ -1,0 +1,82 @@
+/**
+ * Finds where a union has changed a value. Effect takes the first member that accepts it, so in `Union(User, Admin)` an
+ * admin comes back as a user, and in a union of a date and a string, some strings come back as dates.
+ */
+import * as HashMap from "effect/HashMap"
+import * as HashSet from "effect/HashSet"
+import type { AST } from "effect/SchemaAST"
+import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
+import * as Nodes from "./Nodes.js"
+
+type Path = ReadonlyArray<PropertyKey>
+
+/** Whether a node is a union whose members may be taken for each other. Discriminants rule that out. */
+const overlaps = /* @__PURE__ */ Nodes.memoized((ast) => {
+  const members = Nodes.members(ast).filter((member) => Nodes.shape(member)._tag !== "Literal")
+  if (members.length < 2) return false
+  const all = members.map(Nodes.struct).map((struct) => struct && Nodes.discriminants(struct))
+  const tellsApart = (name: PropertyKey) =>
+    all.every((own) => own?.has(name)) && new Set(all.map((own) => own?.get(name))).size === all.length
+  return ![...(all[0]?.keys() ?? [])].some(tellsApart)
+})
+
+const hasOverlap = /* @__PURE__ */ Nodes.memoized((ast) => SchemaMessages.nodesOf(ast, Nodes.parts).some(overlaps))
+
+/** Whether a schema has such a union. The values of other schemas need no comparison. */
+export const mayChange = (ast: AST): boolean => {
+  try {
+    return hasOverlap(ast)
+  } catch {
+    // A suspended schema is not declared yet.
+    return false
+  }
+}
+
+/** The first part that a union has dropped or given another type, if `copy` is the value as it was read back. */
+export const changedPart = (ast: AST, value: unknown, copy: unknown): Path | undefined =>
+  mayChange(ast) ? compare([ast], value, copy, false) : undefined
+
+const isObject = (part: unknown): part is object => typeof part === "object" && part !== null
+
+/** Walks with all members at once, because trying one after the other takes exponential time in a recursive schema. */
+const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
+  if (value === undefined || Object.is(value, copy)) return undefined
+  if (!isInUnion && !types.some(hasOverlap)) return undefined
+  const isDoubtful = isInUnion || types.some(overlaps)
+  const members = [...new Set(types.flatMap(Nodes.members))]
+  const isAlike = isObject(value) && isObject(copy) && Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
+  const isLeft = (member: AST) => Nodes.accepts(member, value) && (copy === undefined || !Nodes.accepts(member, copy))
+  if (isDoubtful && !isAlike && members.some(isLeft)) return []
+  if (!isObject(value) || !isObject(copy)) return undefined
+
+  const ofCopy = partsOf(members, copy)
+  for (const [name, { part, types }] of partsOf(members, value)) {
+    const path = compare(types, part, ofCopy.has(name) ? ofCopy.get(name)?.part : Reflect.get(copy, name), isDoubtful)
+    if (path !== undefined) return [name, ...path]
+  }
+  return undefined
+}
+
+/** The parts of an object, each with the types that it has in those members that the object may be. */
+const partsOf = (members: ReadonlyArray<AST>, value: object) => {
+  const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: ReadonlyArray<AST> }>()
+  const add = (name: PropertyKey, part: unknown, type: AST | undefined) => {
+    if (type !== undefined) parts.set(name, { part, types: [...(parts.get(name)?.types ?? []), type] })
+    return part
+  }
+  for (const member of members) {
+    const [shape, struct] = [Nodes.shape(member), Nodes.struct(member)]
+    if (shape._tag === "List" && Array.isArray(value)) {
+      for (const [at, item] of value.entries()) add(at, item, Nodes.typeOfItem(shape, at, value.length))
+    }
+    let count = 0
+    if (shape._tag === "Declared" && shape.parameters.length > 0) {
+      // The order of a HashSet or a HashMap may differ from that of its copy.
+      if (HashSet.isHashSet(value) || HashMap.isHashMap(value)) continue
+      if (shape.map(value, (type, part) => add(count++, part, type)) === undefined) continue
+    }
+    if (count > 0 || struct === undefined || Nodes.distance(struct, value) > 0) continue
+    for (const [name, type] of Nodes.properties(struct, value)) add(name, Reflect.get(value, name), type)
+  }
+  return parts
+}

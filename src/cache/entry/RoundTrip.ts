@@ -1,0 +1,76 @@
+/** Gives a miss the value that a hit would give, and logs where a schema does not give back what it was given. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type { ClientContext } from "../../backend/ClientContext.js"
+import type { Json } from "../../model/Json.js"
+import * as JsonValue from "../../model/JsonValue.js"
+import * as Eager from "../../runtime/Eager.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import * as Undeclared from "../codec/Undeclared.js"
+import * as Unions from "../codec/Unions.js"
+import * as Warnings from "../Warnings.js"
+import { orElse, type ValueCodec } from "./ValueCodec.js"
+
+export interface RoundTrip<A, R> {
+  /**
+   * The value that a hit would give. One that JSON cannot hold only passes the schema, and one that does not even do that
+   * only loses its undeclared properties. `json` is its encoded form, if that is at hand.
+   *
+   * COMPAT(0.4.0, programs): The cached resolvers of a copy of that release pass only the value, and log nothing.
+   */
+  readonly roundTrip: (value: A, json: Json | undefined, context: ClientContext) => Effect.Effect<A, never, R>
+  /** Whether the schema has a union that may turn a value into another member. */
+  readonly mayChange: () => boolean
+}
+
+export const make = <A, I, R>(
+  schema: Schema.Schema<A, I, R>,
+  codec: ValueCodec<A, R>,
+  store: string
+): RoundTrip<A, R> => {
+  const withoutJson = (value: A) =>
+    orElse(
+      () => Effect.flatMap(Schema.encode(schema)(value), (encoded) => Schema.decode(schema)(encoded)),
+      () =>
+        orElse(
+          () => Fibers.succeed(Undeclared.drop(schema.ast, value)),
+          // A getter has thrown, or the value is too deep for the stack.
+          () => Fibers.succeed(value)
+        )
+    )
+
+  const readBack = (value: A, json: Json, context: ClientContext) => {
+    const decoded = codec.decode(JsonValue.copy(json))
+    return Eager.flatMap(warnIfUnreadable(context, store, decoded), (copy) => {
+      const path = Unions.changedPart(schema.ast, value, copy)
+      return path === undefined
+        ? Fibers.succeed(copy)
+        : Effect.as(Warnings.changedByUnion(context, store, codec.showPath(path)), copy)
+    })
+  }
+
+  return {
+    roundTrip: (value, json, context) =>
+      orElse(
+        () =>
+          json === undefined
+            ? Eager.flatMap(codec.encode("", value), (json) => readBack(value, json, context))
+            : readBack(value, json, context),
+        () => withoutJson(value)
+      ),
+    mayChange: () => Unions.mayChange(schema.ast)
+  }
+}
+
+/** Logs if a store cannot decode what it has encoded itself. */
+export const warnIfUnreadable = <A, E, R>(
+  context: ClientContext,
+  store: string,
+  decoded: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Fibers.resultOf(decoded)?._tag === "Right"
+    ? decoded
+    : Effect.tapErrorCause(decoded, (cause) =>
+        Cause.isInterruptedOnly(cause) ? Effect.void : Warnings.notReadBack(context, store, cause)
+      )
