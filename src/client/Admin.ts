@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
+import * as Ref from "effect/Ref"
 import type { Admin } from "../backend/Backend.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
@@ -104,6 +105,7 @@ export const admin = (env: Environment): Admin => {
     leader: Effect.suspend(() => env.cluster.findLeader(now(env) + env.settings.deadline)),
     getSnitchMetrics: metrics(env, "getSnitchMetrics", (protocol) => protocol.getSnitchMetrics),
     getWatchdogMetrics: metrics(env, "getWatchdogMetrics", (protocol) => protocol.getWatchdogMetrics),
-    topology: env.cluster.topology
+    topology: env.cluster.topology,
+    ring: Ref.get(env.cluster.ring)
   }
 }

@@ -35,6 +35,16 @@ export const route = (
   return wantsLeader && owner.dialect === "raft" ? routeToLeader(self, now) : owner
 }
 
+/** The ring without the dead nodes whose keys {@link route} gives to others. */
+export const currentRing = (
+  { counts, nodes, ring }: ClusterState.ClusterState,
+  failover: Settings["failover"]
+): Ring.Ring => {
+  const keepsKeys = (state: ClusterState.NodeState | undefined) =>
+    failover === "standIn" ? state?.death === undefined : !ClusterState.isDown(state)
+  return counts.dead === 0 || failover === "none" ? ring : Ring.subset(ring, (node) => keepsKeys(nodes.get(node)))
+}
+
 /** The node that owns the key when all nodes are live. */
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
   Ring.find(ring, key, (position) => nodes.at(position))?.node

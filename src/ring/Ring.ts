@@ -197,25 +197,55 @@ export const add: {
 export const remove: {
   (node: string): (self: Ring) => Ring
   (self: Ring, node: string): Ring
-} = /* @__PURE__ */ dual(2, (self: Ring, node: string): Ring => {
-  const index = self.addresses.indexOf(node)
-  if (index === -1) return self
-  const points = new Float64Array(self.points.length - self.replicas)
+} = /* @__PURE__ */ dual(
+  2,
+  (self: Ring, node: string): Ring =>
+    self.addresses.includes(node) ? filter(self, (address) => address !== node) : self
+)
+
+/** The ring of those nodes that `keeps` accepts. */
+const filter = (self: Ring, keeps: (node: string) => boolean): Ring => {
+  const addresses: Array<string> = []
+  const positions = self.addresses.map((node) => (keeps(node) ? addresses.push(node) - 1 : -1))
+  const points = new Float64Array(addresses.length * self.replicas)
   const owners = new Uint32Array(points.length)
   for (let i = 0, kept = 0; i < self.points.length; i++) {
-    const owner = self.owners[i]!
-    if (owner === index) continue
+    const owner = positions[self.owners[i]!]!
+    if (owner === -1) continue
     points[kept] = self.points[i]!
-    owners[kept] = owner > index ? owner - 1 : owner
+    owners[kept] = owner
     kept++
   }
-  return new RingImpl(
-    self.replicas,
-    self.addresses.filter((_, i) => i !== index),
-    points,
-    owners
-  )
-})
+  return new RingImpl(self.replicas, addresses, points, owners)
+}
+
+/**
+ * A ring of some of the nodes, whose points are copied at its first use. A client makes one whenever a node dies, and most
+ * are never used.
+ *
+ * @internal
+ */
+export const subset = (self: Ring, keeps: (node: string) => boolean): Ring => {
+  let made: Ring | undefined
+  const filtered = () => {
+    made ??= filter(self, keeps)
+    return made
+  }
+  return {
+    [TypeId]: TypeId,
+    pipe: self.pipe,
+    replicas: self.replicas,
+    get addresses() {
+      return filtered().addresses
+    },
+    get points() {
+      return filtered().points
+    },
+    get owners() {
+      return filtered().owners
+    }
+  }
+}
 
 /**
  * The nodes, in the order in which they were added.

@@ -14,7 +14,7 @@ import type { Registry } from "../runtime/Registry.js"
  * @category types
  * @since 0.1.0
  */
-export type Operation = Exclude<keyof GhostDBService, "ping" | "leader" | "topology"> | "count"
+export type Operation = Exclude<keyof GhostDBService, "ping" | "leader" | "ring" | "topology"> | "count"
 
 const memoize = <A>(make: (label: string) => A) => {
   const made = new Map<string, A>()

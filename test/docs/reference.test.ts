@@ -45,7 +45,8 @@ it("each command is a static of GhostDB and a function of its module, and on the
     leader: true,
     getSnitchMetrics: true,
     getWatchdogMetrics: true,
-    topology: true
+    topology: true,
+    ring: true
   }
   const page = pageOf("client")
   for (const name of Object.keys({ ...onKeys, ...commands })) {
