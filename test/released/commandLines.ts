@@ -63,7 +63,12 @@ export const accepted: ReadonlyArray<string> = [
   "--wizard",
   "put --wizard",
   "get a --log-level WARN",
-  "get a --json=true --string=false"
+  "get a --json=true --string=false",
+  // Since 0.4.0.
+  `get user:7 --namespace acme --explain --prefix user: --json ${connecting}`,
+  `delete user:7 --namespace 7 --json ${connecting}`,
+  "serve --replicas 40",
+  "serve --nodes 4 --data /var/lib/ghostdb --file nodes.conf --replicas 65536"
 ]
 
 /** Parses a command line, up to where the command would begin its work. */

@@ -18,6 +18,7 @@ const released = await load("0.1.0-450521b")
 const third = await load("0.1.0-7e3bb5f")
 const fourth = await load("0.2.0-8f2ed6e")
 const fifth = await load("0.3.0-7b125c3")
+const sixth = await load("0.4.0-65f182a")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
@@ -28,7 +29,9 @@ describe.each([
   { name: "0.2.0-8f2ed6e, on its client", before: fourth, client: fourth },
   { name: "0.2.0-8f2ed6e, on the sources' client", before: fourth, client: sources },
   { name: "0.3.0-7b125c3, on its client", before: fifth, client: fifth },
-  { name: "0.3.0-7b125c3, on the sources' client", before: fifth, client: sources }
+  { name: "0.3.0-7b125c3, on the sources' client", before: fifth, client: sources },
+  { name: "0.4.0-65f182a, on its client", before: sixth, client: sixth },
+  { name: "0.4.0-65f182a, on the sources' client", before: sixth, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -69,7 +72,8 @@ it.effect.each([
   { name: "0.1.0-450521b", before: released },
   { name: "0.1.0-7e3bb5f", before: third },
   { name: "0.2.0-8f2ed6e", before: fourth },
-  { name: "0.3.0-7b125c3", before: fifth }
+  { name: "0.3.0-7b125c3", before: fifth },
+  { name: "0.4.0-65f182a", before: sixth }
 ])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
     const [one, other] = [storeOf(before), storeOf(sources)]
@@ -113,7 +117,9 @@ describe.each([
   { name: "0.2.0-8f2ed6e and the sources, on its client", release: fourth, client: fourth },
   { name: "0.2.0-8f2ed6e and the sources, on the sources' client", release: fourth, client: sources },
   { name: "0.3.0-7b125c3 and the sources, on its client", release: fifth, client: fifth },
-  { name: "0.3.0-7b125c3 and the sources, on the sources' client", release: fifth, client: sources }
+  { name: "0.3.0-7b125c3 and the sources, on the sources' client", release: fifth, client: sources },
+  { name: "0.4.0-65f182a and the sources, on its client", release: sixth, client: sixth },
+  { name: "0.4.0-65f182a and the sources, on the sources' client", release: sixth, client: sources }
 ])("$name", ({ client, release }) => {
   for (const [who, mine, theirs] of [
     ["the release", release, sources],
@@ -153,7 +159,9 @@ describe.each([
   { name: "0.2.0 in one of the sources", outer: sources, inner: fourth },
   { name: "the sources in one of 0.2.0", outer: fourth, inner: sources },
   { name: "0.3.0 in one of the sources", outer: sources, inner: fifth },
-  { name: "the sources in one of 0.3.0", outer: fifth, inner: sources }
+  { name: "the sources in one of 0.3.0", outer: fifth, inner: sources },
+  { name: "0.4.0 in one of the sources", outer: sources, inner: sixth },
+  { name: "the sources in one of 0.4.0", outer: sixth, inner: sources }
 ])("a transaction of $name", ({ inner, outer }) => {
   it.effect("leaves its removals to the outer one", () =>
     Effect.gen(function* () {
@@ -170,7 +178,9 @@ describe.each([
 it.effect.each([
   { name: "the sources on a client of 0.2.0", own: sources, client: fourth },
   { name: "the sources on a client of 0.3.0", own: sources, client: fifth },
-  { name: "0.3.0 on a client of the sources", own: fifth, client: sources }
+  { name: "0.3.0 on a client of the sources", own: fifth, client: sources },
+  { name: "the sources on a client of 0.4.0", own: sources, client: sixth },
+  { name: "0.4.0 on a client of the sources", own: sixth, client: sources }
 ])("awaitIdle waits for a reload of $name", ({ client, own }) =>
   Effect.gen(function* () {
     const store = own.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
@@ -180,3 +190,24 @@ it.effect.each([
     expect(yield* store.get("a")).toEqual(Option.some(2))
   }).pipe(Effect.provide(client.GhostDBTest))
 )
+
+describe.each([
+  { name: "a store of 0.4.0 in an effect of the sources", outer: sources, inner: sixth },
+  { name: "a store of the sources in an effect of 0.4.0", outer: sixth, inner: sources }
+])("$name", ({ inner, outer }) => {
+  const named = ({ GhostDB }: Release) =>
+    GhostDB.store("n", Schema.Number, { ttl: 60, tags: ["n"], namespace: "required" })
+
+  it.effect.each([inner, outer])("has the effect's namespace, on either client (%#)", (client) =>
+    Effect.gen(function* () {
+      const { expireTags, withNamespace } = outer.GhostDB
+      const values = Effect.forEach([1, 2], (tenant) => withNamespace(named(outer).get("a"), tenant))
+      for (const tenant of [1, 2]) yield* withNamespace(named(inner).getOrElse("a", Effect.succeed(tenant)), tenant)
+      expect(yield* values).toEqual([Option.some(1), Option.some(2)])
+      yield* withNamespace(expireTags(["n"]), 1)
+      expect(yield* values).toEqual([Option.none(), Option.some(2)])
+      yield* withNamespace(named(inner).delete("a"), 2)
+      expect(yield* values).toEqual([Option.none(), Option.none()])
+    }).pipe(Effect.provide(client.GhostDBTest))
+  )
+})

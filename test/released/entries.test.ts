@@ -192,6 +192,16 @@ const changes = {
     ["values with tags from dependsOn", '"tags"', '"dependsOn"'],
     ["values made of those of clearable stores", '"stores"', '"prefixes"'],
     ["a value that was made stale, which an outer load does not take", '"kept":', '"stale":']
+  ],
+  "0.4.0-65f182a": [
+    ["a value of a named store, with its age", '"loadedAt"', '"since"'],
+    ["values of stores whose names are escaped", "%3A", "%3a"],
+    ["results of a memoized function", '"versions":{"', '"versions":{"v'],
+    ["values of tenants whose names are escaped", "%002a", "%2a"],
+    ["values after a tenant's delete", "tag:\u0001namespace:*:", "tag:\u0001common:"],
+    ["values after a tenant's expireTags", "tag:\u0001namespace:", "tag:\u0001tenant:"],
+    ["values after a tenant's clear", "prefix:\u0001namespace:", "prefix:\u0001tenant:"],
+    ["a report of stores", '"audited"', '"checked"']
   ]
 } as const
 

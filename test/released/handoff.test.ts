@@ -9,6 +9,7 @@ for (const [name, earlier] of [
   ["0.1.0-7e3bb5f", "client"],
   ["0.2.0-8f2ed6e", "client"],
   ["0.3.0-7b125c3", "client"],
+  ["0.4.0-65f182a", "client"],
   [previous, "owner"],
   [previous, "stand-in"]
 ] as const) {

@@ -12,7 +12,7 @@ type Step = ReturnType<Kind["read"]>
 const ttl = "1 hour"
 
 /** A busy machine must not look like a silent server. */
-const patient = { ttl, readTimeout: "1 minute" } as const
+export const patient = { ttl, readTimeout: "1 minute" } as const
 
 const Member = Schema.Struct({ name: Schema.String, scores: Schema.Array(Schema.Number) })
 const ann = { name: "Ann", scores: [1] }

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer, Schema } from "effect"
+import { Effect, Fiber, Layer, Option, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import {
   cached,
@@ -25,7 +25,8 @@ import {
 } from "../outbox/support.js"
 import * as Postgres from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
-import { load, type Release, sources } from "./releases.js"
+import { isSince, load, type Release, releases, sources } from "./releases.js"
+import { ofTenants } from "./tenantRules.js"
 
 const old = await load("0.2.0-8f2ed6e")
 
@@ -56,10 +57,15 @@ const expectRemovals = (schema: string) =>
 
 const oldTriggers = count("tgname in ('ghostdb_rows_users', 'ghostdb_truncate_users')", "pg_trigger")
 
-/** Release 0.3.0 has the second format: packed notes, triggers for statements, and the schema `ghostdb`. */
-const packing = await load("0.3.0-7b125c3")
+const sqlOf = (release: string, file = "outbox.sql") =>
+  readFileSync(new URL(`./${release}/${file}`, import.meta.url), "utf8")
 
-const recordedSql = readFileSync(new URL("./0.3.0-7b125c3/outbox.sql", import.meta.url), "utf8")
+/** The releases with the second format: packed notes, triggers for statements, and the schema `ghostdb`. */
+const ofSecondFormat = await Promise.all(
+  releases
+    .filter((name) => isSince("0.3.0-7b125c3", name))
+    .map(async (name) => ({ name, packing: await load(name), recordedSql: sqlOf(name) }))
+)
 
 /** The rule of the recorded SQL, as a program of this release has it. */
 const namesOf = ({ GhostDB, Outbox }: Release) => [
@@ -172,10 +178,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     })
 
-    describe("of 0.3.0", () => {
+    describe.each(ofSecondFormat)("of $name", ({ name, packing, recordedSql }) => {
+      const hasPresentTriggers = isSince("0.4.0-65f182a", name)
+
       for (const [whose, made, release] of [
-        ["the sources, on the SQL of 0.3.0,", recordedSql, sources],
-        ["0.3.0, on the SQL of the sources,", currentSql, packing]
+        ["the sources, on the SQL of the release,", recordedSql, sources],
+        ["the release, on the SQL of the sources,", currentSql, packing]
       ] as const) {
         it.effect(`a process of ${whose} applies single and packed notes`, () =>
           Effect.gen(function* () {
@@ -202,23 +210,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         )
       }
 
-      it.effect("0.3.0 migrates and drains an outbox that the sources have made", () =>
+      it.effect("the release migrates and drains an outbox that the sources have made", () =>
         Effect.all([run(currentSql, recordedSql), drain(packing), expectRemovals("ghostdb")]).pipe(isolated())
       )
 
-      it.effect("is upgraded beside an open transaction, and is waited for and warned of until then", () =>
-        Effect.gen(function* () {
-          const warnings = Effect.gen(function* () {
-            const { layer, lines } = recorder()
-            yield* Effect.provide(drain(sources, "1 hour"), layer)
-            return lines.filter(({ text }) => text.includes("0.3.0 has installed triggers")).length
-          })
-          yield* Effect.all([run(recordedSql), fill(users, ids)])
-          assert.strictEqual(yield* warnings, 1)
-          const commit = yield* leaveOpen("insert into users values (1)")
-          yield* Effect.all([run("insert into users values (2)", currentSql), commit, Outbox.awaitApplied])
-          assert.deepStrictEqual([yield* cached(users, ids), yield* warnings], [[700, 1200], 0])
-        }).pipe(isolated())
+      it.effect(
+        `is migrated beside an open transaction, and is ${hasPresentTriggers ? "not " : ""}warned of until then`,
+        () =>
+          Effect.gen(function* () {
+            const warnings = Effect.gen(function* () {
+              const { layer, lines } = recorder()
+              yield* Effect.provide(drain(sources, "1 hour"), layer)
+              return lines.filter(({ text }) => text.includes("has installed triggers")).length
+            })
+            yield* Effect.all([run(recordedSql), fill(users, ids)])
+            assert.strictEqual(yield* warnings, hasPresentTriggers ? 0 : 1)
+            const commit = yield* leaveOpen("insert into users values (1)")
+            yield* Effect.all([run("insert into users values (2)", currentSql), commit, Outbox.awaitApplied])
+            assert.deepStrictEqual([yield* cached(users, ids), yield* warnings], [[700, 1200], 0])
+          }).pipe(isolated())
       )
 
       it.effect(
@@ -240,5 +250,43 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           }).pipe(isolated())
       )
     })
+
+    for (const { name, packing } of ofSecondFormat.filter(({ name }) => isSince("0.4.0-65f182a", name))) {
+      for (const [whose, made, filling, draining] of [
+        [`the sources, on the SQL and entries of ${name},`, sqlOf(name, "outbox-namespaces.sql"), packing, sources],
+        [
+          `${name}, on the SQL and entries of the sources,`,
+          Outbox.migration(ofTenants(sources).rules, { listen: true }),
+          sources,
+          packing
+        ]
+      ] as const) {
+        it.effect(`a process of ${whose} applies a note in the namespaces of its row`, () =>
+          Effect.gen(function* () {
+            const { lists, names } = ofTenants(filling)
+            const { withNamespace } = filling.GhostDB
+            const tenants = ["a:b", "moved", "other"]
+            const owners = Effect.forEach([names, lists], (store) =>
+              Effect.filter(tenants, (tenant) => Effect.map(withNamespace(store.get("1"), tenant), Option.isSome))
+            )
+            yield* run(made)
+            yield* Layer.build(
+              draining.Outbox.layer(ofTenants(draining).rules, { pollInterval: "1 hour", listen: true })
+            )
+            for (const [write, withName, withList] of [
+              ["insert into users (id, team) values (1, 'a:b')", ["moved", "other"], ["moved", "other"]],
+              ["update users set team = 'moved'", ["other"], ["other"]],
+              ["insert into users (id) values (2)", tenants, []]
+            ] as const) {
+              for (const tenant of tenants)
+                yield* withNamespace(Effect.all([names.put("1", ""), lists.put("1", "")]), tenant)
+              // The layer does not poll, so only the triggers' notification can wake it.
+              yield* Effect.all([run(write), isEmpty("ghostdb")])
+              assert.deepStrictEqual<unknown>(yield* owners, [withName, withList], write)
+            }
+          }).pipe(isolated())
+        )
+      }
+    }
   })
 )

@@ -10,8 +10,10 @@ import { fileURLToPath } from "node:url"
 import { Effect, Schema, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
 import { inProcess } from "../support/clusters.js"
+import { editions } from "./editions.js"
 import { kindsOf } from "./entries.js"
-import { load, nodesOf, type Place, redis } from "./releases.js"
+import { isSince, load, nodesOf, type Place, redis } from "./releases.js"
+import { ofTenants } from "./tenantRules.js"
 
 const folder = resolve(process.argv[2] ?? ".")
 const { version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"))
@@ -32,20 +34,25 @@ const modules = {
 }
 const others = Object.entries(modules).filter(([, file]) => existsSync(join(folder, "dist", file)))
 
-await build({
-  stdin: {
-    contents: ['export * from "./index.js"', ...others.map(([as, file]) => `export * as ${as} from "./${file}"`)].join(
-      "\n"
-    ),
-    resolveDir: join(folder, "dist")
-  },
-  outfile: join(out, "package.mjs"),
-  bundle: true,
-  minify: true,
-  format: "esm",
-  platform: "node",
-  external: ["effect", "@effect/*", "ioredis"]
-})
+const bundle = (file: string, built: string, exports: ReadonlyArray<string>) =>
+  build({
+    stdin: { contents: ['export * from "./index.js"', ...exports].join("\n"), resolveDir: join(folder, built) },
+    outfile: join(out, file),
+    bundle: true,
+    minify: true,
+    format: "esm",
+    platform: "node",
+    external: ["effect", "@effect/*", "ioredis"]
+  })
+
+const hasNamedStores = isSince("0.4.0-65f182a", name)
+
+await bundle(
+  "package.mjs",
+  editions.root.built,
+  others.map(([as, file]) => `export * as ${as} from "./${file}"`)
+)
+if (hasNamedStores) await bundle("package-v4.mjs", editions.v4.built, [])
 const release = await load(name)
 
 /** Any time will do: the tests begin at the same. */
@@ -78,5 +85,10 @@ if ("Outbox" in release) {
   ])
   const about = `What Outbox.migration of release ${version} gives for a rule "names" on a table "users" with the columns "id" and "team".`
   writeFileSync(join(out, "outbox.sql"), `-- ${about}\n${sql}\n`)
+}
+if (hasNamedStores) {
+  const sql = release.Outbox.migration(ofTenants(release).rules, { listen: true })
+  const about = `What Outbox.migration of release ${version} gives for the rule of tenantRules.ts, with listen: true.`
+  writeFileSync(join(out, "outbox-namespaces.sql"), `-- ${about}\n${sql}\n`)
 }
 console.log(`${out}: ${["index", ...others.map(([as]) => as)].join(", ")}`)

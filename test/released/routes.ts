@@ -89,6 +89,15 @@ const fencedAdd = (dialect: OwnDialect): ReadonlyArray<Route> => [
   ["add", entry(dialect, "d", { Fence: "" }), '"Message":"STORED"']
 ]
 
+/** Since 0.4.0, a node tells each client which ring the others use, and a client says that it renews tag versions. */
+const ringsAndRenewals: ReadonlyArray<Route> = [
+  ["ping", { Replaces: true, Fence: "", Ring: "40 3 9f0c11aa" }, '"Ring":"40 3 9f0c11aa"'],
+  ["ring", { Ring: "" }, '"Ring":"40 3 9f0c11aa"'],
+  ["ring", { Ring: "1 3 9f0c11aa" }, '"Ring":"40 3 9f0c11aa"'],
+  ["ring", { Ring: "40 4 5e", Was: "40 3 9f0c11aa" }, '"Ring":"40 4 5e"'],
+  ["handover", { Written: ["\u0001tag:a"], Renews: true }, '"IsBehind":false']
+]
+
 /**
  * A node stands in for an owner until that returns. The owner's address is only a name to it. A node for production
  * is not asked, because its first term is the time of its start instead of 0.
@@ -118,9 +127,17 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...added("v1"),
     ...standingIn("v1"),
     ...addedLater("v1"),
-    ...fencedAdd("v1")
+    ...fencedAdd("v1"),
+    ...ringsAndRenewals
   ],
-  v2: [...gobj("v2", -1), ...added("v2"), ...standingIn("v2"), ...addedLater("v2"), ...fencedAdd("v2")],
+  v2: [
+    ...gobj("v2", -1),
+    ...added("v2"),
+    ...standingIn("v2"),
+    ...addedLater("v2"),
+    ...fencedAdd("v2"),
+    ...ringsAndRenewals
+  ],
   raft: [
     ...gobj("raft", "-1"),
     ["put", { Gobj: { Key: "b", Value: 1, TTL: "-1" } }, '"Message":"STORED"'],
@@ -139,7 +156,9 @@ export const page: ReadonlyArray<Route> = [
   ["lookup", { key: "a" }, '"found":true'],
   ["delete", { key: "a" }, '"result":"REMOVED"'],
   ["stores", {}, '"store":"user"'],
-  ["flush", {}, '"result":"FLUSHED"']
+  ["flush", {}, '"result":"FLUSHED"'],
+  // Since 0.4.0.
+  ["ring", { add: "", remove: "", replicas: "" }, '"assumed":{"replicas":1,"source":"default"}']
 ]
 
 const health: Route = ["health", "GET", '{"Status":"OK"}']
@@ -166,7 +185,8 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ["metrics", "GET", '\nghostdb_dropped_entries_total{reason="written_while_away"} '],
     ...added("v2"),
     ...addedLater("v2"),
-    ...fencedAdd("v2")
+    ...fencedAdd("v2"),
+    ...ringsAndRenewals
   ]
 }
 
@@ -183,7 +203,8 @@ export const gateway: typeof production = {
     // Nodes in memory do not tell the gateway how long they keep an entry, but Redis does in the release's program.
     ["locate", { Key: "b" }, "\n{}"],
     ["handover", { Unused: [["b", "broken"]] }, '"IsBehind":false'],
-    ...counted("v2")
+    ...counted("v2"),
+    ["ping", { Replaces: true, Fence: "", Ring: "1 1 0" }, '"Fence":"by key"']
   ]
 }
 
@@ -192,7 +213,7 @@ export type Output = readonly [line: string, parts: ReadonlyArray<string>, varia
 
 const members = (...names: ReadonlyArray<string>) => names.map((name) => `"${name}":`)
 
-/** What commands print about a node on which a program has left an entry of its store `user`, and a report. */
+/** What commands print about a node on which a program has left entries of its store `user`, and a report. */
 export const outputs: ReadonlyArray<Output> = [
   [
     "stores --json",
@@ -228,7 +249,13 @@ export const outputs: ReadonlyArray<Output> = [
   // Since 0.3.0.
   ["ring --json", ['"starved":[]']],
   // The complaint about the file shows that the command has looked for it.
-  ["size", ["no-such-authority.pem"], { GHOSTDB_CA: "no-such-authority.pem" }]
+  ["size", ["no-such-authority.pem"], { GHOSTDB_CA: "no-such-authority.pem" }],
+  // Since 0.4.0.
+  ["stores --json", members("audited", "outdated")],
+  ["stores --prometheus", ["audited", "outdated"].map((name) => `\nghostdb_client_store_${name}_total{store="user",`)],
+  ["get user:7 --namespace acme --explain --json", ['"value":"Bea"', '"tag":"users"']],
+  ["delete user:7 --namespace acme --json", ['"REMOVED"']],
+  ["get user:7 --namespace acme --json", ['"found":false']]
 ]
 
 /** What is wrong with the answer, or undefined. Reads no more than it needs: a stream of events does not end. */
@@ -301,13 +328,14 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
     })
   })
 
-/** Starts a node on which a program has left an entry with an expired tag, and a report. Gives its address. */
+/** Starts a node on which a program has left two entries with an expired tag, one of them a tenant's, and a report. Gives its address. */
 const usedNode = Effect.gen(function* () {
   const { address } = yield* NodeServer.make({ port: 0 })
   const users = GhostDB.forSchema(Schema.String, { prefix: "user:", expiry: "exact", tags: ["users"] })
   const client = Client.layer({ nodes: [address], attemptTimeout: "1 minute", deadline: "2 minutes" })
   yield* Effect.gen(function* () {
     yield* users.getOrElse("7", Effect.succeed("Ann"))
+    yield* GhostDB.withNamespace(users.getOrElse("7", Effect.succeed("Bea")), "acme")
     yield* GhostDB.expireTags(["users"])
     const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
     yield* isReported.pipe(
