@@ -1,12 +1,11 @@
 /** What a program has set on its own client of `ioredis` does not weaken the copy that the cache uses. */
-import { createConnection } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
 import * as RedisClient from "effect-ghostdb/Redis"
-import { AbstractConnector, Cluster, Redis } from "ioredis"
+import { Cluster, Redis, SentinelConnector } from "ioredis"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
-import { freePort, masters, restart, sentinel, start } from "./servers.js"
+import { call, freePort, masters, poll, restart, sentinelOf, start } from "./servers.js"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
@@ -35,39 +34,51 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.scopedLive("uses the master, though that one reads from replicas", () =>
+  it.scopedLive("has that one's connectionName, also where a password is needed", () =>
     Effect.gen(function* () {
-      const { options } = yield* sentinel
-      const sentinels = [{ host, port: Number(new URL(options.url).port) }]
-      const client = new Redis({ sentinels, name: "main", role: "slave", lazyConnect: true })
-      const db = yield* RedisClient.make({ client, ...patient })
-      expect(yield* db.put("a", 1)).toBe("STORED")
+      const server = yield* start(yield* freePort)
+      yield* call(server, "config", "SET", "requirepass", "pw")
+      const client = new Redis({ port: server.port, password: "pw", connectionName: "shop", lazyConnect: true })
+      yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)
+      expect(yield* call(server, "client", "LIST")).toContain("name=shop")
     })
   )
 
-  it.scopedLive("gets its sockets from that one's connector, and looks its first nodes up as that one does", () =>
+  it.scopedLive("also takes a login from places where that one does not look", () =>
     Effect.gen(function* () {
-      const { port } = (yield* masters([16383])).servers[0]!
-      class Connector extends AbstractConnector {
-        constructor() {
-          super(0)
-        }
-        connect = async () => createConnection({ host, port })
-      }
-      const clients = [
-        new Redis({ host: "unused.invalid", Connector, lazyConnect: true }),
-        new Cluster([port], { lazyConnect: true }),
-        new Cluster([{ host: "service.invalid" }], {
-          lazyConnect: true,
-          useSRVRecords: true,
-          resolveSrv: (_, found) => found(null, [{ name: "node.invalid", port, priority: 0, weight: 0 }]),
-          dnsLookup: (name, found) => found(name === "node.invalid" ? null : new Error(name), host)
-        })
-      ]
-      for (const client of clients) {
+      const node = (yield* masters([16383])).servers[0]!
+      const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
+      for (const server of [node, sentinel]) yield* call(server, "acl", "SETUSER", "default", ">pw")
+      const entry = { host, port: sentinel.port, password: "pw" }
+      for (const client of [
+        new Cluster([`redis://:old@localhost:${node.port}`], { redisOptions: { password: "pw" }, lazyConnect: true }),
+        new Redis({ sentinels: [entry], name: "main", lazyConnect: true })
+      ]) {
         expect(yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)).toBe("STORED")
       }
     })
+  )
+
+  it.scopedLive("stops that one's connector when it gives up an attempt", () =>
+    Effect.gen(function* () {
+      let [attempts, running] = [0, 0]
+      class Connector extends SentinelConnector {
+        override connect(emit: (type: string, error: Error) => void) {
+          attempts++
+          running++
+          return super.connect(emit).finally(() => running--)
+        }
+      }
+      const options: object = { sentinels: [{ host, port: yield* freePort }], name: "main", Connector }
+      const made = RedisClient.make({ client: new Redis({ ...options, lazyConnect: true }) })
+      yield* Effect.scoped(
+        Effect.zipRight(
+          made,
+          poll(Effect.void, () => attempts > 2)
+        )
+      )
+      yield* poll(Effect.void, () => running === 0)
+    }).pipe(Effect.provide(recorder().layer))
   )
 
   it.scopedLive("connects to a Cluster again, though that one gives up", () =>

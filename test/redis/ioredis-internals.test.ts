@@ -1,63 +1,19 @@
 /** The package on an `ioredis` whose private members have other names, and on the installed one. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
-import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Stream } from "effect"
-import * as Installed from "effect-ghostdb/Redis"
-import { build } from "esbuild"
-import { Redis as Client, Cluster } from "ioredis"
 import { ioredis } from "../prebuilt.js"
 import { recorder } from "../support/recorder.js"
+import { type Copy, installed, loadWith } from "./copies.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { freePort, poll, sentinelOf, start, urlOf } from "./servers.js"
 import { shared } from "./shared.js"
 
-const root = fileURLToPath(new URL("../..", import.meta.url))
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
-const installed = { Redis: Installed, Client, Cluster }
-
-/** Loads a copy of the package, with a copy of `ioredis` whose code is changed. */
-const loadWith = Effect.fnUntraced(function* (change: (code: string) => string) {
-  mkdirSync(join(root, "build"), { recursive: true })
-  // The test runner leaves the modules in such a folder to Node.js.
-  const folder = mkdtempSync(join(root, "build", "tests-ioredis-"))
-  yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true })))
-  const outfile = join(folder, "changed.mjs")
-  const contents = 'export * as Redis from "./src/redis/Redis.ts"; export { Redis as Client, Cluster } from "ioredis"'
-  yield* Effect.promise(() =>
-    build({
-      absWorkingDir: root,
-      stdin: { contents, resolveDir: root },
-      outfile,
-      bundle: true,
-      format: "esm",
-      platform: "node",
-      logLevel: "error",
-      alias: { ioredis },
-      external: ["effect"],
-      banner: {
-        js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url)'
-      },
-      plugins: [
-        {
-          name: "change",
-          setup: ({ onLoad }) =>
-            onLoad({ filter: /node_modules.ioredis6?.built.*\.js$/ }, ({ path }) => ({
-              contents: change(readFileSync(path, "utf8"))
-            }))
-        }
-      ]
-    })
-  )
-  return yield* Effect.promise((): Promise<typeof installed> => import(outfile))
-})
-
 /** Uses one server, a Cluster and a Sentinel, each by URL and by a client, and gives the warnings. */
-const useAll = Effect.fnUntraced(function* ({ Client, Cluster, Redis }: typeof installed) {
+const useAll = Effect.fnUntraced(function* ({ Client, Cluster, Redis }: Copy) {
   const [[port = 0], [node = 0]] = [yield* shared("server"), yield* shared("cluster")]
   const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
   const clients = [
@@ -96,7 +52,7 @@ describe.skipIf(!isInstalled)("the private members of ioredis", () => {
       Effect.gen(function* () {
         const members =
           /(?<=\.)(stream|slots)\b|\b(commandQueue|offlineQueue|condition|connector|connectToSentinel|sendCommand|startupNodes|isCluster|isPipeline|getSlot)\b/g
-        const changed = yield* loadWith((code) => code.replace(members, "$&Renamed"))
+        const changed = yield* loadWith(ioredis, (code) => code.replace(members, "$&Renamed"))
         expect(Object.keys(new changed.Client({ lazyConnect: true }))).toContain("commandQueueRenamed")
         expect(yield* useAll(changed)).toEqual(["ioredis has no condition.select", "ioredis has no startupNodes"])
 
@@ -114,7 +70,7 @@ describe.skipIf(!isInstalled)("the private members of ioredis", () => {
 
   it.scopedLive("may read sockets in another way: commands go on, and near caches hold nothing and say why", () =>
     Effect.gen(function* () {
-      const { Redis } = yield* loadWith((code) =>
+      const { Redis } = yield* loadWith(ioredis, (code) =>
         code.replace(
           /redis\.stream\.prependListener\("data",/,
           '((f) => redis.stream.on("readable", () => { for (let data; (data = redis.stream.read()); ) f(data) }))('

@@ -7,14 +7,8 @@ import { recorder } from "../support/recorder.js"
 import { pem } from "../support/tls.js"
 import { tlsLines } from "./certificates.js"
 import { isInstalled } from "./programs.js"
-import { freePort, masters, type Server, sentinelOf, start } from "./servers.js"
-
-/** Gives a user another password, and ends its connections, as clouds do when a token is no longer valid. */
-const change = ({ client }: Server, user: string, password: string) =>
-  Effect.promise(async () => {
-    await client.acl("SETUSER", user, "on", "resetpass", `>${password}`, "~*", "&*", "+@all")
-    await client.call("client", "KILL", "USER", user)
-  })
+import { freePort, masters, sentinelOf, start } from "./servers.js"
+import { changePassword } from "./troubles.js"
 
 const patient = { attemptTimeout: "30 seconds", deadline: "30 seconds" } as const
 
@@ -27,7 +21,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
       const url = `redis://127.0.0.1:${one.port}`
       let token = "token1"
       let asked = 0
-      yield* change(one, "app", token)
+      yield* changePassword(one, "app", token)
       const given = () => {
         asked++
         return token
@@ -45,7 +39,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
       expect(yield* stored).toEqual(["STORED", "STORED", "STORED"])
       expect(asked).toBe(3)
       token = "token2"
-      yield* change(one, "app", token)
+      yield* changePassword(one, "app", token)
       expect(yield* stored).toEqual(["STORED", "STORED", "STORED"])
       expect(asked).toBe(6)
       expect(lines).toEqual([])
@@ -73,7 +67,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
           Effect.sync(() => {
             token = next
           }),
-          Effect.forEach(servers, (server) => change(server, "app", next))
+          Effect.forEach(servers, (server) => changePassword(server, "app", next))
         )
       yield* renew("token1")
       const db = yield* Redis.make({ ...options, ...patient, username: "app", password: () => token })
@@ -89,7 +83,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
     Effect.gen(function* () {
       const one = yield* server
       const { options, servers } = yield* masters([16383])
-      yield* Effect.forEach([one, ...servers], (server) => change(server, "app", "token1"))
+      yield* Effect.forEach([one, ...servers], (server) => changePassword(server, "app", "token1"))
       const login = { username: "app", password: "token1" }
       const single = new Client({ port: one.port, host: "127.0.0.1", ...login })
       const cluster = new Cluster(options.url, { redisOptions: { ...login } })
@@ -102,7 +96,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
       yield* stored
       single.options.password = "token2"
       cluster.options.redisOptions!.password = "token2"
-      yield* Effect.forEach([one, ...servers], (server) => change(server, "app", "token2"))
+      yield* Effect.forEach([one, ...servers], (server) => changePassword(server, "app", "token2"))
       yield* stored
     })
   )

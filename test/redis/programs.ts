@@ -20,5 +20,8 @@ const oldest = chosen ? 1 : 7
 /** Whether the machine has the server and its client. Tests that need them are skipped otherwise. */
 export const isInstalled = versionOf(serverProgram) >= oldest && versionOf(cliProgram) > 0
 
+/** Whether the server is Valkey 9 or newer, whose Clusters may have several databases. */
+export const isValkey9 = isInstalled && serverProgram.endsWith("valkey-server") && versionOf(serverProgram) >= 9
+
 // Otherwise a misspelt name would pass, with no test run.
 if (chosen && !isInstalled) throw new Error(`REDIS_SERVER needs two programs that run: ${chosen} and ${cliProgram}`)

@@ -34,12 +34,10 @@ describe("the options", () => {
     ["a text that is no URL", { url: "localhost:6379" }, /redis:\/\/localhost:6379/],
     ["several servers that are neither", { url: ["redis://a", "redis://b"] }, /cluster: true, or sentinel/],
     ["a Cluster behind Sentinels", { url: "redis://a", cluster: true, sentinel: "main" }, /exclude each other/],
-    ["a database of a Cluster", { url: "redis://a/5", cluster: true }, /no other database/],
     ["a % in a password that is no escape", { url: "redis://:s3cret%off@a" }, /must be escaped, as %25 for %/],
     ["a ? in a password", { url: "redis://app:1234?s3cret@a" }, /must be escaped/],
     ["a # in a password", { url: Redacted.make("redis://app:1234#s3cret@a") }, /must be escaped/],
     ["a database that is no number", { url: "redis://a?db=s3cret" }, /url must name a server/],
-    ["a database of a Cluster in a parameter", { url: "redis://a?db=5", cluster: true }, /no other database/],
     ["an invalid common option", { url: "redis://a", deadline: "0 seconds" }, /deadline must be/]
   ]
   for (const [name, options, message] of refusals) {

@@ -11,6 +11,13 @@ import { call, poll, type Server } from "./servers.js"
 /** With these, a command that waits for its timeout fails the test. */
 export const patient = { attemptTimeout: "1 hour", deadline: "1 day" } as const
 
+/** Repeats a command until it succeeds, for a client whose timeouts a busy machine may exceed. Fails after many tries. */
+export const eventually = <A, E, R>(command: Effect.Effect<A, E, R>) =>
+  Effect.retry(
+    Effect.tapError(command, () => Effect.sleep("50 millis")),
+    { times: 400 }
+  )
+
 const turn = Effect.promise(() => new Promise(setImmediate))
 
 /** The real clock, which can also skip time. */
@@ -93,3 +100,10 @@ export const cutReplicas = (master: Server) =>
 
 /** Waits until a server has so many keys. */
 export const hasKeys = (server: Server, count: number) => poll(call(server, "dbsize"), (size) => size === count)
+
+/** Gives a user another password, and ends its connections, as clouds do when a token is no longer valid. */
+export const changePassword = ({ client }: Server, user: string, password: string) =>
+  Effect.promise(async () => {
+    await client.acl("SETUSER", user, "on", "resetpass", `>${password}`, "~*", "&*", "+@all")
+    await client.call("client", "KILL", "USER", user)
+  })

@@ -37,12 +37,19 @@ const sentBack: Fault = {
 
 const unsettled: Fault = { reason: "BadReply", detail: "MOVED: the servers do not agree on who has the key's slot" }
 
+/** A slot has moved to a master that discovery has yet to name. */
+const undiscovered = (cause: Fault | undefined): Fault =>
+  cause === undefined
+    ? unsettled
+    : { reason: "Unreachable", detail: `the key's new master cannot be found: ${cause.detail}` }
+
 const ignore = () => {}
 
 /** Gives the servers that `MOVED` and `ASK` name. */
 export interface Redirections {
   readonly moved: (slot: number, announced: Address) => Server | undefined
   readonly importing: (announced: Address) => Server
+  readonly discoveryFault: Fault | undefined
 }
 
 export class ClusterRoute implements Route {
@@ -70,7 +77,7 @@ export class ClusterRoute implements Route {
         const address = { host: host || (server.address?.host ?? ""), port }
         const next = isForGood ? this.servers.moved(slot, address) : this.servers.importing(address)
         const visited = [...before, server]
-        if (next === undefined) return onReply(unsettled, undefined)
+        if (next === undefined) return onReply(undiscovered(this.servers.discoveryFault), undefined)
         if (!visited.includes(next)) return go(next, !isForGood, visited)
         if (isAsked || !isForGood) return onReply(isAsked ? sentBack : unsettled, undefined)
         // Where addresses keep their roles, an open connection may still lead to the master from before a failover.

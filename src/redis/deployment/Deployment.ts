@@ -1,6 +1,7 @@
 /** One server, a group under Sentinel, or a Cluster: how the servers are found, and how a connection to one is made. */
-import type { RedisOptions as ClientOptions } from "ioredis"
 import type { Settings } from "../../model/GhostDBConfig.js"
+import type { Fault } from "../../model/GhostDBError.js"
+import type { Dial } from "../connection/Connection.js"
 import type { Address, MakeSource } from "../discovery/Directory.js"
 
 export interface Deployment {
@@ -8,12 +9,16 @@ export interface Deployment {
   readonly name: string
   readonly settings: Settings
   readonly db: number
+  /** Whether database 0 serves if `db` is refused, as it does for the Cluster client of `ioredis`. */
+  readonly isDbOptional?: boolean
   readonly isCluster: boolean
   readonly isUnderSentinel: boolean
   /** The only server, or who knows the masters. */
   readonly source: Address | MakeSource
   /** Gives the options of a new connection. It asks for the password each time, because the tokens of clouds expire. */
-  readonly dial: (address: Address) => Promise<ClientOptions>
+  readonly dial: (address: Address) => ReturnType<Dial>
+  /** Why new connections have no password, while that is so. */
+  readonly loginFault?: () => Fault | undefined
   /** Gives the address at which a node of a Cluster is reached, from the one that it announces. */
   readonly translate: (announced: Address) => Address
 }

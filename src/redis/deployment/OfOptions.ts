@@ -1,19 +1,18 @@
 /** The servers that the options describe. */
 import type { ConnectionOptions } from "node:tls"
-import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
-import type { RedisOptions as ClientOptions } from "ioredis"
 import type { Settings } from "../../model/GhostDBConfig.js"
 import * as Pem from "../../model/Pem.js"
-import { LoginError } from "../connection/Faults.js"
+import type { Credentials } from "../connection/Connection.js"
 import * as Cluster from "../discovery/Cluster.js"
 import { type Address, nameOf } from "../discovery/Directory.js"
 import * as Sentinels from "../discovery/Sentinels.js"
-import { type RedisOptions, type Renewed, type Text, urlsOf } from "../RedisOptions.js"
+import { type RedisOptions, urlsOf } from "../RedisOptions.js"
 import * as ServerUrl from "../ServerUrl.js"
 import type { Deployment } from "./Deployment.js"
+import type { Run } from "./Login.js"
+import * as Login from "./Login.js"
 import * as OfClient from "./OfClient.js"
 
 const tlsOf = ({ tls: { ca, cert, key, rejectUnauthorized, servername } }: Settings): ConnectionOptions => ({
@@ -38,44 +37,23 @@ const certificateProblem = ({ tls: { ca = [], cert, key } }: Settings): string |
   ][0]
 }
 
-/** Runs an Effect of the options. */
-export type Run = <A>(effect: Effect.Effect<A, unknown>) => Promise<A>
-
-const isRenewed = (given: Text | Renewed | undefined): given is Renewed =>
-  Effect.isEffect(given) || Predicate.isFunction(given)
-
-const textOf = (text: Text | undefined) => (Redacted.isRedacted(text) ? Redacted.value(text) : text)
-
-/** Gives the current user name or password. */
-const current = (given: Text | Renewed | undefined, run: Run): Promise<string | undefined> =>
-  run(
-    isRenewed(given)
-      ? Effect.map(
-          Effect.isEffect(given) ? given : Effect.tryPromise({ try: async () => given(), catch: (error) => error }),
-          textOf
-        )
-      : Effect.succeed(textOf(given))
-  ).catch((error) => Promise.reject(new LoginError(error instanceof Error ? error.message : String(error))))
-
-const loginOf = (username: string | undefined, password: string | undefined): ClientOptions => ({
-  ...(username === undefined ? {} : { username }),
-  ...(password === undefined ? {} : { password })
-})
-
 /** Finds out by trial whether the Sentinels need a password and TLS, where the options do not say. */
 const toSentinels = (
   { sentinelPassword, sentinelTls, sentinelUsername }: RedisOptions,
   url: ServerUrl.ServerUrl,
   tls: ConnectionOptions,
-  ofServers: () => Promise<ClientOptions>
+  ofServers: () => Promise<Credentials>
 ): Pick<Sentinels.SentinelOptions, "dial" | "onFailure"> => {
   let isEncrypted = sentinelTls ?? (url.isEncrypted && sentinelPassword !== undefined)
   let logsIn = false
+  const withOwnUser = ({ password, renew, username }: Credentials): Credentials => ({
+    username: sentinelUsername ?? username,
+    password,
+    renew: renew && (() => renew().then(withOwnUser))
+  })
   const login = async () => {
-    if (sentinelPassword !== undefined) return loginOf(sentinelUsername, Redacted.value(sentinelPassword))
-    if (!logsIn) return {}
-    const { password, username } = url.password === undefined ? await ofServers() : url
-    return loginOf(sentinelUsername ?? username, password)
+    if (sentinelPassword !== undefined) return withOwnUser({ password: Redacted.value(sentinelPassword) })
+    return logsIn ? withOwnUser(url.password === undefined ? await ofServers() : url) : {}
   }
   return {
     dial: async (address) => ({ ...address, ...(isEncrypted ? { tls } : {}), ...(await login()) }),
@@ -100,7 +78,7 @@ const ofUrls = (
 ): Deployment => {
   const { cluster = false, password = first.password, sentinel, username = first.username } = options
   const tls = tlsOf(settings)
-  const login = async () => loginOf(await current(username, run), await current(password, run))
+  const { credentials: login, fault: loginFault } = Login.make(username, password, settings, run)
   const dial = async (address: Address) => ({ ...address, ...(first.isEncrypted ? { tls } : {}), ...(await login()) })
   const translate = (address: Address) => address
   const common = {
@@ -109,6 +87,7 @@ const ofUrls = (
     isCluster: cluster,
     isUnderSentinel: sentinel !== undefined,
     dial,
+    loginFault,
     translate
   }
   if (sentinel !== undefined) {
@@ -135,7 +114,6 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
     const [first] = urls
     if (first === undefined) return Either.left(ServerUrl.expected)
     if (cluster && sentinel !== undefined) return Either.left("cluster and sentinel exclude each other")
-    if (cluster && urls.some(({ db }) => db !== 0)) return Either.left("a Cluster has no other database than 0")
     if (urls.length > 1 && !cluster && sentinel === undefined) {
       return Either.left("several URLs need cluster: true, or sentinel with the name of the servers")
     }

@@ -1,0 +1,113 @@
+/** The first nodes of a program's Cluster client, read and looked up as `ioredis` does that. */
+import type { SrvRecord } from "node:dns"
+import { isIP } from "node:net"
+import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
+import { firstNodesOf } from "../connection/IoredisInternals.js"
+import { type Address, nameOf } from "../discovery/Directory.js"
+
+interface FirstNode {
+  readonly address: Address
+  /** Options such as a password, which count for this node in place of the client's `redisOptions`. */
+  readonly own: ClientOptions
+}
+
+const defaultHost = "127.0.0.1"
+
+/** The options that a text sets. In a first node, `rediss://` does not ask for TLS. */
+const parsed = (text: string): ClientOptions => {
+  const rest = { host: defaultHost, lazyConnect: true }
+  const defaults = new Redis(rest).options
+  const { options } = new Redis(text.replace(/^rediss:/, "redis:"), rest)
+  return Object.fromEntries(Object.entries(options).filter(([name, value]) => value !== Reflect.get(defaults, name)))
+}
+
+const read = (node: ClusterNode): FirstNode => {
+  const { host, port, ...rest } =
+    typeof node === "object" ? node : typeof node === "string" ? parsed(node) : { host: defaultHost, port: node }
+  return {
+    address: { host: host || defaultHost, port: Number(port) || 6379 },
+    own: Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
+  }
+}
+
+/** Unlike `promisify`, this gives the same for `dns.lookup` as for a program's own function. */
+const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => void): Promise<A> =>
+  new Promise((resolve, reject) =>
+    ask((error, answer) => (error || answer === undefined ? reject(error) : resolve(answer)))
+  )
+
+const lookUp = async ({ dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions, address: Address): Promise<Address> => {
+  if (isIP(address.host) !== 0 || dnsLookup === undefined) return address
+  const records =
+    useSRVRecords && resolveSrv !== undefined
+      ? await answerOf<Array<SrvRecord>>((onAnswer) => resolveSrv(address.host, onAnswer))
+      : [{ name: address.host, port: address.port, priority: 0 }]
+  let failure: unknown
+  // Of the records with the same priority, any may be the one that answers.
+  for (const { name, port } of records.toSorted((a, b) => a.priority - b.priority || Math.random() - 0.5)) {
+    try {
+      return { host: await answerOf<string>((onAnswer) => dnsLookup(name, onAnswer)), port }
+    } catch (error) {
+      failure = error
+    }
+  }
+  throw failure
+}
+
+export class FirstNodes {
+  /** The name of the first node that has led to each address. */
+  private readonly origins = new Map<string, string>()
+  /** The lookups that are under way, by the first node's name. */
+  private readonly lookups = new Map<string, Promise<Address>>()
+  /** The first nodes of which a lookup has ended. */
+  private readonly tried = new Set<string>()
+
+  constructor(private readonly client: Cluster) {}
+
+  get addresses(): ReadonlyArray<Address> {
+    return this.all.map(({ address }) => address)
+  }
+
+  /** Gives the address to which a first node leads at present. Any other address stays as it is. */
+  async resolve(address: Address): Promise<Address> {
+    const { all } = this
+    if (!all.some((node) => nameOf(node.address) === nameOf(address))) return address
+    // The Cluster may announce the other first nodes by their addresses, where their options count too.
+    for (const node of all) if (Object.keys(node.own).length > 0) this.lookUp(node.address).catch(() => {})
+    return this.lookUp(address)
+  }
+
+  /** Gives the options of the first node that has this address, or whose name leads to it. */
+  async optionsAt(address: Address): Promise<ClientOptions> {
+    const name = nameOf(address)
+    const withOptions = this.all.filter(({ own }) => Object.keys(own).length > 0)
+    const byName = new Map(withOptions.map(({ address, own }) => [nameOf(address), own]))
+    while (true) {
+      const own = byName.get(name) ?? byName.get(this.origins.get(name) ?? name)
+      const open = [...this.lookups].filter(([name]) => byName.has(name) && !this.tried.has(name))
+      if (own !== undefined || open.length === 0) return own ?? {}
+      await Promise.race(open.map(([, lookup]) => lookup)).catch(() => {})
+    }
+  }
+
+  private get all(): ReadonlyArray<FirstNode> {
+    return firstNodesOf(this.client).map(read)
+  }
+
+  private lookUp(address: Address): Promise<Address> {
+    const name = nameOf(address)
+    const lookup =
+      this.lookups.get(name) ??
+      lookUp(this.client.options, address)
+        .then((found) => {
+          this.origins.set(nameOf(found), name)
+          return found
+        })
+        .finally(() => {
+          this.lookups.delete(name)
+          this.tried.add(name)
+        })
+    this.lookups.set(name, lookup)
+    return lookup
+  }
+}

@@ -1,0 +1,32 @@
+/** A Cluster of Valkey 9 may have several databases. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Option } from "effect"
+import { folderOf, loadWith } from "./copies.js"
+import { isValkey9 } from "./programs.js"
+import { masters } from "./servers.js"
+import { nearProcessOf, patient } from "./troubles.js"
+
+describe.skipIf(!isValkey9)("a database of a Cluster", () => {
+  it.scopedLive.each([5, 6])("is the same for a URL and a client of ioredis %i, and apart from the others", (version) =>
+    Effect.gen(function* () {
+      const { Cluster, Redis } = yield* loadWith(folderOf(version))
+      const { port } = (yield* masters([8191, 16383], "--cluster-databases", "4")).servers[0]!
+      const client = new Cluster([{ host: "localhost", port }], { redisOptions: { db: 2 } })
+      yield* Effect.addFinalizer(() => Effect.sync(() => client.disconnect()))
+      const inDatabase = (db: number) => ({ url: `redis://localhost:${port}/${db}`, cluster: true, ...patient })
+      const db = yield* Redis.make({ client, ...patient })
+      const other = yield* Redis.make(inDatabase(0))
+      const near = yield* nearProcessOf(inDatabase(2))
+      for (const key of ["{a}", "{b}"]) {
+        yield* other.put(key, 0)
+        for (const value of [1, 2]) {
+          yield* db.put(key, value)
+          expect(yield* Effect.promise(() => client.get(`ghostdb:${key}`))).toBe(`${value}`)
+          yield* near.holds(key, value)
+        }
+        expect(yield* db.flush).toBe("FLUSHED")
+        expect([yield* db.get(key), yield* other.get(key)]).toEqual([Option.none(), Option.some(0)])
+      }
+    })
+  )
+})
