@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { isInstalled } from "./programs.js"
 import { call, freePort, kill, poll, replicaOf, sentinelOf, start, until, urlOf } from "./servers.js"
-import { cutReplicas, hasKeys, nearProcessOf, processOf } from "./troubles.js"
+import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.js"
 
 /** A group that fails over only when the test says so. */
 const group = Effect.gen(function* () {
@@ -45,6 +45,24 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
       })
     )
   }
+
+  it.scopedLive("leaves no value of the old master in a near cache, though tracking has left that master first", () =>
+    Effect.gen(function* () {
+      const [old, next] = [yield* start(yield* freePort), yield* start(yield* freePort)]
+      yield* call(old, "mset", "ghostdb:tea", 100, "ghostdb:rice", 100)
+      yield* call(next, "set", "ghostdb:rice", 120)
+      let master = old
+      // An address that moves lets the test choose the order, which Sentinels leave to chance.
+      const near = yield* nearProcessOf({ url: urlOf({ port: yield* forwarder(() => master) }) })
+      yield* near.holds("tea", 100)
+      master = next
+      yield* until(old, ["client", "KILL", "TYPE", "pubsub"], /1/)
+      yield* until(next, ["client", "LIST"], / sub=1 /)
+      yield* near.holds("rice", 100)
+      yield* call(old, "client", "KILL", "TYPE", "normal")
+      yield* near.holds("rice", 120)
+    })
+  )
 
   for (const [what, signal] of [
     ["dies", "SIGKILL"],
