@@ -2,12 +2,13 @@ import { describe, expect, it } from "@effect/vitest"
 import { Context, Deferred, Effect, Exit, Fiber, Layer, Option, Request, RequestResolver, Schema, Scope } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
-import { inMemory, Nodes } from "../support/clusters.js"
+import { inMemory, inProcess, Nodes } from "../support/clusters.js"
 import { defectOf } from "../support/exits.js"
 
 class Double extends Request.TaggedClass("Double")<number, string, { readonly of: number }> {}
 
-const numbers = GhostDB.forSchema(Schema.Number, { prefix: "double:", ttl: 60 })
+const numbers = GhostDB.store("double", Schema.Number, { ttl: 60 })
+const plain = GhostDB.forSchema(Schema.Number, { prefix: "double:", ttl: 60 })
 const key = ({ of }: Double) => String(of)
 
 /** Doubles numbers, and records its batches. Never completes the request for 13. */
@@ -30,7 +31,7 @@ describe("Resolver.cached", () => {
     Effect.gen(function* () {
       const nodes = yield* Nodes
       const { batches, resolver } = database()
-      const cached = Resolver.cached(resolver, { store: numbers, key })
+      const cached = Resolver.cached(resolver, { store: plain, key })
       const ids = Array.from({ length: 50 }, (_, i) => i % 10)
       const fibers = yield* Effect.forEach(ids, (of) => Effect.fork(Effect.request(new Double({ of }), cached)))
       expect(yield* Effect.forEach(fibers, Fiber.join)).toEqual(ids.map((of) => 2 * of))
@@ -68,7 +69,10 @@ describe("Resolver.cached", () => {
       expect(yield* Effect.request(new Double({ of: 1 }), cached)).toBe(2)
       expect(yield* Effect.provideService(Effect.request(new Double({ of: 2 }), cached), GhostDB, other)).toBe(4)
       yield* settle
-      expect([yield* own.get("double:2"), yield* other.get("double:2")]).toEqual([Option.some(4), Option.none()])
+      expect(yield* Effect.forEach([own, other], (db) => inProcess(db)(numbers.get("2")))).toEqual([
+        Option.some(4),
+        Option.none()
+      ])
     }).pipe(Effect.scoped)
   )
 
@@ -108,9 +112,9 @@ describe("Resolver.cached", () => {
     Effect.gen(function* () {
       const { resolver } = database()
       // @ts-expect-error reachable only from untyped code
-      const symbols = Resolver.cached(resolver, { store: numbers, key: () => Symbol.for("key") })
+      const symbols = Resolver.cached(resolver, { store: plain, key: () => Symbol.for("key") })
       expect(yield* Effect.request(new Double({ of: 1 }), symbols)).toBe(2)
-      const lone = Resolver.cached(resolver, { store: numbers, key: () => "\ud800" })
+      const lone = Resolver.cached(resolver, { store: plain, key: () => "\ud800" })
       expect(yield* Effect.request(new Double({ of: 1 }), lone)).toBe(2)
     }).pipe(Effect.provide(inMemory()))
   )
@@ -125,7 +129,7 @@ describe("Resolver.cached", () => {
         },
         encode: (n) => n
       })
-      yield* numbers.putMany([
+      yield* plain.putMany([
         ["1", 0],
         ["2", 0]
       ])
@@ -135,7 +139,7 @@ describe("Resolver.cached", () => {
         yield* Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { batching: true })
       ).toEqual([2, 4])
       expect(batches).toEqual([[1, 2]])
-      expect(yield* numbers.get("1")).toEqual(Option.some(2))
+      expect(yield* plain.get("1")).toEqual(Option.some(2))
     }).pipe(Effect.provide(inMemory()))
   )
 

@@ -4,7 +4,7 @@ import { GhostDB, type GhostDBService, GhostDBTest, NearCache, Stats } from "eff
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Reports from "../../src/cache/stats/Reports.js"
 
-const lookUp = GhostDB.forSchema(Schema.Number, { name: "numbers" }).getOrElse("key", Effect.succeed(1))
+const lookUp = GhostDB.store("numbers", Schema.Number, { ttl: 60 }).getOrElse("key", Effect.succeed(1))
 
 const reporting = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length)
 

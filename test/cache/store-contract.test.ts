@@ -1,4 +1,4 @@
-/** The contract of a store, once. `store-contract.more.test.ts` has the other dialects and servers. */
+/** The contract of a store, once for each form. `store-contract.more.test.ts` has the other dialects and servers. */
 import { TestCluster } from "effect-ghostdb"
 import { storeContract } from "./store.contract.js"
 

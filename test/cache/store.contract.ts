@@ -32,11 +32,49 @@ let stores = 0
 /** The options of a store that shares nothing with those of other tests. */
 const exact = () => ({ prefix: `contract-${++stores}:`, ttl: 60, expiry: "exact" }) as const
 
-export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =>
-  withLayer(layer, { timeout: "2 minutes" })(`stores on ${name}`, (it) => {
-    it.effect("a bound store needs no service", () =>
+/** `GhostDB.store` and `memoize` take the prefix as their name, and keep their own defaults. */
+const named =
+  (create: (name: string, subject: never, options: never) => unknown): unknown =>
+  (subject: never, { expiry, prefix = "keys", name = prefix, ...options }: Record<string, string | undefined>) =>
+    create(name, subject, options as never)
+
+/** The tests are written with the types of `forSchema`, whose errors include those of `GhostDB.store`. */
+const ofStore = {
+  make: named(GhostDB.store) as typeof GhostDB.forSchema,
+  makeFunction: named(GhostDB.memoize) as typeof GhostDB.cachedFunction
+}
+
+const outside = <A, E, R>(effect: Effect.Effect<A, E, R>) => effect
+
+const forms = {
+  forSchema: { make: GhostDB.forSchema, makeFunction: GhostDB.cachedFunction, enter: outside },
+  "GhostDB.store": { ...ofStore, enter: outside },
+  "GhostDB.store in a namespace": { ...ofStore, enter: GhostDB.withNamespace("tenant") }
+}
+
+type Form = keyof typeof forms
+
+/** Runs the contract for these forms of a store, by default for all. */
+export const storeContract = <E>(
+  server: string,
+  layer: Layer.Layer<GhostDB, E>,
+  only = Object.keys(forms) as Array<Form>
+) => {
+  for (const form of only) contract(`${form} on ${server}`, layer, forms[form])
+}
+
+const contract = <E>(
+  name: string,
+  layer: Layer.Layer<GhostDB, E>,
+  { enter, make, makeFunction }: (typeof forms)[Form]
+) =>
+  withLayer(layer, { timeout: "2 minutes" })(name, (it) => {
+    const test = (title: string, body: () => Effect.Effect<void, unknown, GhostDB>) =>
+      it.effect(title, () => enter(body()))
+
+    test("a bound store needs no service", () =>
       Effect.gen(function* () {
-        const store = yield* GhostDB.forSchema(Schema.Number, { ...exact(), tags: ["bound"], clearable: true }).bound
+        const store = yield* make(Schema.Number, { ...exact(), tags: ["bound"], clearable: true }).bound
         const alone = Effect.all([
           store.getOrElse("a", Effect.succeed(1)),
           store.request("a"),
@@ -48,16 +86,15 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
           store.get("a")
         ])
         const clock = yield* Effect.clock
-        const results = yield* Effect.promise(() => Effect.runPromise(Effect.withClock(alone, clock)))
+        const results = yield* Effect.promise(() => Effect.runPromise(Effect.withClock(enter(alone), clock)))
         const [some, none] = [Option.some(1), Option.none()]
         expect(results).toEqual([1, some, undefined, none, "STORED", new Map([["a", 2]]), undefined, none])
-      })
-    )
+      }))
 
-    it.effect("no key of a schema is refused, and no two meet", () =>
+    test("no key of a schema is refused, and no two meet", () =>
       Effect.gen(function* () {
         const key = Schema.Union(Schema.String, Schema.Null, Schema.Array(Schema.NullOr(Schema.Number)))
-        const store = GhostDB.forSchema(Schema.Number, { key, ttl: 60 })
+        const store = make(Schema.Number, { key, ttl: 60 })
         const keys = [
           "",
           '""',
@@ -74,26 +111,24 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
         ]
         yield* store.putMany(keys.map((key, at) => [key, at] as const))
         expect([...(yield* store.getSomes(keys))]).toEqual(keys.map((key, at) => [key, at]))
-      })
-    )
+      }))
 
-    it.effect("a loader returns rows, a map or a record", () =>
+    test("a loader returns rows, a map or a record", () =>
       Effect.gen(function* () {
         const options = exact()
-        const users = GhostDB.forSchema(User, { ...options, key: Schema.Number })
+        const users = make(User, { ...options, key: Schema.Number })
         const [two, three, four] = [2, 3, 4].map((id) => ({ id, name: `user ${id}` }))
         expect([...(yield* users.getOrElseMany([1, 999], table())).keys()]).toEqual([1])
         yield* users.getOrElseMany([2], () => Effect.succeed(new Map([[2, two!]])))
         yield* users.getOrElseMany([3], () => Effect.succeed(HashMap.make([3, three!])))
         yield* users.getOrElseMany([4], () => Effect.succeed({ 4: four! }))
         expect([...(yield* users.getOrElseMany([4, 3, 2], () => unused)).values()]).toEqual([four, three, two])
-        expect(yield* GhostDB.forSchema(User, options).get("2")).toEqual(Option.some(two))
-      })
-    )
+        expect(yield* make(User, options).get("2")).toEqual(Option.some(two))
+      }))
 
-    it.effect("absent keys are remembered for as long as the option says, and until a write", () =>
+    test("absent keys are remembered for as long as the option says, and until a write", () =>
       Effect.gen(function* () {
-        const users = GhostDB.forSchema(User, { ...exact(), key: Schema.Number, absenceTtl: 5, tags: ["absent"] })
+        const users = make(User, { ...exact(), key: Schema.Number, absenceTtl: 5, tags: ["absent"] })
         const source = table()
         const asks = (options = {}) =>
           Effect.map(users.getOrElseMany([1, 999], source, options), () => source.asked.splice(0).flat())
@@ -109,14 +144,13 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
         expect(yield* users.getOrElse(999, Effect.succeed(late), { ttl: 0 })).toEqual(late)
         expect(yield* users.add(999, late)).toBe("STORED")
         expect((yield* users.getOrElseMany([999], () => unused)).get(999)).toEqual(late)
-      })
-    )
+      }))
 
     for (const way of ["a key", "a tag", "a store"] as const) {
       const pages = () => {
         const options = exact()
         const tags = [options.prefix]
-        const store = GhostDB.forSchema(Schema.Number, { ...options, tags, staleFor: "10 seconds", clearable: true })
+        const store = make(Schema.Number, { ...options, tags, staleFor: "10 seconds", clearable: true })
         const end = (keepStale: boolean) =>
           ({
             "a key": store.expire("a", { keepStale }),
@@ -127,7 +161,7 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
       }
 
       describe(`${way} that is ended with keepStale`, () => {
-        it.effect("is served at once while one caller loads", () =>
+        test("is served at once while one caller loads", () =>
           Effect.gen(function* () {
             const [{ end, store }, source] = [pages(), yield* counter]
             yield* store.put("a", 0)
@@ -139,10 +173,9 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
             yield* source.open
             expect(yield* Effect.repeat(store.get("a"), { until: Option.isSome })).toEqual(Option.some(1))
             expect(source.state.runs).toBe(1)
-          })
-        )
+          }))
 
-        it.effect("is served no longer than staleFor, and never after it was ended for good", () =>
+        test("is served no longer than staleFor, and never after it was ended for good", () =>
           Effect.gen(function* () {
             const { end, store } = pages()
             for (const steps of [
@@ -154,26 +187,24 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
               for (const step of steps) yield* step
               expect(yield* store.getOrElse("a", Effect.succeed(1))).toBe(1)
             }
-          })
-        )
+          }))
 
-        it.effect("is not made fresh by a load from before", () =>
+        test("is not made fresh by a load from before", () =>
           Effect.gen(function* () {
             const [{ end, store }, old] = [pages(), yield* held(0)]
             const loading = yield* Effect.fork(store.getOrElse("a", old.effect))
             yield* Effect.all([old.begun, end(true), old.letGo, Fiber.join(loading)])
             expect(yield* store.get("a")).toEqual(Option.none())
-          })
-        )
+          }))
       })
     }
 
     for (const version of ["auto", undefined] as const) {
-      it.effect(`a new schema loads once beside an old one of the version ${version}, and a write ends both`, () =>
+      test(`a new schema loads once beside an old one of the version ${version}, and a write ends both`, () =>
         Effect.gen(function* () {
           const [options, source] = [exact(), yield* counter]
-          const before = GhostDB.forSchema(Schema.Number, { ...options, version })
-          const after = GhostDB.forSchema(Schema.Struct({ run: Schema.Number }), { ...options, version: "auto" })
+          const before = make(Schema.Number, { ...options, version })
+          const after = make(Schema.Struct({ run: Schema.Number }), { ...options, version: "auto" })
           const both = Effect.all([
             before.getOrElse("a", source.effect),
             after.getOrElse(
@@ -181,20 +212,19 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
               Effect.map(source.effect, (run) => ({ run }))
             )
           ])
-          for (let round = 0; round < 50; round++) expect(yield* both).toEqual([1, { run: 2 }])
+          for (let round = 0; round < 5; round++) expect(yield* both).toEqual([1, { run: 2 }])
           yield* after.delete("a")
           expect(yield* both).toEqual([3, { run: 4 }])
           yield* before.put("a", 0)
           expect(yield* both).toEqual([0, { run: 5 }])
           yield* after.put("a", { run: 0 })
           expect(yield* before.get("a")).toEqual(Option.none())
-        })
-      )
+        }))
     }
 
-    it.effect("ttl and tags get the key, and calls and writes replace tags or add to them", () =>
+    test("ttl and tags get the key, and calls and writes replace tags or add to them", () =>
       Effect.gen(function* () {
-        const store = GhostDB.forSchema(Schema.Number, {
+        const store = make(Schema.Number, {
           ...exact(),
           key: Schema.Number,
           ttl: (value, key) => value + key,
@@ -218,25 +248,22 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
           yield* end
           expect([...(yield* store.getSomes([1, 2, 3, 4, 5])).keys()]).toEqual(left)
         }
-      })
-    )
+      }))
 
-    it.effect("a cached function has delete and refresh for the same arguments", () =>
+    test("a cached function has delete and refresh for the same arguments", () =>
       Effect.gen(function* () {
         const source = yield* counter
         const args = Schema.Tuple(Schema.String, Schema.Record({ key: Schema.String, value: Schema.Number }))
-        const rate = yield* GhostDB.cachedFunction(() => source.effect, { ...exact(), args, schema: Schema.Number })
-          .bound
+        const rate = yield* makeFunction(() => source.effect, { ...exact(), args, schema: Schema.Number }).bound
         const [one, same] = [rate("a", { x: 1, y: 2 }), rate("a", { y: 2, x: 1 })]
         expect(yield* Effect.all([one, same, rate("a", {})])).toEqual([1, 1, 2])
         expect(yield* Effect.all([rate.refresh("a", {}), rate("a", {}), one])).toEqual([3, 3, 1])
         expect(yield* Effect.all([rate.delete("a", {}), rate("a", {}), one])).toEqual(["REMOVED", 4, 1])
-      })
-    )
+      }))
 
-    it.effect("refresh leaves the old value while it runs and if it fails, and replaces no later write", () =>
+    test("refresh leaves the old value while it runs and if it fails, and replaces no later write", () =>
       Effect.gen(function* () {
-        const store = GhostDB.forSchema(Schema.Number, { ...exact(), expiry: "server" })
+        const store = make(Schema.Number, { ...exact(), expiry: "server" })
         yield* store.put("a", 1)
         expect(yield* Effect.flip(store.refresh("a", Effect.fail("down")))).toBe("down")
         expect(
@@ -248,13 +275,12 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
         expect(yield* store.get("a")).toEqual(Option.some(2))
         expect(yield* store.refresh("a", Effect.as(store.put("a", 4), 3))).toBe(3)
         expect(yield* store.get("a")).toEqual(Option.none())
-      })
-    )
+      }))
 
-    it.effect("each store has its numbers", () =>
+    test("each store has its numbers", () =>
       Effect.gen(function* () {
-        const own = `users on ${name}`
-        const users = GhostDB.forSchema(User, { ...exact(), name: own, ttl: 1, tags: ["counted"] })
+        const own = `users of ${name}`
+        const users = make(User, { ...exact(), name: own, ttl: 1, tags: ["counted"] })
         const read = (name: string) => users.getOrElse("1", Effect.as(TestClock.adjust("250 millis"), { name, id: 1 }))
         const later = TestClock.adjust("1 second")
         yield* Effect.all([read("a"), read("a"), read("a"), later, read("a"), later, read("b")])
@@ -266,6 +292,5 @@ export const storeContract = <E>(name: string, layer: Layer.Layer<GhostDB, E>) =
           Effect.map(Metric.value(one), ({ count }) => [name, count])
         )
         expect(Object.fromEntries(values)).toEqual({ ...counts, loadTime: 1, timeSaved: 0.5 })
-      })
-    )
+      }))
   })

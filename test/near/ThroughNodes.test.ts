@@ -172,7 +172,7 @@ describe("near caches on nodes that cannot tell", () => {
       Effect.gen(function* () {
         const { near } = yield* start
         const { db } = yield* another
-        const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", expiry: "exact", tags: ["prices"] })
+        const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
         const price = Effect.provideService(prices.get("tea"), GhostDB, near.db)
         yield* prices.put("tea", 4)
         expect(yield* price).toEqual(Option.some(4))

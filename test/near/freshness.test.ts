@@ -7,7 +7,7 @@ import { counter, settle } from "../support/cache.js"
 import { anotherProcess, inMemory, inProcess, Nodes } from "../support/clusters.js"
 import { recorder } from "../support/recorder.js"
 
-const exact = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 5, expiry: "exact" })
+const exact = GhostDB.store("n", Schema.Number, { ttl: 5 })
 const server = GhostDB.forSchema(Schema.Number, { prefix: "s:", ttl: 5 })
 
 /** Another process, with its own near cache. */
@@ -172,7 +172,7 @@ describe("near cache", () => {
         const [one, two] = yield* Effect.all([process(db, { invalidations }), process(db, { invalidations })])
         const deaf = yield* process(db)
         yield* settle
-        const tagged = GhostDB.forSchema(Schema.Number, { prefix: "t:", ttl: 600, expiry: "exact", tags: ["tag"] })
+        const tagged = GhostDB.store("t", Schema.Number, { ttl: 600, tags: ["tag"] })
         yield* db.put("told", 1)
         yield* tagged.put("a", 1)
         const read = Effect.all([GhostDB.get("told"), tagged.get("a")])

@@ -53,7 +53,7 @@ describe("a near cache", () => {
   )
 
   const Order = Schema.Struct({ at: Schema.Date, items: Schema.Array(Schema.String) })
-  const orders = GhostDB.forSchema(Order, { ttl: 60, expiry: "exact", tags: ["orders"] })
+  const orders = GhostDB.store("order", Order, { ttl: 60, version: 1, tags: ["orders"] })
   const order = { at: new Date(0), items: ["tea"] }
   const readThrice = Effect.all([orders.get("a"), orders.get("a"), orders.getOrElse("a", Effect.never)])
 
@@ -70,7 +70,7 @@ describe("a near cache", () => {
       const [, second, third] = yield* Effect.zipRight(orders.put("a", order), readThrice)
       expect(Option.getOrThrow(second)).toBe(third)
       expect([third, Object.isFrozen(third), Object.isFrozen(third.items)]).toEqual([order, true, true])
-      const asText = GhostDB.forSchema(Schema.Struct({ at: Schema.String }), { expiry: "exact" })
+      const asText = GhostDB.store("order", Schema.Struct({ at: Schema.String }), { ttl: 60, version: 1 })
       expect(yield* asText.get("a")).toEqual(Option.some({ at: order.at.toISOString() }))
       yield* orders.expireTags(["orders"])
       expect(yield* orders.get("a")).toEqual(Option.none())

@@ -10,7 +10,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "./programs.js"
 import { cluster, type Server, sentinel } from "./servers.js"
 
-const numbers = GhostDB.forSchema(Schema.Number, { prefix: "squares:", ttl: 60 })
+const numbers = GhostDB.store("squares", Schema.Number, { ttl: 60 })
 
 const keys = Array.from({ length: 30 }, (_, i) => `${i}`)
 
