@@ -42,6 +42,31 @@ const halfMinute = (server: Server) =>
 
 const server = Effect.flatMap(freePort, start)
 
+/** A near cache whose process can lose a second without its timers noticing. `isHeld` says whether it answers for "k". */
+const pausableNearCache = (options: Parameters<typeof Redis.invalidations>[0] & Parameters<typeof Redis.layer>[0]) =>
+  Effect.gen(function* () {
+    const clock = yield* Effect.clock
+    let paused = 0n
+    const pausable = Clocks.make({
+      wall: () => clock.unsafeCurrentTimeMillis(),
+      monotonic: () => clock.unsafeCurrentTimeNanos() + paused,
+      sleep: (duration) => clock.sleep(duration)
+    })
+    const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
+    const near = yield* Effect.withClock(Layer.build(Layer.provide(layer, Redis.layer(options))), pausable)
+    const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
+    const isHeld = Effect.all([GhostDB.get("k"), hits, GhostDB.get("k"), hits]).pipe(
+      Effect.map(([, before, , after]) => after > before),
+      Effect.provide(near)
+    )
+    return {
+      isHeld,
+      pause: Effect.sync(() => {
+        paused += 1_000_000_000n
+      })
+    }
+  })
+
 describe.skipIf(!isInstalled)("a server", () => {
   const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
 
@@ -134,24 +159,10 @@ describe.skipIf(!isInstalled)("a server", () => {
   it.scoped("is not relied on after a pause of this process, until it has answered a probe", () =>
     Effect.gen(function* () {
       const redis = yield* server
-      const clock = yield* Effect.clock
-      let paused = 0n
-      const pausable = Clocks.make({
-        wall: () => clock.unsafeCurrentTimeMillis(),
-        monotonic: () => clock.unsafeCurrentTimeNanos() + paused,
-        sleep: (duration) => clock.sleep(duration)
-      })
-      const options = { url: urlOf(redis) }
-      const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
-      const near = yield* Effect.withClock(Layer.build(Layer.provide(layer, Redis.layer(options))), pausable)
-      const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
-      const isHeld = Effect.all([GhostDB.get("k"), hits, GhostDB.get("k"), hits]).pipe(
-        Effect.map(([, before, , after]) => after > before),
-        Effect.provide(near)
-      )
+      const { isHeld, pause } = yield* pausableNearCache({ url: urlOf(redis) })
       yield* call(redis, "SET", "ghostdb:k", "1")
       yield* Effect.repeat(isHeld, { until: (isHeld) => isHeld })
-      paused = 1_000_000_000n
+      yield* pause
       expect(yield* isHeld).toBe(false)
       yield* Effect.repeat(Effect.zipRight(TestClock.adjust("100 millis"), isHeld), { until: (isHeld) => isHeld })
     })
@@ -258,3 +269,21 @@ describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
     })
   )
 })
+
+it.scoped.skipIf(!isInstalled)(
+  "after a pause of this process, a Cluster is relied on once every master has answered",
+  () =>
+    Effect.gen(function* () {
+      // The key "ghostdb:k" lies on the second master, which has all slots but one.
+      const { options, servers } = yield* masters([0, 16383])
+      const [silent, owner] = [servers[0]!, servers[1]!]
+      const { isHeld, pause } = yield* pausableNearCache(options)
+      yield* call(owner, "SET", "ghostdb:k", "1")
+      yield* Effect.repeat(isHeld, { until: (isHeld) => isHeld })
+      const signal = (name: NodeJS.Signals) => Effect.sync(() => silent.child.kill(name))
+      const probe = Effect.all([TestClock.adjust("500 millis"), turn, call(owner, "PING"), call(owner, "PING"), turn])
+      const whileSilent = Effect.zipRight(Effect.all([signal("SIGSTOP"), pause, probe]), isHeld)
+      expect(yield* Effect.ensuring(whileSilent, signal("SIGCONT"))).toBe(false)
+      yield* Effect.repeat(Effect.zipRight(probe, isHeld), { until: (isHeld) => isHeld })
+    })
+)
