@@ -24,7 +24,7 @@ export const test = (
 export const pass = (millis: number) => Effect.all([settle, TestClock.adjust(millis), settle])
 
 /** Makes all nodes refuse these commands, without counting as dead. */
-export const refuse = (...command: ReadonlyArray<"get" | "put" | "delete">) =>
+export const refuse = (...command: ReadonlyArray<"get" | "put" | "delete" | "flush">) =>
   Effect.flatMap(TestCluster, ({ inject, nodes }) =>
     Effect.forEach(nodes, (node) => inject(node, { reply: "", status: 429 }, { command }))
   )

@@ -1,0 +1,382 @@
+/**
+ * Every way to invalidate, against every rule that they share. `invalidators.ts` has the ways, and `table.ts` explains a
+ * row. The rows that need Redis are in `test/redis/invalidation-table.test.ts`.
+ */
+import { describe } from "@effect/vitest"
+import { Effect, Exit, Fiber, Option, Schema } from "effect"
+import { GhostDB, type TestCluster, Transactions } from "effect-ghostdb"
+import { settle } from "../../support/cache.js"
+import { anotherProcess, inProcess } from "../../support/clusters.js"
+import { heal, pass, refuse } from "../../support/logged.js"
+import { recorder } from "../../support/recorder.js"
+import {
+  byKey,
+  byTag,
+  invalidators,
+  ofAdapters,
+  ofPersistedCache,
+  ofStores,
+  plain,
+  storeOf,
+  type Way
+} from "./invalidators.js"
+import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start } from "./scenes.js"
+import { table, without } from "./table.js"
+
+const rule = table(invalidators, oneNode)
+
+const names = storeOf()
+const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", inheritTags: false })
+const ofFunctions = ["delete of memoize", "refresh of memoize"] as const
+
+/** The longest pause before a retry passes. */
+const retry = pass(300)
+
+/** Runs an effect while the server refuses writes. */
+const inOutage = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.zipRight(refuse("put", "delete", "flush"), Effect.zipLeft(Effect.exit(effect), heal))
+
+/** Interrupts an effect whose write the server does not get. */
+const interrupted = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.gen(function* () {
+    yield* inject("hang", ["put", "delete", "flush"])
+    const fiber = yield* start(effect)
+    yield* Effect.all([heal, Fiber.interrupt(fiber)])
+  })
+
+/** A process in which `before` and `after` run around each write. The second delays only the reply. */
+const watched = (before: (key: string) => Effect.Effect<unknown>, after: Effect.Effect<unknown>) =>
+  Effect.map(GhostDB, (db) =>
+    inProcess(
+      anotherProcess(db, (command, key, send) =>
+        command === "put" || command === "delete" ? Effect.zipRight(before(key), Effect.zipLeft(send, after)) : send
+      )
+    )
+  )
+
+describe("without trouble", () => {
+  rule(
+    "the entry ends for the caller's near cache and for other processes",
+    { gives: ["old", "ended", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* fill
+        return [yield* state, yield* Effect.zipRight(invalidate, state), yield* elsewhere(state)]
+      }).pipe(behindNearCache)
+  )
+
+  for (const [time, millis, ways] of [
+    ["a moment", 10, []],
+    ["three minutes", 180_000, ofPersistedCache]
+  ] as const) {
+    rule(
+      `another process's load that takes ${time} does not undo it`,
+      {
+        ways: [...ofStores, ...plain, ...ofPersistedCache],
+        gives: "ended",
+        failing: [{ ways, gives: "old", because: "the adapter discards its fence after a minute" }]
+      },
+      (way) =>
+        Effect.gen(function* () {
+          const { invalidate, load, state } = way()
+          const { finish } = yield* heldUp((row) => elsewhere(load(row)))
+          yield* Effect.all([pass(millis), invalidate, finish])
+          return yield* state
+        })
+    )
+  }
+})
+
+type Trouble = <A, E, R>(call: Effect.Effect<A, E, R>) => Effect.Effect<unknown, E, R | GhostDB | TestCluster>
+
+/** The two rules for an invalidation that has not reached the server. */
+const madeUpFor = (trouble: Trouble, unhidden: typeof ofAdapters) => {
+  const except = [{ ways: plain, gives: "old", because: "plain commands are not retried" }]
+  const lost = { ways: ofAdapters, gives: "old", because: "adapters bypass the retry queue" }
+
+  rule(
+    "the caller's process stops serving the entry at once",
+    { gives: "ended", except, failing: [{ ...lost, ways: unhidden }] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* Effect.all([fill, state, trouble(invalidate)])
+        return yield* state
+      }).pipe(behindNearCache)
+  )
+
+  rule("it is sent again", { gives: "ended", except, failing: [lost] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way()
+      yield* Effect.all([fill, trouble(invalidate), retry])
+      return yield* elsewhere(state)
+    })
+  )
+}
+
+describe("outages", () => {
+  rule("the caller gets an error, unless it fails open", { gives: { fails: true, failsIfOpen: false } }, (way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate } = way()
+      yield* Effect.all([fill, inject("reset")])
+      const [usual, open] = [yield* Effect.exit(invalidate), yield* Effect.exit(GhostDB.failOpen(invalidate))]
+      return { fails: Exit.isFailure(usual), failsIfOpen: Exit.isFailure(open) }
+    })
+  )
+
+  const removes = without(ofAdapters, "clear of Persistence", "clear of KeyValueStore")
+  madeUpFor(inOutage, removes)
+  describe("with failOpen", () => madeUpFor((call) => inOutage(GhostDB.failOpen(call)), removes))
+
+  rule(
+    "after retries that fail and one that succeeds, the entry is cached again",
+    { ways: ofStores, gives: ["ended", "old"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* Effect.all([fill, inOutage(Effect.zipRight(Effect.exit(invalidate), pass(60))), retry])
+        return [yield* elsewhere(state), yield* Effect.zipRight(Effect.all([fill, retry]), state)]
+      })
+  )
+
+  /** Invalidates an entry and then its page in an outage. The entry's writes are slow, and the page is read meanwhile. */
+  const pageAfterRetries = (around: typeof Transactions.around) => (way: Way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way()
+      const page = Effect.provide(
+        elsewhere(pages.getOrElse("1", Effect.orDie(state))),
+        yield* Effect.context<TestCluster>()
+      )
+      const here = yield* watched(
+        (key) => (key === "page:1" ? Effect.void : Effect.zipRight(settle, page)),
+        Effect.void
+      )
+      const both = Effect.all([Effect.exit(invalidate), Effect.exit(pages.delete("1"))])
+      yield* Effect.all([fill, page, inOutage(here(around(both)))])
+      yield* Effect.raceFirst(here(GhostDB.awaitIdle), Effect.forever(retry))
+      return yield* page
+    })
+
+  rule(
+    "retries keep the order of the calls",
+    {
+      ways: ofStores,
+      gives: "ended",
+      failing: [{ ways: ofStores, gives: "old", because: "all keys are retried at once, and before the tags" }]
+    },
+    pageAfterRetries((calls) => calls)
+  )
+
+  rule("so do those of a transaction", { ways: ofStores, gives: "ended" }, pageAfterRetries(Transactions.around))
+})
+
+describe("a second write before the retry has ended", () => {
+  rule(
+    "one that fails during the retry of the first is hidden and retried too",
+    { ways: ofStores, gives: ["old", "ended", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+        const here = yield* watched(() => Effect.void, replies.await)
+        yield* Effect.all([fill, inOutage(here(invalidate)), retry, elsewhere(fill)])
+        yield* inOutage(Effect.all([Effect.exit(here(invalidate)), replies.open, settle]))
+        return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+      })
+  )
+
+  rule(
+    "the late reply to an earlier one does not cancel the retry",
+    { ways: ofStores, gives: ["old", "ended", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+        const here = yield* watched(() => Effect.void, replies.await)
+        const earlier = [
+          names.delete("1"),
+          names.expireTags(["user:1"]),
+          names.clear,
+          invalidators["delete of memoize"]().invalidate
+        ]
+        for (const call of earlier) yield* start(here(call))
+        yield* Effect.all([pass(1), elsewhere(fill), inOutage(here(invalidate)), replies.open, settle])
+        return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+      })
+  )
+
+  const keepStale = { keepStale: true }
+  for (const [what, write] of Object.entries<Effect.Effect<unknown, unknown, GhostDB>>({
+    "one with keepStale": Effect.all([
+      names.expire("1", keepStale),
+      names.expireTags(["user:1"], keepStale),
+      GhostDB.expireTags(["user:1"], keepStale),
+      names.expireAll(keepStale)
+    ]),
+    "an add": names.add("1", "new"),
+    "another tenant's write": inB(Effect.all([names.put("1", "new"), names.expireTags(["user:1"]), names.clear]))
+  })) {
+    rule(
+      `${what} does not cancel the retry`,
+      { ways: without(ofStores, ...ofFunctions), gives: ["ended", "ended"] },
+      (way) =>
+        Effect.gen(function* () {
+          const { fill, invalidate, state } = way()
+          yield* Effect.all([fill, inOutage(invalidate), write])
+          return [yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+        }).pipe(inA)
+    )
+  }
+
+  rule(
+    "a put takes the place of its key's retry",
+    { ways: without(byKey, ...ofFunctions), gives: Option.some("newer") },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate } = way()
+        yield* Effect.all([fill, inOutage(invalidate), names.put("1", "newer"), retry])
+        return yield* names.get("1")
+      })
+  )
+})
+
+describe("interruptions", () => {
+  madeUpFor(interrupted, ofAdapters)
+
+  rule(
+    "a process that shuts down during the call still sends it",
+    {
+      ways: [...ofStores, ...ofAdapters],
+      gives: "ended",
+      failing: [
+        { ways: [...ofStores, ...ofAdapters], gives: "old", because: "a client that closes makes no last attempt" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        const hasLeft = yield* Effect.makeLatch()
+        yield* fill
+        const process = yield* Effect.fork(elsewhere(Effect.zipRight(interrupted(invalidate), hasLeft.open)))
+        yield* Effect.all([hasLeft.await, pass(2000), Fiber.join(process)])
+        return yield* state
+      })
+  )
+})
+
+describe("transactions", () => {
+  const ignoring = [...ofAdapters, "GhostDB.flush"] as const
+
+  rule(
+    "it waits for the end of the outermost transaction",
+    {
+      gives: { during: "old", after: "ended" },
+      except: [
+        { ways: ignoring, gives: { during: "ended", after: "old" }, because: "it ignores transactions" },
+        { ways: plain, gives: { during: "ended", after: "ended" }, because: "it is sent at once, and again afterwards" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* fill
+        const { finish } = yield* heldUp((commit) =>
+          Transactions.around(Effect.all([Transactions.around(invalidate), commit]))
+        )
+        const during = yield* state
+        yield* Effect.all([fill, finish])
+        return { during, after: yield* state }
+      })
+  )
+
+  rule(
+    "it is sent if the transaction fails or is interrupted",
+    { ways: ofStores, gives: ["ended", "ended"] },
+    (way) => {
+      const { fill, invalidate, state } = way()
+      return Effect.forEach([Effect.fail("rolled back"), Effect.interrupt], (end) =>
+        Effect.zipRight(Effect.all([fill, start(Transactions.around(Effect.zipRight(invalidate, end)))]), state)
+      )
+    }
+  )
+
+  rule(
+    "an outage does not fail the transaction, and the removal is retried",
+    { ways: ofStores, gives: [true, "ended", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        const exit = yield* Effect.zipRight(fill, inOutage(Transactions.around(invalidate)))
+        return [Exit.isSuccess(exit), yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+      })
+  )
+
+  rule(
+    "with transactional: false, it is sent at once",
+    { ways: without(ofStores, "GhostDB.expireTags"), gives: "ended" },
+    (way) => {
+      const { fill, invalidate, state } = way({ transactional: false })
+      return Effect.zipRight(fill, Transactions.around(Effect.zipRight(invalidate, state)))
+    }
+  )
+})
+
+describe("tenants", () => {
+  /** Says whose entries a call has ended, of two tenants and of callers outside any namespace. */
+  const endedBy = (run: Trouble, options?: Parameters<Way>[0]) => (way: Way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way(options)
+      yield* Effect.all([inA(fill), inB(fill), fill, run(invalidate)])
+      const states = yield* elsewhere(Effect.all({ a: inA(state), b: inB(state), outside: state }))
+      return Object.entries(states).flatMap(([owner, state]) => (state === "ended" ? owner : []))
+    })
+  const everybody = ["a", "b", "outside"]
+  const unaware = { ways: [...ofAdapters, "GhostDB.flush"] as const, gives: everybody, because: "it has no namespaces" }
+  const own = {
+    gives: ["a"],
+    except: [unaware, { ways: plain, gives: ["a", "outside"], because: "it also removes the plain key" }]
+  }
+
+  rule(
+    "a tenant ends only its own entry",
+    own,
+    endedBy((call) => inA(call))
+  )
+  rule(
+    "also in a transaction that another tenant has begun",
+    own,
+    endedBy((call) => inB(Transactions.around(inA(call))))
+  )
+  rule(
+    "and by a retry",
+    { ...own, ways: ofStores },
+    endedBy((call) => Effect.all([inOutage(inA(call)), retry]))
+  )
+  rule(
+    "a tenant ends a common entry for all",
+    { gives: everybody },
+    endedBy((call) => inA(call), { namespace: "common" })
+  )
+  rule(
+    "a call outside any namespace ends no tenant's entry",
+    {
+      gives: ["outside"],
+      except: [unaware, { ways: byTag, gives: everybody, because: "a tag or a clear reaches all tenants" }]
+    },
+    endedBy((call) => call)
+  )
+
+  rule(
+    "a warning tells a tenant who misses an entry that was cached outside its namespace",
+    {
+      ways: byKey,
+      gives: true,
+      failing: [{ ways: byKey, gives: false, because: "only calls outside a namespace are checked" }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, invalidate }, { layer, lines }] = [way(), recorder()]
+        yield* Effect.provide(Effect.all([fill, inA(invalidate)]), layer)
+        return lines.some(({ text }) => text.includes("namespace"))
+      })
+  )
+})

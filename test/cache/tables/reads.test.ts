@@ -1,0 +1,824 @@
+/** Every way to read, against every rule that they share. `readers.ts` has the ways, and `table.ts` explains a row. */
+import { describe } from "@effect/vitest"
+import { Effect, Exit, Fiber, Option, Schema } from "effect"
+import { GhostDB, GhostDBOff, TestCluster, Transactions } from "effect-ghostdb"
+import * as Clocks from "../../support/Clocks.js"
+import { all, settle } from "../../support/cache.js"
+import { heal, pass, refuse } from "../../support/logged.js"
+import { sqlClient } from "../../support/privateMembers.js"
+import {
+  failure,
+  loading,
+  looking,
+  type Options,
+  type Reader,
+  readers,
+  refreshing,
+  serving,
+  storing
+} from "./readers.js"
+import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start, within } from "./scenes.js"
+import { table, without } from "./table.js"
+
+const rule = table(readers, oneNode)
+
+const [minute, hour] = [60_000, 3_600_000]
+const gone = Effect.fail("gone")
+const slowly = (row: string, millis = 100) => Effect.delay(Effect.succeed(row), millis)
+
+const byKey: Options = { tags: (_, id) => [`user:${id}`] }
+const listed: Options = { tags: ["user:1"] }
+const expireTag = GhostDB.expireTags(["user:1"])
+const keepStale = GhostDB.expireTags(["user:1"], { keepStale: true })
+
+/** Pages are made of the store under test, and that is made of parts. */
+const pages = GhostDB.store("page", Schema.String, { ttl: "1 day" })
+const page = <E, R>(load: Effect.Effect<string, E, R>) => pages.getOrElse("1", load)
+const parts = GhostDB.store("part", Schema.String, { ttl: "1 day", tags: ["user:1"], clearable: true })
+const part = (row: string) => parts.getOrElse("1", Effect.succeed(row))
+
+const resolver = ["Resolver.cached"] as const
+const resolverIgnores = (option: string, gives: unknown) => ({ ways: resolver, gives, because: `it ignores ${option}` })
+
+describe("entries", () => {
+  rule("a value is served until its TTL ends", { ways: serving, gives: ["old", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way()
+      yield* Effect.all([fill("old"), pass(hour - 1)])
+      return [yield* read("new"), yield* Effect.zipRight(pass(2), read("new"))]
+    })
+  )
+
+  rule(
+    "a loaded value is there for other processes, for its TTL",
+    { ways: storing, gives: ["Ann", "Ann", null] },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, read } = yield* way()
+        return [yield* read("Ann"), yield* elsewhere(cached), yield* Effect.zipRight(pass(hour + 1), cached)]
+      })
+  )
+
+  rule("of several keys, each gets its own value", { ways: serving, gives: "Zoe,cached,Bea" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, readAll } = yield* way(byKey)
+      yield* fill("cached")
+      return yield* readAll({ 0: "Zoe", 1: "Ann", 2: "Bea" })
+    })
+  )
+
+  rule(
+    "another version's value is neither served nor displaced",
+    { ways: serving, gives: ["second", "first"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [first, second] = [yield* way({ version: 1 }), yield* way({ version: 2 })]
+        yield* first.fill("first")
+        return [yield* second.read("second"), yield* first.cached]
+      })
+  )
+
+  rule("an entry that does not decode is a miss", { gives: "Ann" }, (way) =>
+    Effect.gen(function* () {
+      const { key, read } = yield* way({ version: 1 })
+      yield* GhostDB.store("name", Schema.Number, { ttl: "1 hour", version: 1 }).put(key, 7)
+      return yield* read("Ann")
+    })
+  )
+
+  rule(
+    "a miss and a hit read their key once each",
+    {
+      ways: serving,
+      gives: 2,
+      except: [{ ways: resolver, gives: 3, because: "it looks for other versions again before it stores" }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ read }, cluster] = [yield* way(), yield* TestCluster]
+        yield* Effect.all([read("Ann"), read("Ann")])
+        return (yield* (yield* cluster.node("node-1")).commandCounts).get
+      })
+  )
+
+  rule("with GhostDBOff, every read loads", { gives: ["old", "new"] }, (way) =>
+    Effect.provide(
+      Effect.flatMap(way(), ({ read }) => Effect.all([read("old"), read("new")])),
+      GhostDBOff
+    )
+  )
+})
+
+describe("loads", () => {
+  rule("callers share a load", { ways: loading, gives: ["first", "first"] }, (way) =>
+    Effect.gen(function* () {
+      const { read } = yield* way()
+      return yield* within(100, Effect.all([read(slowly("first")), read(slowly("second"))], all))
+    })
+  )
+
+  rule(
+    "with lock, processes share a load",
+    { ways: loading, gives: "first", except: [resolverIgnores("lock", "second")] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way({ lock: true })
+        yield* start(elsewhere(fill(slowly("first", 10))))
+        return yield* within(500, read("second"))
+      })
+  )
+
+  for (const [what, invalidate] of [
+    ["a delete", ({ key, store }: Reader) => Effect.asVoid(store.delete(key))],
+    ["an expireTags", () => expireTag]
+  ] as const) {
+    rule(
+      `after ${what} in another process, an earlier load is neither joined nor kept`,
+      { ways: storing, gives: ["new", "new"] },
+      (way) =>
+        Effect.gen(function* () {
+          const reader = yield* way(byKey)
+          const { finish } = yield* heldUp(reader.read)
+          yield* Effect.all([pass(10), elsewhere(invalidate(reader))])
+          const later = yield* start(reader.read("new"))
+          yield* finish
+          return [yield* Fiber.join(later), yield* reader.fill("new")]
+        })
+    )
+  }
+
+  rule(
+    "timeout.hard ends the wait for a load",
+    { ways: loading, gives: "fails: LoadTimeout", except: [resolverIgnores("timeout", "Ann")] },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way({ timeout: { hard: "1 second" } })
+        return yield* within(2000, read(slowly("Ann", 2000)))
+      })
+  )
+
+  rule(
+    "after one slow query, callers with a timeout get values again",
+    {
+      ways: loading,
+      gives: "Ann",
+      failing: [
+        {
+          ways: without(loading, ...resolver),
+          gives: null,
+          because: "an interrupted load passes to the waiter whose time is nearly up"
+        }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way()
+        const request = (at: number) =>
+          Effect.delay(Effect.timeoutOption(read(slowly("Ann", at === 0 ? 3000 : 800)), 2000), at)
+        const requests = yield* Effect.fork(Effect.forEach([0, 450, 900, 1350, 1800], request, all))
+        yield* pass(4000)
+        return Option.getOrNull((yield* Fiber.join(requests)).at(-1)!)
+      })
+  )
+
+  rule(
+    "a load that hangs does not hide a value that the cache has",
+    {
+      ways: serving,
+      gives: "new",
+      failing: [
+        { ways: without(loading, ...resolver), gives: "waits", because: "callers join a load however old it is" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way()
+        const { finish } = yield* heldUp(read)
+        yield* Effect.all([elsewhere(fill("new")), pass(10 * minute)])
+        return yield* Effect.zipLeft(within(minute, read("loaded")), finish)
+      })
+  )
+})
+
+describe("tags", () => {
+  const byValue: Options = { tags: (name) => [name === "old" ? "user:1" : "user:2"] }
+
+  for (const [kind, options] of Object.entries({ "a list": listed, "the key": byKey, "the value": byValue })) {
+    rule(
+      `a tag from ${kind} ends the entry, and another tag does not`,
+      { ways: serving, gives: ["old", "new"] },
+      (way) =>
+        Effect.gen(function* () {
+          const { fill, read } = yield* way(options)
+          yield* Effect.all([fill("old"), GhostDB.expireTags(["other"])])
+          return [yield* read("new"), yield* Effect.zipRight(elsewhere(expireTag), read("new"))]
+        })
+    )
+  }
+
+  /** The table of namespaces: whose `expireTags` ends an entry that the tenant "a" has stored. */
+  const tagged =
+    (options: Options, load: (reader: Reader) => Effect.Effect<string, never, GhostDB>) => (way: typeof readers.get) =>
+      Effect.gen(function* () {
+        const reader = yield* way(options)
+        return yield* Effect.forEach([inB(expireTag), inA(expireTag), expireTag], (expire) =>
+          Effect.zipRight(Effect.all([inA(load(reader)), expire]), inA(reader.cached))
+        )
+      })
+  const ends = { ways: storing, gives: ["old", null, null] }
+
+  describe("a tenant's entry ends by its own expireTags and by one from outside, if its tag comes from", () => {
+    rule(
+      "a list",
+      ends,
+      tagged(listed, ({ read }) => read("old"))
+    )
+    rule(
+      "the key",
+      ends,
+      tagged(byKey, ({ read }) => read("old"))
+    )
+    rule(
+      "dependsOn",
+      ends,
+      tagged({}, ({ read }) => read(Effect.as(GhostDB.dependsOn(["user:1"]), "old")))
+    )
+    rule(
+      "an inner entry",
+      ends,
+      tagged({}, ({ read }) => read(part("old")))
+    )
+    rule(
+      "the call",
+      { ...ends, ways: ["getOrElse", "lookup", "getOrElseMany", "refresh"] },
+      tagged({}, ({ read }) => read("old", listed))
+    )
+  })
+
+  rule(
+    "a common entry ends by anybody's expireTags",
+    { ways: storing, gives: [null, null, null] },
+    tagged({ ...byKey, namespace: "common" }, ({ read }) => read("old"))
+  )
+
+  const ignoresTag = { ways: serving, gives: "old", because: "only the tags that the entry has recorded are checked" }
+
+  rule(
+    "a read heeds a tag of its store that the entry lacks",
+    { ways: serving, gives: "new", failing: [ignoresTag] },
+    (way) =>
+      Effect.gen(function* () {
+        const [untagged, { read }] = [yield* way(), yield* way(listed)]
+        yield* Effect.all([untagged.fill("old"), pass(10), expireTag])
+        return yield* read("new")
+      })
+  )
+
+  rule(
+    "a read heeds a tag of its call that a put has left out",
+    { ways: ["getOrElse", "lookup", "getOrElseMany"], gives: "new", failing: [ignoresTag] },
+    (way) =>
+      Effect.gen(function* () {
+        const { key, read, store } = yield* way()
+        yield* Effect.all([store.put(key, "old"), pass(10), expireTag])
+        return yield* read("new", listed)
+      })
+  )
+
+  rule(
+    "callers with different tags do not keep displacing each other's entry",
+    { ways: loading, gives: ["cached", "cached"] },
+    (way) =>
+      Effect.gen(function* () {
+        const both = [yield* way({ tags: ["left"] }), yield* way({ tags: ["right"] })]
+        yield* Effect.forEach(both, ({ read }) => read("cached"))
+        return yield* Effect.forEach(both, ({ read }) => read("loaded"))
+      })
+  )
+
+  for (const [kind, options, late] of [
+    ["a list", listed, []],
+    ["the key", byKey, [...looking, ...storing]]
+  ] as const) {
+    const because = "tags from a function are known only with the value"
+
+    rule(
+      `a hit with tags from ${kind} takes one round trip`,
+      { ways: serving, gives: "cached", failing: [{ ways: late, gives: "waits", because }] },
+      (way) =>
+        Effect.gen(function* () {
+          const { fill, read } = yield* way(options)
+          yield* Effect.all([elsewhere(fill("cached")), GhostDB.get("connect"), inject({ latency: "10 millis" })])
+          return yield* Effect.zipLeft(within(15, read("loaded")), pass(10))
+        })
+    )
+
+    rule(
+      `a load with tags from ${kind} notices an expireTags whose clock is behind`,
+      { ways: storing, gives: null, failing: [{ ways: late, gives: "old", because }] },
+      (way) =>
+        Effect.gen(function* () {
+          const [{ cached, read }, clock] = [yield* way(options), yield* Effect.clock]
+          const behind = Clocks.make({
+            wall: () => clock.unsafeCurrentTimeMillis() - 5000,
+            monotonic: () => clock.unsafeCurrentTimeNanos(),
+            sleep: (duration) => clock.sleep(duration)
+          })
+          yield* pass(minute)
+          const { finish } = yield* heldUp(read)
+          yield* Effect.all([elsewhere(Effect.withClock(expireTag, behind)), finish])
+          return yield* cached
+        })
+    )
+  }
+})
+
+describe("nested values", () => {
+  // The key "1" is cached, and the key "2" is not.
+  const inner: ReadonlyArray<
+    readonly [string, tag: string, (reader: Reader) => Effect.Effect<string, never, GhostDB>]
+  > = [
+    ["a hit", "user:1", ({ read }) => read("Ann")],
+    ["a hit beside a miss", "user:1", ({ readAll }) => readAll({ 1: "Ann", 2: "Bea" })],
+    ["a miss beside a hit", "user:2", ({ readAll }) => readAll({ 1: "Ann", 2: "Bea" })],
+    ["a failure", "user:2", ({ readAll }) => readAll({ 2: gone })],
+    ["a read in a transaction", "user:1", ({ read }) => Transactions.around(read("Ann"))]
+  ]
+
+  for (const [what, tag, read] of inner) {
+    rule(`a tenant's page inherits the tag of ${what}`, { gives: ["old", "new"] }, (way) =>
+      Effect.gen(function* () {
+        const reader = yield* way(byKey)
+        const show = (text: string) => page(Effect.as(read(reader), text))
+        yield* Effect.all([reader.fill("Ann"), show("old")])
+        return [yield* show("new"), yield* Effect.zipRight(GhostDB.expireTags([tag]), show("new"))]
+      }).pipe(inA)
+    )
+  }
+
+  rule(
+    "pages that are made at once all inherit the tag",
+    {
+      gives: [
+        ["old", "old"],
+        ["new", "new"]
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way(byKey)
+        const both = (row: string) => Effect.forEach(["1", "2"], (id) => pages.getOrElse(id, read(row)), all)
+        return [yield* both("old"), yield* Effect.zipRight(expireTag, both("new"))]
+      })
+  )
+
+  rule("a clear reaches a page through the entry between them", { gives: ["old", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way()
+      yield* Effect.all([fill(part("old")), page(read(part("old")))])
+      return [yield* page(gone), yield* Effect.zipRight(parts.clear, page(read(part("new"))))]
+    })
+  )
+
+  rule("a page is not made of a value that keepStale has kept", { ways: serving, gives: ["new", "newer"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, key, read, store } = yield* way({ ...byKey, staleFor: "1 hour" })
+      const afterTag = yield* Effect.zipRight(Effect.all([fill("old"), keepStale]), page(read("new")))
+      yield* Effect.all([store.put(key, "old"), store.expire(key, { keepStale: true }), pages.delete("1")])
+      return [afterTag, yield* page(read("newer"))]
+    })
+  )
+
+  rule(
+    "a page that has had to use a kept value is not stored",
+    { ways: without(loading, ...resolver), gives: ["old", "old", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way({ ...byKey, staleFor: "1 hour" })
+        yield* Effect.all([fill("old"), keepStale])
+        // The second page is made in the pause after the failed reload.
+        return yield* Effect.all([page(read(gone)), page(read(gone)), page(Effect.succeed("new"))])
+      })
+  )
+})
+
+describe("stale values", () => {
+  rule(
+    "a stale value is served while it is reloaded",
+    {
+      ways: serving,
+      gives: ["old", "new"],
+      except: [
+        { ways: looking, gives: ["new", null], because: "it cannot reload" },
+        resolverIgnores("staleFor", ["new", "new"])
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, fill, read } = yield* way({ staleFor: "1 hour" })
+        yield* Effect.all([inA(fill("old")), pass(hour + 1)])
+        return [yield* inA(read("new")), yield* Effect.zipRight(settle, inA(cached))]
+      })
+  )
+
+  rule("it is not served after staleFor, or after an invalidation", { ways: serving, gives: ["new", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const { key, read, store } = yield* way({ ...byKey, staleFor: "1 hour" })
+      return yield* Effect.forEach([Effect.asVoid(pass(hour)), expireTag], (end) =>
+        Effect.zipRight(Effect.all([store.put(key, "old"), pass(hour + 1), end]), read("new"))
+      )
+    })
+  )
+
+  rule(
+    "timeout.soft waits that long for the new value",
+    { ways: loading, gives: ["quick", "quick"], except: [resolverIgnores("timeout", ["quick", "slow"])] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
+        yield* Effect.all([fill("old"), pass(hour + 1)])
+        return [yield* within(hour + minute, read(slowly("quick"))), yield* within(2000, read(slowly("slow", 2000)))]
+      })
+  )
+})
+
+describe("tenants", () => {
+  rule(
+    "callers at the same moment get their own entries",
+    { ways: serving, gives: ["of nobody", "of a", "of b"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way()
+        yield* Effect.all([fill("of nobody"), inA(fill("of a")), inB(fill("of b"))])
+        return yield* Effect.all([read(gone), inA(read(gone)), inB(read(gone))], { ...all, batching: true })
+      })
+  )
+
+  rule(
+    "loads at the same moment run and are stored for their own tenants",
+    { ways: storing, gives: ["of a", "of b", "of a", "of b", null] },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, read } = yield* way()
+        yield* Effect.all([inA(part("of a")), inB(part("of b"))])
+        const loaded = yield* Effect.all([inA(read(part("loaded"))), inB(read(part("loaded")))], all)
+        return [...loaded, yield* inA(cached), yield* inB(cached), yield* cached]
+      })
+  )
+
+  rule("a store that requires a namespace is a defect outside one", { gives: [true, "Ann"] }, (way) =>
+    Effect.gen(function* () {
+      const { read } = yield* way({ namespace: "required" })
+      return [Exit.isFailure(yield* Effect.exit(read("Ann"))), yield* inA(read("Ann"))]
+    })
+  )
+
+  rule("a common entry is served to all", { ways: serving, gives: ["common", "common"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way({ namespace: "common" })
+      yield* inA(fill("common"))
+      return [yield* inB(read("loaded")), yield* read("loaded")]
+    })
+  )
+
+  for (const [waiting, options] of Object.entries<Options>({
+    "for a load": {},
+    "with timeout.hard": { timeout: { hard: "1 second" } },
+    "for a lock": { lock: true },
+    "with timeout.soft": { staleFor: "1 hour", timeout: { soft: "1 second" } }
+  })) {
+    rule(
+      `a common value made of a tenant's entry is not stored, nor given to another who waits ${waiting}`,
+      { ways: storing, gives: { a: "of a", isLeaked: false, cached: null } },
+      (way) =>
+        Effect.gen(function* () {
+          const { cached, fill, read } = yield* way({ ...options, namespace: "common" })
+          yield* Effect.all([fill("common"), pass(hour + 1)])
+          const { finish } = yield* heldUp((held) => inA(read(Effect.zipRight(held, part("of a")))))
+          const b = yield* start(inB(read(part("of b"))))
+          const a = yield* within(500, finish)
+          return { a, isLeaked: (yield* Fiber.join(b)) === "of a", cached: yield* cached }
+        })
+    )
+  }
+
+  rule("a common page that reads a tenant's entry stays with that tenant", { gives: ["of a", "of b"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way()
+      const common = GhostDB.store("common", Schema.String, { ttl: "1 hour", namespace: "common" })
+      const nested = (row: string) => common.getOrElse("outer", common.getOrElse("inner", read(row)))
+      yield* inA(fill("of a"))
+      return [yield* inA(nested("of a")), yield* inB(nested("of b"))]
+    })
+  )
+})
+
+describe("failures", () => {
+  rule("a failure is not cached by default", { ways: storing, gives: ["fails: gone", "Ann"] }, (way) =>
+    Effect.flatMap(way(), ({ read }) => Effect.all([read(gone), read("Ann")]))
+  )
+
+  rule(
+    "with failure, it is cached until its TTL or its tag ends",
+    {
+      ways: loading,
+      gives: ["fails: gone", "fails: other", "Ann"],
+      except: [resolverIgnores("failure", ["fails: other", "fails: other", "Ann"])]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way({ ...byKey, failure })
+        return yield* inA(
+          Effect.all([
+            Effect.zipRight(read(gone), read(Effect.fail("other"))),
+            Effect.zipRight(pass(minute + 1), read(Effect.fail("other"))),
+            Effect.zipRight(Effect.all([read(gone), expireTag]), read("Ann"))
+          ])
+        )
+      })
+  )
+
+  rule(
+    "the cached failure of a getOrElse is served only to reads that load one key",
+    {
+      gives: "Ann,Bea",
+      except: [
+        { ways: without(loading, "getOrElseMany", ...resolver), gives: "fails: gone", because: "it is such a read" }
+      ],
+      failing: [
+        { ways: ["getOrElseMany"], gives: "fails: gone", because: "one key's failure fails every list with that key" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, readAll } = yield* way({ failure })
+        yield* fill(gone)
+        return yield* readAll({ 1: "Ann", 2: "Bea" })
+      })
+  )
+
+  rule(
+    "a cached absence is served only to reads that may leave a key out",
+    { gives: "Ann", except: [{ ways: ["getOrElseMany"], gives: "", because: "it is such a read" }] },
+    (way) =>
+      Effect.gen(function* () {
+        const { key, read, store } = yield* way({ absenceTtl: "1 minute" })
+        yield* store.getOrElseMany([key], () => Effect.succeed([]))
+        return yield* read("Ann")
+      })
+  )
+
+  rule("a failed reload leaves the stale value", { ways: storing, gives: "old" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way({ failure, staleFor: "1 hour" })
+      yield* Effect.all([fill("old"), pass(hour + 1), read(gone), settle])
+      return yield* fill("new")
+    })
+  )
+})
+
+describe("outages", () => {
+  rule(
+    "a read goes on without the cache",
+    { gives: "new", except: [{ ways: refreshing, gives: "fails: NoMoreServers", because: "it is a write" }] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way(listed)
+        yield* Effect.all([fill("old"), inject("reset")])
+        return yield* read("new")
+      })
+  )
+
+  rule("it waits half a second for a silent server", { ways: serving, gives: "new" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way()
+      yield* Effect.all([fill("old"), inject("hang")])
+      return yield* within(600, read("new"))
+    })
+  )
+
+  rule(
+    'with onOutage: "fail", it fails',
+    { gives: "fails: NoMoreServers", except: [resolverIgnores("onOutage", "new")] },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way({ onOutage: "fail" })
+        return yield* Effect.zipRight(inject("reset"), read("new"))
+      })
+  )
+
+  rule("a value that the server refuses is returned", { ways: loading, gives: "Ann" }, (way) =>
+    Effect.flatMap(way(byKey), ({ read }) => Effect.zipRight(refuse("put"), read("Ann")))
+  )
+
+  rule(
+    "an entry is hidden while its invalidation waits for a retry",
+    { ways: serving, gives: ["new", "new", "new"] },
+    (way) =>
+      Effect.forEach([{}, listed, byKey], (options: Options, tenant) =>
+        Effect.gen(function* () {
+          const { fill, key, read, store } = yield* way(options)
+          const invalidate = options.tags === undefined ? Effect.asVoid(store.delete(key)) : expireTag
+          yield* Effect.all([fill("old"), refuse("put", "delete"), Effect.exit(invalidate), heal])
+          return yield* read("new")
+        }).pipe(GhostDB.withNamespace(tenant))
+      )
+  )
+})
+
+describe("near caches", () => {
+  rule(
+    "a near cache answers a tenant with its own value, but never answers a load",
+    { ways: serving, gives: ["old", "of b", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, key, read, store } = yield* way(byKey)
+        yield* inA(Effect.all([fill("old"), read("old"), elsewhere(store.put(key, "new"))]))
+        return [yield* inA(read("loaded")), yield* inB(read("of b")), yield* inA(page(read("loaded")))]
+      }).pipe(behindNearCache)
+  )
+
+  rule("nor does a load take a tag's version from it", { ways: serving, gives: ["old", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way(byKey)
+      yield* Effect.all([fill("old"), read("old"), elsewhere(expireTag)])
+      return [yield* read("new"), yield* page(read("new"))]
+    }).pipe(behindNearCache)
+  )
+})
+
+describe("transactions", () => {
+  rule(
+    "the store is empty in a transaction, and stores nothing",
+    {
+      gives: ["uncommitted", "old"],
+      except: [{ ways: refreshing, gives: ["uncommitted", null], because: "it becomes a removal" }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, fill, read } = yield* way()
+        yield* fill("old")
+        return [yield* Transactions.around(read("uncommitted")), yield* cached]
+      })
+  )
+
+  rule("a transaction shares no load or batch with other callers", { gives: ["first", "committed", "second"] }, (way) =>
+    Effect.gen(function* () {
+      const { read } = yield* way()
+      return yield* Effect.all(
+        [Transactions.around(read("first")), read("committed"), Transactions.around(read("second"))],
+        all
+      )
+    })
+  )
+
+  rule(
+    "one that is not tracked gets hits, and stores nothing",
+    { ways: serving, gives: ["cached,uncommitted", "committed"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, readAll }, sql] = [yield* way(), yield* sqlClient]
+        yield* fill("cached")
+        return [
+          yield* sql.withTransaction(readAll({ 1: "loaded", 2: "uncommitted" })),
+          yield* readAll({ 2: "committed" })
+        ]
+      })
+  )
+
+  rule(
+    "transactional: false and Transactions.outside use the cache",
+    { ways: serving, gives: ["cached", "cached"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [usual, exempt] = [yield* way(), yield* way({ transactional: false })]
+        yield* usual.fill("cached")
+        return yield* Transactions.around(
+          Effect.all([exempt.read("loaded"), Transactions.outside(usual.read("loaded"))])
+        )
+      })
+  )
+})
+
+const stats = Effect.map(GhostDB.storeStats, (all) => all.find(({ store }) => store === "name"))
+
+describe("audits", () => {
+  rule(
+    "an audit finds a forgotten invalidation, and removes that tenant's entry",
+    { ways: loading, gives: { served: "old", outdated: 1, cached: [null, "old"] } },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, fill, read } = yield* way({ audit: 1 })
+        yield* Effect.all([inA(fill("old")), inB(fill("old"))])
+        const served = yield* within(minute, inA(read("new")))
+        return { served, outdated: (yield* stats)?.outdated, cached: [yield* inA(cached), yield* inB(cached)] }
+      })
+  )
+
+  rule("a read inside an audit's load stores nothing", { gives: { loads: 1, cached: null } }, (way) =>
+    Effect.gen(function* () {
+      const { cached, read } = yield* way()
+      let loads = 0
+      const load = Effect.as(
+        Effect.sync(() => loads++),
+        "Ann"
+      )
+      yield* Effect.all([pages.put("1", "Ann"), pages.getOrElse("1", read(load), { audit: 1 }), pass(minute)])
+      return { loads, cached: yield* cached }
+    })
+  )
+
+  rule(
+    "an audit ends without a verdict at a newer entry of a store that may lag",
+    {
+      ways: serving,
+      gives: { loads: 1, page: "old" },
+      failing: [
+        {
+          ways: [...looking, ...resolver],
+          gives: { loads: 3, page: null },
+          because: "only reads by getOrElse know of the audit around them"
+        }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, key, read, store } = yield* way({ audit: false })
+        let loads = 0
+        const load = Effect.zipRight(
+          Effect.sync(() => loads++),
+          read("new")
+        )
+        yield* Effect.all([page(fill("old")), pass(1000), store.put(key, "new")])
+        yield* Effect.all([pages.getOrElse("1", load, { audit: 1 }), pass(minute)])
+        return { loads, page: Option.getOrNull(yield* pages.get("1")) }
+      })
+  )
+})
+
+describe("statistics", () => {
+  const none = { hits: 0, misses: 0, loads: 0 }
+  const uncounted = { ways: resolver, because: "a cached resolver has no statistics" }
+
+  rule(
+    "hits, misses and loads are counted by key, for all tenants together",
+    {
+      gives: { hits: 1, misses: 3, loads: 3 },
+      except: [
+        { ways: looking, gives: none, because: "these numbers are about reads that load" },
+        { ways: refreshing, gives: { ...none, loads: 4 }, because: "it looks nothing up" }
+      ],
+      failing: [{ ...uncounted, gives: none }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { read, readAll } = yield* way()
+        yield* Effect.all([read("Ann"), readAll({ 1: "Ann", 2: "Bea" }), inA(read("Ann"))])
+        const { hits, loads, misses } = (yield* stats) ?? none
+        return { hits, misses, loads }
+      })
+  )
+
+  /** Whether any number of the store is above zero. */
+  const isCounted = Effect.map(stats, (numbers) => /[1-9]/.test(JSON.stringify(numbers ?? {})))
+
+  rule(
+    "a read in an outage is counted",
+    {
+      ways: serving,
+      gives: true,
+      failing: [
+        { ...uncounted, gives: false },
+        { ways: looking, gives: false, because: "no number counts the reads that load nothing" }
+      ]
+    },
+    (way) => Effect.flatMap(way(), ({ read }) => Effect.zipRight(Effect.all([inject("reset"), read("Ann")]), isCounted))
+  )
+
+  rule(
+    "a read in a transaction is counted",
+    {
+      ways: serving,
+      gives: true,
+      failing: [{ ways: serving, gives: false, because: "a read that bypasses the cache bypasses the statistics" }]
+    },
+    (way) => Effect.flatMap(way(), ({ read }) => Effect.zipRight(Transactions.around(read("Ann")), isCounted))
+  )
+
+  rule(
+    "a read with a key that does not fit gets its row, and is counted",
+    {
+      ways: serving,
+      gives: ["Ann", true],
+      failing: [
+        { ways: resolver, gives: ["dies", false], because: "a cached resolver dies on such a key" },
+        { ways: serving, gives: ["Ann", false], because: "a read that bypasses the cache bypasses the statistics" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { readUnfit } = yield* way()
+        return [yield* Effect.catchAllDefect(readUnfit("Ann"), () => Effect.succeed("dies")), yield* isCounted]
+      })
+  )
+})

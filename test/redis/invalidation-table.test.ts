@@ -1,0 +1,66 @@
+/** The rows of the table in `test/cache/tables/invalidations.test.ts` that need Redis. */
+import { describe } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { GhostDB } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { byKey, byTag, invalidators, ofPersistedCache, ofStores } from "../cache/tables/invalidators.js"
+import { heldUp } from "../cache/tables/scenes.js"
+import { table, without } from "../cache/tables/table.js"
+import { inProcess } from "../support/clusters.js"
+import { pass } from "../support/logged.js"
+import { isInstalled } from "./programs.js"
+import { call, freePort, start } from "./servers.js"
+
+/** A server of the cell's own, and two processes. No command times out when the test clock jumps. */
+const twoProcesses = Effect.gen(function* () {
+  const server = yield* Effect.flatMap(freePort, start)
+  const connect = Redis.make({ url: `redis://127.0.0.1:${server.port}`, attemptTimeout: "1 hour", deadline: "1 hour" })
+  return { server, here: inProcess(yield* connect), there: inProcess(yield* connect) }
+})
+
+const rule = table(invalidators, Layer.empty)
+
+describe.skipIf(!isInstalled)("on Redis", () => {
+  rule(
+    "another process's load that takes three minutes does not undo it",
+    {
+      ways: [...ofStores, ...ofPersistedCache],
+      gives: "ended",
+      failing: [
+        {
+          ways: without(byKey, "put", "putMany", "refresh", "refresh of memoize"),
+          gives: "old",
+          because: "a claim ends after two minutes, and a removal leaves no trace"
+        },
+        { ways: ofPersistedCache, gives: "old", because: "the adapter discards its fence after a minute" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ invalidate, load, state }, { here, there }] = [way(), yield* twoProcesses]
+        const { finish } = yield* heldUp((row) => there(load(row)))
+        yield* Effect.all([pass(180_000), here(invalidate), finish])
+        return yield* here(state)
+      })
+  )
+
+  rule(
+    "it ends the entry on a server that is full and evicts nothing",
+    {
+      ways: [...ofStores, ...ofPersistedCache],
+      gives: "ended",
+      failing: [
+        { ways: [...byTag, "clear of Persistence"], gives: "old", because: "Redis refuses to store the new version" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, invalidate, state }, { here, server, there }] = [way(), yield* twoProcesses]
+        yield* Effect.all([here(fill), call(server, "CONFIG", "SET", "maxmemory", "1")])
+        yield* Effect.exit(here(invalidate))
+        // A retry takes a few round trips on the same connection.
+        yield* Effect.all([pass(30), Effect.replicateEffect(here(GhostDB.get("other")), 5)])
+        return yield* there(state)
+      })
+  )
+})
