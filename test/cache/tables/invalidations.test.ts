@@ -140,7 +140,7 @@ describe("outages", () => {
       })
   )
 
-  /** Invalidates an entry and then its page in an outage. The entry's writes are slow, and the page is read meanwhile. */
+  /** Invalidates an entry and then its page in an outage. The entry's retry is slow, and the page is read meanwhile. */
   const pageAfterRetries = (around: typeof Transactions.around) => (way: Way) =>
     Effect.gen(function* () {
       const { fill, invalidate, state } = way()
@@ -148,13 +148,15 @@ describe("outages", () => {
         elsewhere(pages.getOrElse("1", Effect.orDie(state))),
         yield* Effect.context<TestCluster>()
       )
+      let isBack = false
       const here = yield* watched(
-        (key) => (key === "page:1" ? Effect.void : Effect.zipRight(settle, page)),
+        (key) => (isBack && key !== "page:1" ? Effect.delay(page, 100) : Effect.void),
         Effect.void
       )
       const both = Effect.all([Effect.exit(invalidate), Effect.exit(pages.delete("1"))])
       yield* Effect.all([fill, page, inOutage(here(around(both)))])
-      yield* Effect.raceFirst(here(GhostDB.awaitIdle), Effect.forever(retry))
+      isBack = true
+      yield* pass(1000)
       return yield* page
     })
 

@@ -2,6 +2,7 @@
 import { Context, Effect, Option, Predicate, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import { fromEither } from "../../../src/model/fromEither.js"
+import { all } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
 import { namesOf } from "./table.js"
 
@@ -84,9 +85,7 @@ const eachKey =
   (read: (key: string, load: Call<string>, call: OfCall) => Call<string>): Read =>
   (keys, load, call) => {
     const one = (key: string) => read(key, load(key), call)
-    return keys.length === 1
-      ? Effect.forEach(keys, one)
-      : Effect.forEach(keys, one, { concurrency: "unbounded", batching: true })
+    return keys.length === 1 ? Effect.forEach(keys, one) : Effect.forEach(keys, one, { ...all, batching: true })
   }
 
 const orElse = (found: Call<Option.Option<string>>, load: Call<string>) =>
@@ -174,6 +173,12 @@ const loadingWays = {
   "Resolver.cached": ofStore((store) => {
     const resolver = Resolver.cached(answering(), { store, key: ({ key }) => key })
     return eachKey((key, load) => Effect.flatMap(ask(key, load), (request) => Effect.request(request, resolver)))
+  }),
+  "Resolver.forCallers": ofStore((store) => {
+    const resolver = Resolver.forCallers(answering())
+    return eachKey((key, load) =>
+      Effect.flatMap(ask(key, store.getOrElse(key, load)), (request) => Effect.request(request, resolver))
+    )
   })
 }
 

@@ -160,7 +160,8 @@ describe("loads", () => {
   rule(
     "after one slow query, callers with a timeout get values again",
     {
-      ways: loading,
+      // Only Effect 3 interrupts the body of a resolver.
+      ways: without(loading, "Resolver.forCallers"),
       gives: "Ann",
       failing: [
         {
