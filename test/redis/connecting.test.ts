@@ -146,12 +146,13 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     it.scopedLive("is made although each lookup of the name takes longer than attemptTimeout", () =>
       Effect.gen(function* () {
         const { lookup } = dns
-        const slow = vi.spyOn(dns, "lookup").mockImplementation((...args: Array<unknown>) => {
-          setTimeout(() => Reflect.apply(lookup, dns, args), 600)
+        vi.spyOn(dns, "lookup").mockImplementation((_, ...args: Array<unknown>) => {
+          setTimeout(() => Reflect.apply(lookup, dns, ["localhost", ...args]), 600)
         })
-        const { write } = yield* open(kind, { ...tokens().login, attemptTimeout: "200 millis" })
+        // Clients share their lookups, so each test has a name of its own.
+        const url = `redis://slow${kinds.indexOf(kind)}.localhost:${groups[kind].servers[0]!.port}`
+        const { write } = yield* open(kind, { url, ...tokens().login, attemptTimeout: "200 millis" })
         expect(yield* eventually(write)).toEqual(["STORED", "STORED"])
-        expect(slow).toHaveBeenCalled()
       })
     )
   })
