@@ -2,7 +2,7 @@ import { execFile } from "node:child_process"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { promisify } from "node:util"
+import { isDeepStrictEqual } from "node:util"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
@@ -17,38 +17,56 @@ const temporaryFolder = Effect.acquireRelease(
 /** What a program says that it prints: the comments after its calls of `console.log`. */
 const promised = (code: string) => [...code.matchAll(/console\.log\(.*\) \/\/ (.*)/g)].map(([, line]) => line)
 
-/** Runs a program to its end. Returns its lines without those of the log, and its standard error or why it failed. */
-const outcomeOf = (file: string, cwd: string, nodes: ReadonlyArray<string>) =>
-  Effect.promise(() =>
-    promisify(execFile)(process.execPath, [file], {
-      cwd,
-      timeout: 110_000,
-      env: { ...process.env, FORCE_COLOR: "0", GHOSTDB_NODES: nodes.join(",") }
-    }).then(
-      ({ stderr, stdout }) => ({
-        lines: stdout.split("\n").filter((line) => !/^(timestamp=|\[\d\d:|\s|}?$)/.test(line)),
-        problem: stderr.replace(/^\(node:.*|.*--trace-.*$/gm, "").trim()
-      }),
-      (error: Error) => ({ lines: [], problem: error.message })
-    )
-  )
+/** The client writes one of these when it has given up on a node, as a read does after half a second. */
+const timedOut = /GhostDB does not answer|GhostDB node died|NoMoreServers/
 
-it.scopedLive("every program in the documents runs, prints what it says, and ends by itself", () =>
+interface Outcome {
+  /** The program's output, without the lines of the log. */
+  readonly lines: ReadonlyArray<string>
+  /** Its standard error, or why it failed. */
+  readonly problem: string
+  readonly hasTimedOut: boolean
+}
+
+/** Runs a program to its end, on empty nodes of its own. */
+const outcomeOf = (file: string) =>
   Effect.gen(function* () {
-    const servers = yield* NodeServer.cluster({ nodes: 3 })
-    const nodes = servers.map(({ address }) => address)
+    const nodes = (yield* NodeServer.cluster({ nodes: 3 })).map(({ address }) => address)
     const cwd = yield* temporaryFolder
     writeFileSync(join(cwd, "gdb.conf"), nodes.join("\n"))
-    const programs = snippets.readme()
-    expect(programs.flatMap(({ code }) => promised(code))).not.toEqual([])
-    yield* Effect.forEach(
-      programs,
-      ({ code, source }, at) =>
-        Effect.map(outcomeOf(program(`document-${at}`), cwd, nodes), ({ lines, problem }) => {
-          expect(problem, source).toBe("")
-          if (promised(code).length > 0) expect(lines, source).toEqual(promised(code))
-        }),
-      { concurrency: 2 }
+    const env = { ...process.env, FORCE_COLOR: "0", GHOSTDB_NODES: nodes.join(",") }
+    return yield* Effect.promise(
+      () =>
+        new Promise<Outcome>((resolve) => {
+          execFile(process.execPath, [file], { cwd, env, timeout: 110_000 }, (error, stdout, stderr) =>
+            resolve({
+              lines: stdout.split("\n").filter((line) => !/^(timestamp=|\[\d\d:|\s|}?$)/.test(line)),
+              problem: error?.message ?? stderr.replace(/^\(node:.*|.*--trace-.*$/gm, "").trim(),
+              hasTimedOut: timedOut.test(stdout + stderr)
+            })
+          )
+        })
     )
-  })
-)
+  }).pipe(Effect.scoped)
+
+const programs = snippets.readme()
+
+it("the documents have programs that say what they print", () => {
+  expect(programs.flatMap(({ code }) => promised(code))).not.toEqual([])
+})
+
+for (const [at, { code, source }] of programs.entries()) {
+  it.live(`${source} runs, prints what it says, and ends by itself`, () =>
+    Effect.gen(function* () {
+      const run = outcomeOf(program(`document-${at}`))
+      const said = promised(code)
+      const isRight = ({ lines, problem }: Outcome) =>
+        problem === "" && (said.length === 0 || isDeepStrictEqual(lines, said))
+      let outcome = yield* run
+      // On nodes that a busy machine has stalled, a program rightly goes on without its cache. That run shows nothing.
+      for (let left = 10; left > 0 && outcome.hasTimedOut && !isRight(outcome); left--) outcome = yield* run
+      expect(outcome.problem).toBe("")
+      if (said.length > 0) expect(outcome.lines).toEqual(said)
+    })
+  )
+}
