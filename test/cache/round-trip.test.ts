@@ -18,6 +18,10 @@ const Tagged = Schema.Union(
   Schema.TaggedStruct("Own", { ...fields, hash: Schema.String }),
   Schema.TaggedStruct("Other", fields)
 )
+const ByKind = Schema.Union(
+  Schema.Struct({ kind: Schema.Literal("own", "admin"), ...fields, hash: Schema.String }),
+  Schema.Struct({ kind: Schema.Literal("public"), ...fields })
+)
 const Tree: Schema.Schema<unknown> = Schema.Struct({
   ...fields,
   children: Schema.Array(Schema.suspend(() => Tree))
@@ -39,6 +43,15 @@ describe("a value that does not fit loses its undeclared columns", () => {
     "in options": [Schema.Array(Schema.Option(User)), (more) => [Option.some({ ...unfit, ...more }), Option.none()]],
     "in a set": [Schema.ReadonlySet(User), (more) => new Set([{ ...unfit, ...more }])],
     "in a union whose other member has the column": [Tagged, (more) => ({ _tag: "Other", id: 1, ...more })],
+    "in a union with several literals as a tag": [ByKind, (more) => ({ kind: "public", ...unfit, ...more })],
+    "in a union of lists": [
+      Schema.Union(
+        Schema.Array(Schema.Number),
+        Schema.Array(Schema.Struct({ sku: Schema.String })),
+        Schema.Array(User)
+      ),
+      (more) => [{ ...unfit, ...more }]
+    ],
     "as a plain row for a class": [Person, (more) => ({ ...unfit, ...more })],
     "as a list for one row": [User, (more) => [{ ...fit, ...more }]],
     "in a tree": [Tree, (more) => ({ ...fit, ...more, children: [{ ...unfit, ...more, children: [] }] })],
@@ -67,6 +80,19 @@ describe("a value that does not fit loses its undeclared columns", () => {
       ])
       expect(got[0]).toBeInstanceOf(Person)
       expect({ ...got[0] }).toEqual(fit)
+    }))
+
+  test("but an instance beside it keeps what its constructor sets", () =>
+    Effect.gen(function* () {
+      class Greeter extends Schema.Class<Greeter>("Greeter")(fields) {
+        readonly #word = "Hello"
+        readonly loud = this.name.toUpperCase()
+        greet() {
+          return `${this.#word} ${this.loud}`
+        }
+      }
+      const got: ReadonlyArray<Greeter> = yield* miss(Schema.Array(Greeter), [new Greeter(fit), unfit])
+      expect(got[0]?.greet()).toBe("Hello ANN")
     }))
 
   test("in every way to load", () =>
@@ -103,6 +129,7 @@ describe("a union", () => {
     "the content of an option": [Schema.Option(Anybody), Option.some(admin), ".rights"],
     "an error into an empty reply": [Reply, { error: "secret" }, "$.error"],
     "a string into a number": [Schema.Union(Schema.NumberFromString, Schema.String), "7", "$"],
+    "a literal into a number": [Schema.Union(Schema.NumberFromString, Schema.Literal("7")), "7", "$"],
     "one class into another": [Schema.Union(Person, Guest), new Guest(fit), "$"]
   }
   for (const [what, [schema, value, path]] of Object.entries(changed)) {
@@ -123,6 +150,7 @@ describe("a union", () => {
     "for an undeclared column": [Anybody, { ...fit, hash: "hidden" }],
     "for a NULL in another member's column": [Anybody, { ...fit, rights: null }],
     "for the column of another tag": [Tagged, { _tag: "Other", ...fit, hash: "hidden" }],
+    "for the column of another kind": [ByKind, { kind: "public", ...fit, hash: "hidden" }],
     "for a date that stays one": [Schema.Union(Schema.Date, Schema.Number), new Date(0)]
   }
   for (const [when, [schema, value]] of Object.entries(kept)) {

@@ -74,9 +74,19 @@ export const discriminants = ({ fields }: Struct): ReadonlyMap<PropertyKey, unkn
     })
   )
 
-/** How far an object is from a struct, by the fields that it lacks. A wrong discriminant outweighs all of those. */
-export const distance = (struct: Struct, value: object): number => {
-  const missing = struct.fields.filter(({ isOptional, name }) => !isOptional && !(name in value))
-  const wrong = [...discriminants(struct)].filter(([name, literal]) => Reflect.get(value, name) !== literal)
-  return wrong.length + missing.length / (struct.fields.length + 1)
+/**
+ * How far an object is from a struct, by the fields that are missing or have a wrong primitive value. One that allows only
+ * literals outweighs all the others. Nested objects are not looked at.
+ */
+export const distance = ({ fields }: Struct, value: object): number => {
+  let sum = 0
+  for (const { isOptional, name, type } of fields) {
+    const part: unknown = Reflect.get(value, name)
+    if (part === undefined && isOptional) continue
+    if (members(type).every((member) => shape(member)._tag === "Literal")) sum += accepts(type, part) ? 0 : 1
+    else if (!isObject(part) && !accepts(type, part)) sum += 1 / (fields.length + 1)
+  }
+  return sum
 }
+
+export const isObject = (part: unknown): part is object => typeof part === "object" && part !== null

@@ -16,7 +16,7 @@ export interface Struct {
 export interface List {
   readonly _tag: "List"
   readonly elements: ReadonlyArray<AST>
-  /** The type of any number of further items, and then those of the last items. */
+  /** For `[A, ...Array<B>, C]`, this has `B` and `C`, and `elements` has `A`. */
   readonly rest: ReadonlyArray<AST>
 }
 

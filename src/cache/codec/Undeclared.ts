@@ -2,8 +2,10 @@
  * Drops the undeclared properties of a value that does not fit its schema. Effect's parser drops them only from a value
  * that fits as a whole, so one bad row would expose the hidden columns of all the others.
  */
+
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
 import type { AST } from "effect/SchemaAST"
-import * as Difference from "../keys/Difference.js"
 import * as Nodes from "./Nodes.js"
 import type { Struct } from "./Shape.js"
 
@@ -12,11 +14,11 @@ type Ancestors = Map<object, object>
 
 /** The value with only what its schema declares. The declared parts stay as they are, whether they fit or not. */
 export const drop = <A>(ast: AST, value: A): A =>
-  // Nothing is dropped that the type names.
+  // The type of a value comes from its schema, so it has no undeclared properties.
   fromPart(ast, value, new Map()) as A
 
 const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): unknown => {
-  if (ast === undefined || typeof value !== "object" || value === null) return value
+  if (ast === undefined || !Nodes.isObject(value) || value instanceof Date) return value
   const shape = Nodes.shape(ast)
   switch (shape._tag) {
     case "Union":
@@ -25,10 +27,10 @@ const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): u
     case "Struct":
       return Array.isArray(value)
         ? value.map((item) => fromPart(ast, item, ancestors))
-        : fromObject(shape, value, {}, ancestors)
+        : fromObject(shape, value, ancestors)
     case "List":
-      return Array.isArray(value)
-        ? value.map((item, at) => fromPart(Nodes.typeOfItem(shape, at, value.length), item, ancestors))
+      return Predicate.isIterable(value)
+        ? [...value].map((item, at, { length }) => fromPart(Nodes.typeOfItem(shape, at, length), item, ancestors))
         : fromPart(Nodes.typeOfItem(shape, 0, 1), value, ancestors)
     case "Declared": {
       let isContainer = false
@@ -46,9 +48,10 @@ const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): u
   }
 }
 
-const fromObject = (struct: Struct, value: object, copy: object, ancestors: Ancestors): object => {
+const fromObject = (struct: Struct, value: object, ancestors: Ancestors): object => {
   const begun = ancestors.get(value)
   if (begun !== undefined) return begun
+  const copy = {}
   ancestors.set(value, copy)
   for (const [name, type] of Nodes.properties(struct, value)) {
     const part = fromPart(type, Reflect.get(value, name), ancestors)
@@ -59,25 +62,39 @@ const fromObject = (struct: Struct, value: object, copy: object, ancestors: Ance
   return copy
 }
 
-/** An instance is copied only if it has something to drop, as one of a subclass has. A copy lacks its private fields. */
+/** An instance has undeclared properties if it is of a subclass, or was made without validation. */
 const fromInstance = (struct: Struct, value: object, ancestors: Ancestors): object => {
-  // An empty container of structs has none of their fields.
-  if (!struct.fields.some(({ name }) => Object.hasOwn(value, name))) return value
-  const methods = Object.entries(value).filter(([, member]) => typeof member === "function")
-  const empty = Object.assign(Object.create(Object.getPrototypeOf(value)), Object.fromEntries(methods))
-  const copy = fromObject(struct, value, empty, ancestors)
-  return Difference.find({ ...value }, { ...copy }) === undefined ? value : copy
+  const own: unknown = value.constructor
+  // An empty container, such as `Option.none()`, gets here too.
+  if (!Schema.isSchema(own) || typeof own !== "function") return value
+  const fields = fromObject(struct, value, ancestors)
+  try {
+    // Only the constructor sets private fields. Each version of Effect knows one of these options.
+    return Reflect.construct(own, [fields, { disableValidation: true, disableChecks: true }])
+  } catch {
+    return Object.setPrototypeOf(fields, Object.getPrototypeOf(value))
+  }
 }
 
 /** The first member of a union that accepts an object, or else the one that it resembles most. */
 const nearestMember = (union: AST, value: object): AST | undefined => {
   const members = Nodes.members(union)
-  const distanceTo = (member: AST): number => {
-    const [shape, struct] = [Nodes.shape(member), Nodes.struct(member)]
-    if (shape._tag === "List") return Array.isArray(value) ? -1 : Number.MAX_VALUE
-    if (shape._tag === "Declared" && shape.map(value, (_, part) => part) !== undefined) return -1
-    return struct === undefined ? Infinity : Nodes.distance(struct, value)
-  }
-  const distances = members.map(distanceTo)
+  const distances = members.map((member) => distanceTo(member, value))
   return members.find((member) => Nodes.accepts(member, value)) ?? members[distances.indexOf(Math.min(...distances))]
+}
+
+/** The distance between a list and a single row. Only a node that has no parts at all is farther away. */
+const far = Number.MAX_VALUE
+
+/** How far an object is from a node. A list is judged by the first object in it. */
+const distanceTo = (ast: AST | undefined, value: object): number => {
+  if (ast === undefined) return Infinity
+  const [shape, struct] = [Nodes.shape(ast), Nodes.struct(ast)]
+  if (shape._tag === "Union") return Math.min(...shape.members.map((member) => distanceTo(member, value)))
+  if (shape._tag === "Declared" && shape.map(value, (_, part) => part) !== undefined) return 0
+  if (struct !== undefined) return Array.isArray(value) ? far : Nodes.distance(struct, value)
+  if (shape._tag !== "List") return Infinity
+  if (!Array.isArray(value)) return far
+  const at = value.findIndex(Nodes.isObject)
+  return at < 0 ? 0 : distanceTo(Nodes.typeOfItem(shape, at, value.length), value[at])
 }

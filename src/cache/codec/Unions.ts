@@ -10,10 +10,17 @@ import * as Nodes from "./Nodes.js"
 
 type Path = ReadonlyArray<PropertyKey>
 
+const isText = (ast: AST): boolean => {
+  const shape = Nodes.shape(ast)
+  return shape._tag === "Literal" && typeof shape.literal === "string"
+}
+
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule that out. */
 const overlaps = /* @__PURE__ */ Nodes.memoized((ast) => {
   const members = Nodes.members(ast).filter((member) => Nodes.shape(member)._tag !== "Literal")
-  if (members.length < 2) return false
+  // A leaf may decode a literal beside it, as a number in a string takes "all" for NaN.
+  const isBesideLiteral = (member: AST) => Nodes.shape(member)._tag === "Leaf" && Nodes.members(ast).some(isText)
+  if (members.length < 2) return members.some(isBesideLiteral)
   const all = members.map(Nodes.struct).map((struct) => struct && Nodes.discriminants(struct))
   const tellsApart = (name: PropertyKey) =>
     all.every((own) => own?.has(name)) && new Set(all.map((own) => own?.get(name))).size === all.length
@@ -36,18 +43,18 @@ export const mayChange = (ast: AST): boolean => {
 export const changedPart = (ast: AST, value: unknown, copy: unknown): Path | undefined =>
   mayChange(ast) ? compare([ast], value, copy, false) : undefined
 
-const isObject = (part: unknown): part is object => typeof part === "object" && part !== null
-
 /** Walks with all members at once, because trying one after the other takes exponential time in a recursive schema. */
 const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
   if (value === undefined || Object.is(value, copy)) return undefined
   if (!isInUnion && !types.some(hasOverlap)) return undefined
   const isDoubtful = isInUnion || types.some(overlaps)
   const members = [...new Set(types.flatMap(Nodes.members))]
-  const isAlike = isObject(value) && isObject(copy) && Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
-  const isLeft = (member: AST) => Nodes.accepts(member, value) && (copy === undefined || !Nodes.accepts(member, copy))
-  if (isDoubtful && !isAlike && members.some(isLeft)) return []
-  if (!isObject(value) || !isObject(copy)) return undefined
+  const isAlike =
+    Nodes.isObject(value) && Nodes.isObject(copy) && Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
+  const acceptsOnlyValue = (member: AST) =>
+    Nodes.accepts(member, value) && (copy === undefined || !Nodes.accepts(member, copy))
+  if (isDoubtful && !isAlike && members.some(acceptsOnlyValue)) return []
+  if (!Nodes.isObject(value) || !Nodes.isObject(copy)) return undefined
 
   const ofCopy = partsOf(members, copy)
   for (const [name, { part, types }] of partsOf(members, value)) {
