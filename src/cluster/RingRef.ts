@@ -1,6 +1,6 @@
 /**
- * The current ring, in a `Ref` that the client's scope manages. Commands route by the cluster's state, which this follows
- * within each update, because reading a `Ref` would cost each of them a step of its fiber.
+ * The current ring, in a `Ref` that the client's scope manages. It is set whenever the cluster's state changes.
+ * Commands route by that state, because reading a `Ref` would cost each of them a step of its fiber.
  */
 import * as Effect from "effect/Effect"
 import * as Ref from "effect/Ref"

@@ -9,12 +9,20 @@ export interface Namespace {
   readonly loads: ReadonlyArray<unknown>
   /** This fiber has entered it, and so is sure to work for its tenant alone. */
   readonly fiber?: object | undefined
+  /** This is true for {@link ambiguousOutside}. */
+  readonly writesOutside?: boolean
 }
 
 export const outside: Namespace = { owner: Owners.nobody, loads: [] }
 
 /** The fiber may work for several tenants. */
 export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
+
+/**
+ * The fiber runs a batch whose first caller has no namespace. Its reads may be for tenants. Its writes are not refused,
+ * because the batch may as well be without any.
+ */
+export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
 
 /**
  * The namespace of the current fiber. On Effect 4, a fiber that is given a context from another namespace is in both.

@@ -5,7 +5,6 @@
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -42,7 +41,7 @@ export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requeste
   const requester = known.get(entry)
   if (requester !== undefined) return requester
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
-  // `runSync` would add a scheduler to the context, which hides a resolver.
+  // `runSync` would replace the context's scheduler, by which an unwrapped resolver is recognized.
   const exit = Effect.runForkWith(entry.context)(read).pollUnsafe()
   if (exit?._tag !== "Success") throw new Error("the fork has not ended")
   known.set(entry, exit.value)
@@ -62,60 +61,68 @@ export const splitting = <Req extends Request.Any>(
       of(entry)
       return self.preCheck?.(entry) ?? true
     },
-    runAll: (entries, key) =>
-      Effect.forEach(
-        Object.values(Arr.groupBy(entries, groupOf)),
-        (group) => runGroup(group, (own) => self.runAll(own, key)),
-        { concurrency: "unbounded", discard: true }
-      )
+    runAll: (entries, key) => {
+      const groups = Object.values(Arr.groupBy(entries, groupOf))
+      const run = (group: typeof entries) => {
+        const open = new Set(group)
+        const resolved = asCallers(
+          Arr.map(group, (entry) => copyOf(entry, () => open.delete(entry))),
+          (own) => self.runAll(own, key)
+        )
+        // A failure of the whole batch would also end the requests of the other groups.
+        return groups.length === 1
+          ? resolved
+          : Effect.catchCause(resolved, (cause) => Effect.forEach(open, (entry) => Request.failCause(entry, cause)))
+      }
+      return Effect.forEach(groups, run, { concurrency: "unbounded", discard: true })
+    }
   })
 
 /** Whether the caller may work for several tenants, as an unwrapped resolver does. */
 export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>): boolean =>
   of(entry).namespace.owner === Owners.everybody
 
-/** What the requests of one group have in common. Callers whose tenant is unknown must have the same services. */
+/** What the requests of one group have in common. Callers whose tenant is unknown are also grouped by their services. */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
   return `${of(entry).role} ${Callers.nameOf(Transaction.of(entry.context)?.id)} ${services}`
 }
 
-/** Resolves requests with the services of their first caller, as part of all their loads. A failure stays in the group. */
-const runGroup = <Req extends Request.Any>(
-  group: Arr.NonEmptyArray<Request.Entry<Req>>,
-  resolve: (entries: Arr.NonEmptyArray<Request.Entry<Req>>) => Effect.Effect<void, Request.Error<Req>>
-): Effect.Effect<void> => {
-  const open = new Set(group)
-  const entries = Arr.map(group, (entry) => {
-    const copy = Request.makeEntry<Req>({
-      ...entry,
-      // A body may provide this context to itself, and must not be taken for an unwrapped resolver then.
-      context: EffectInternals.withoutResolverMark(entry.context),
-      completeUnsafe: (exit) => {
-        open.delete(entry)
-        entry.completeUnsafe(exit)
-      }
-    })
-    known.set(copy, of(entry))
-    return copy
+/** The entry that a wrapped resolver gets in place of the caller's own. */
+const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
+  const copy = Request.makeEntry<Req>({
+    ...entry,
+    // A body may provide this context to itself, and must not be taken for an unwrapped resolver then.
+    context: EffectInternals.withoutResolverMark(entry.context),
+    completeUnsafe: (exit) => {
+      onComplete()
+      entry.completeUnsafe(exit)
+    }
   })
+  known.set(copy, of(entry))
+  return copy
+}
+
+/** Resolves a group of requests with the services of its first caller, as part of the loads of all its callers. */
+const asCallers = <Req extends Request.Any, E>(
+  group: Arr.NonEmptyArray<Request.Entry<Req>>,
+  resolve: (entries: typeof group) => Effect.Effect<void, E>
+): Effect.Effect<void, E> => {
   const requesters = Arr.map(group, of)
   const frames = [...new Set(requesters.flatMap(({ frame }) => frame ?? []))]
-  const { owner } = requesters[0].namespace
   const body = Namespaces.within(
-    { owner, loads: requesters.flatMap(({ namespace }) => namespace.loads) },
-    Effect.suspend(() => resolve(entries))
+    { ...requesters[0].namespace, loads: requesters.flatMap(({ namespace }) => namespace.loads) },
+    Effect.suspend(() => resolve(group))
   )
-  return (frames.length === 0 ? body : Frames.innermost.locallyWith(body, () => Frames.join(frames))).pipe(
-    // Of the batch's own context only the span is kept, since the rest may be another tenant's.
-    Effect.updateContext((ofBatch: Context.Context<never>) =>
-      Context.merge(entries[0].context, Context.pick(Tracer.ParentSpan)(ofBatch))
-    ),
-    Effect.catchCause((cause) =>
-      Effect.sync(() => {
-        // The types are equal, but the compiler cannot see that for a generic request.
-        for (const entry of open) entry.completeUnsafe(Exit.failCause(cause) as never)
-      })
-    )
-  )
+  const inLoads = frames.length === 0 ? body : Frames.innermost.locallyWith(body, () => Frames.join(frames))
+  return withContext(inLoads, group[0].context)
 }
+
+/** Gives a part of a batch its context. Of the batch's own it keeps only the span, since the rest may be another tenant's. */
+export const withContext = <A, E, R>(
+  part: Effect.Effect<A, E, R>,
+  context: Context.Context<NoInfer<R>>
+): Effect.Effect<A, E> =>
+  Effect.updateContext(part, (ofBatch: Context.Context<never>) =>
+    Context.merge(context, Context.pick(Tracer.ParentSpan)(ofBatch))
+  )

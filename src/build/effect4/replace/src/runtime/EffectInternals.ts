@@ -11,6 +11,7 @@ import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Scheduler from "effect/Scheduler"
+import * as Scope from "effect/Scope"
 import * as Fibers from "./Fibers.js"
 import * as Probes from "./Probes.js"
 
@@ -26,14 +27,14 @@ export const hasResolverMark = (context: Context.Context<never>): boolean =>
 
 /**
  * Whether no service has entered a context after the mark. That is usual in a resolver, and unusual for the mark of a
- * `ManagedRuntime`, which comes before the services of its layers.
+ * `ManagedRuntime`, which comes before the scope and the services of its layers.
  */
 export const endsWithResolverMark = (context: Context.Context<never>): boolean => {
   const keys = [...context.mapUnsafe.keys()]
   const mark = keys.indexOf(Scheduler.Scheduler.key)
   const later = new Set<unknown>(keys.slice(mark + 1))
   later.delete(References.CurrentLogAnnotations.key)
-  return [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
+  return !later.has(Scope.Scope.key) && [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
 }
 
 /** The scheduler is a reference, which is no requirement of an effect, so the context keeps its type. */
@@ -59,22 +60,13 @@ export const mayBeResolver = (context: Context.Context<never>): boolean => !mark
 
 // Forks
 
-/** A fork, by the ids of the new fiber and of its parent. */
-export interface Fork {
-  readonly id: number
-  readonly parent: number
-}
-
-const forkWith = (context: Context.Context<never>): Fork | undefined => {
-  const parent = Fiber.getCurrent()
-  // Effect does not say which fiber starts, but it numbers them in order.
-  return parent?.context === context ? { id: Effect.runFork(Effect.void).id - 1, parent: parent.id } : undefined
-}
+/** The id of the fiber that is starting. Effect does not report it, but numbers its fibers in order. */
+const newestId = (): number => Effect.runFork(Effect.void).id - 1
 
 const showsForks = /* @__PURE__ */ Probes.once(() => {
   const forks: Array<number | undefined> = []
   const context = Context.make(Metric.FiberRuntimeMetrics, {
-    recordFiberStart: (context) => void forks.push(forkWith(context)?.id),
+    recordFiberStart: (context) => void forks.push(Fiber.getCurrent()?.context === context ? newestId() : undefined),
     recordFiberEnd: () => {}
   }).pipe(Context.add(Scheduler.Scheduler, Context.get(Context.empty(), Scheduler.Scheduler)))
   const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => undefined)
@@ -87,11 +79,11 @@ const showsForks = /* @__PURE__ */ Probes.once(() => {
   return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
 })
 
-/** The fiber whose start Effect is reporting with this context, if it is a fork. In doubt, it is none. */
-export const startingFork = (context: Context.Context<never>): Fork | undefined => {
+/** The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch. */
+export const startingId = (): number | undefined => {
   // The probe starts fibers too, so it comes second.
-  const fork = forkWith(context)
-  return showsForks() ? fork : undefined
+  const id = newestId()
+  return showsForks() ? id : undefined
 }
 
 // Deferreds

@@ -1,8 +1,20 @@
 /** What `Resolver.forCallers` does with the entries and contexts that only the resolvers of Effect 4 have. */
-import { Context, Effect, Exit, Metric, Option, Request, RequestResolver, Schema } from "effect"
+import {
+  Context,
+  Effect,
+  Exit,
+  Layer,
+  ManagedRuntime,
+  Metric,
+  Option,
+  RcMap,
+  Request,
+  RequestResolver,
+  Schema
+} from "effect"
 import { SqlResolver } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver, Transactions } from "effect-ghostdb"
-import { expect, it } from "vitest"
+import { describe, expect, it } from "vitest"
 
 class NameOf extends Request.Class<{ readonly id: string }, string, string> {}
 
@@ -70,4 +82,70 @@ test("a namespace keeps the program's metrics of fibers", function* () {
 
 it("refuses what is no resolver", () => {
   expect(() => Resolver.forCallers(Effect.void as never)).toThrow("Resolver.forCallers takes a RequestResolver")
+})
+
+const rows = RequestResolver.fromFunction<NameOf>(({ context }) => Context.get(context, Tenant))
+const ask = (resolver: RequestResolver.RequestResolver<NameOf>) => Effect.request(new NameOf({ id: "7" }), resolver)
+const resolverOf = (body: Effect.Effect<string, unknown>) =>
+  RequestResolver.make<NameOf>((entries) => Effect.forEach(entries, Request.completeEffect(Effect.orDie(body))))
+const serveTenant = Effect.forkChild(forTenant("a", Effect.never), { startImmediately: true })
+
+test("a cached resolver keeps tenants apart although a combinator replaces its key", function* () {
+  const cached = yield* Resolver.cached(rows, { store: names, key: () => "7" })
+  for (const resolver of [
+    RequestResolver.grouped(cached, () => 1),
+    RequestResolver.race(cached, RequestResolver.never)
+  ]) {
+    const request = ask(resolver)
+    expect(yield* Effect.all([forTenant("a", request), forTenant("b", request), request], all)).toEqual([
+      "a",
+      "b",
+      "nobody"
+    ])
+  }
+})
+
+test("a combinator sees the failure of a batch that needed no split", function* () {
+  const failing = Resolver.forCallers(RequestResolver.make<NameOf>(() => Effect.fail("down")))
+  expect(yield* ask(RequestResolver.race(failing, rows))).toBe("nobody")
+})
+
+test("while a tenant is served, a batch outside any namespace may write, and is refused where one is required", function* () {
+  yield* serveTenant
+  const writer = Resolver.forCallers(resolverOf((yield* names.bound).put("7", "row")))
+  expect(yield* ask(resolverOf(ask(writer)))).toBe("STORED")
+  const strict = yield* GhostDB.store("strict", Schema.String, { ttl: "1 hour", namespace: "required" }).bound
+  expect(String(yield* Effect.exit(ask(resolverOf(strict.getOrElse("7", Tenant)))))).toContain("demands a namespace")
+})
+
+describe("with the context of a ManagedRuntime's layer", () => {
+  const Captured = Context.Service<Context.Context<GhostDB>>("Captured")
+  const withCaptured = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+    Captured.use((context) => Effect.provideContext(effect, context))
+  const run = <A, E>(effect: Effect.Effect<A, E, GhostDB | Context.Context<GhostDB>>) => {
+    const runtime = ManagedRuntime.make(
+      Layer.provideMerge(Layer.effect(Captured, Effect.context<GhostDB>()), GhostDBTest)
+    )
+    return runtime.runPromise(effect).finally(() => runtime.dispose())
+  }
+  const putAndGet = Effect.andThen(names.put("7", "row"), names.get("7"))
+
+  it("a read outside any namespace hits while a tenant is served", async () => {
+    expect(await run(Effect.andThen(serveTenant, withCaptured(putAndGet)))).toEqual(Option.some("row"))
+  })
+
+  it("a fiber that Effect starts in a new scope, as for an RPC, uses its tenant's entries", async () => {
+    const lookup = Effect.flatMap(RcMap.make({ lookup: (_: number) => putAndGet }), RcMap.get(1))
+    expect(await run(forTenant("a", withCaptured(Effect.scoped(lookup))))).toEqual(Option.some("row"))
+  })
+
+  it("a batch is no fork, although its first caller's tenant fills it from another scope", async () => {
+    const reads = Effect.gen(function* () {
+      yield* forTenant("a", names.put("7", "a's row"))
+      const resolver = waitingFor(3, resolverOf((yield* names.bound).getOrElse("7", Effect.succeed("loaded"))))
+      const request = withCaptured(Effect.scoped(ask(resolver)))
+      return yield* forTenant("a", Effect.all([request, forTenant("b", request), request], all))
+    })
+    expect(await run(reads)).toEqual(["loaded", "loaded", "loaded"])
+  })
 })

@@ -1,13 +1,14 @@
 /**
  * Follows the fibers that are forked inside a namespace. Only Effect 4 needs this: a resolver inherits its first caller's
  * namespace there, as a fork does, and their contexts may look the same. But Effect reports the start of each fiber to
- * the service `FiberRuntimeMetrics`, and only a fork starts with the very context object of the running fiber.
+ * the service `FiberRuntimeMetrics`, and at that moment they differ.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
-import type * as Fiber from "effect/Fiber"
+import * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
+import * as Scope from "effect/Scope"
 import * as EffectInternals from "../../runtime/EffectInternals.js"
 import { Lru } from "../../runtime/Lru.js"
 
@@ -20,6 +21,7 @@ let tenantFibers = 0
 /** The fiber that has entered a namespace, its forks, and their forks. */
 class Family implements Metric.FiberRuntimeMetricsService {
   readonly #forks = new Lru<number, true>(keptForks)
+  readonly #knownScopes = new WeakSet<Scope.Scope>()
 
   constructor(
     private readonly root: number,
@@ -36,9 +38,25 @@ class Family implements Metric.FiberRuntimeMetricsService {
     if (this.isOfTenant) tenantFibers += change
   }
 
+  /**
+   * Whether a fiber that starts with this context is a fork. It is if it has its parent's very context object, or a new
+   * scope, as the handler of an RPC has. A batch starts with a copy of its first caller's context, and again with such a
+   * copy if another caller fills it.
+   */
+  #isFork(context: Context.Context<never>, ofParent: Context.Context<never> | undefined): boolean {
+    if (context === ofParent) return true
+    const scope = Context.getOrUndefined(context, Scope.Scope)
+    if (scope === undefined || this.#knownScopes.has(scope)) return false
+    this.#knownScopes.add(scope)
+    return ofParent !== undefined && scope !== Context.getOrUndefined(ofParent, Scope.Scope)
+  }
+
   recordFiberStart(context: Context.Context<never>): void {
-    const fork = EffectInternals.startingFork(context)
-    if (fork !== undefined && this.has(fork.parent)) this.#forks.set(fork.id, true)
+    const parent = Fiber.getCurrent()
+    if (this.#isFork(context, parent?.context) && parent !== undefined && this.has(parent.id)) {
+      const id = EffectInternals.startingId()
+      if (id !== undefined) this.#forks.set(id, true)
+    }
     this.count(1)
     this.metrics?.recordFiberStart(context)
   }
@@ -61,7 +79,7 @@ export const follow = <A, E, R>(effect: Effect.Effect<A, E, R>, isOfTenant: bool
     )
   })
 
-/** Whether a fiber has entered its namespace itself, or descends from that fiber by forks alone. In doubt, it has not. */
+/** Whether a fiber is known to have entered its namespace itself, or to descend from that fiber by forks alone. */
 export const isInFamily = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   const family = fiber.getRef(Metric.FiberRuntimeMetrics)
   return family instanceof Family && family.has(fiber.id)
