@@ -74,17 +74,18 @@ export const discriminants = ({ fields }: Struct): ReadonlyMap<PropertyKey, unkn
     })
   )
 
-/**
- * How far an object is from a struct, by the fields that are missing or have a wrong primitive value. One that allows only
- * literals outweighs all the others. Nested objects are not looked at.
- */
+/** How strongly a field speaks against a member of a union. A discriminant is a field that allows only literals. */
+const weights = { discriminant: 1_000_000, missing: 1000, wrong: 1 }
+
+/** How far an object is from a struct, by the fields that are missing or have a wrong primitive value. */
 export const distance = ({ fields }: Struct, value: object): number => {
   let sum = 0
   for (const { isOptional, name, type } of fields) {
     const part: unknown = Reflect.get(value, name)
     if (part === undefined && isOptional) continue
-    if (members(type).every((member) => shape(member)._tag === "Literal")) sum += accepts(type, part) ? 0 : 1
-    else if (!isObject(part) && !accepts(type, part)) sum += 1 / (fields.length + 1)
+    if (members(type).every((member) => shape(member)._tag === "Literal"))
+      sum += accepts(type, part) ? 0 : weights.discriminant
+    else if (!isObject(part) && !accepts(type, part)) sum += part === undefined ? weights.missing : weights.wrong
   }
   return sum
 }

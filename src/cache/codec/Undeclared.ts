@@ -83,7 +83,7 @@ const nearestMember = (union: AST, value: object): AST | undefined => {
   return members.find((member) => Nodes.accepts(member, value)) ?? members[distances.indexOf(Math.min(...distances))]
 }
 
-/** The distance between a list and a single row. Only a node that has no parts at all is farther away. */
+/** The distance to a container of another kind. Only a node that has no parts at all is farther away. */
 const far = Number.MAX_VALUE
 
 /** How far an object is from a node. A list is judged by the first object in it. */
@@ -93,7 +93,7 @@ const distanceTo = (ast: AST | undefined, value: object): number => {
   if (shape._tag === "Union") return Math.min(...shape.members.map((member) => distanceTo(member, value)))
   if (shape._tag === "Declared" && shape.map(value, (_, part) => part) !== undefined) return 0
   if (struct !== undefined) return Array.isArray(value) ? far : Nodes.distance(struct, value)
-  if (shape._tag !== "List") return Infinity
+  if (shape._tag !== "List") return Nodes.parts(ast).length > 0 ? far : Infinity
   if (!Array.isArray(value)) return far
   const at = value.findIndex(Nodes.isObject)
   return at < 0 ? 0 : distanceTo(Nodes.typeOfItem(shape, at, value.length), value[at])
