@@ -249,6 +249,19 @@ describe("an audit does no harm", () => {
       yield* GhostDB.expireTags(["audit", "users"])
       expect([...(yield* pages.getSomes(["1", "primed"])).keys()]).toEqual(["1"])
     }))
+
+  test("its load stores nothing by any method, but its removals are carried out", () =>
+    Effect.gen(function* () {
+      const writes = Effect.all([
+        texts.put("1", "a"),
+        texts.add("2", "a"),
+        texts.putMany([["3", "a"]]),
+        texts.addMany([["4", "a"]]),
+        texts.delete("5")
+      ])
+      yield* Effect.all([pages.put("1", "a"), texts.put("5", "a"), pages.getOrElse("1", Effect.as(writes, "a")), grace])
+      expect(yield* texts.getSomes(keys)).toEqual(new Map())
+    }))
 })
 
 describe("auditAll", () => {

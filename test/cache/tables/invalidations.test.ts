@@ -8,6 +8,7 @@ import { GhostDB, type TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { heal, pass, refuse } from "../../support/logged.js"
+import { sqlClient } from "../../support/privateMembers.js"
 import { recorder } from "../../support/recorder.js"
 import {
   byKey,
@@ -239,6 +240,22 @@ describe("a second write before the retry has ended", () => {
         return yield* names.get("1")
       })
   )
+
+  rule(
+    "one that succeeds does not cancel the later removals of a transaction",
+    { ways: ofStores, gives: ["old", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        const page = elsewhere(pages.getOrElse("1", state))
+        yield* Effect.all([
+          fill,
+          inOutage(Transactions.around(Effect.all([invalidate, pages.delete("1")]))),
+          pages.delete("1")
+        ])
+        return [yield* page, yield* Effect.zipRight(Effect.all([invalidate, retry]), page)]
+      })
+  )
 })
 
 describe("interruptions", () => {
@@ -319,6 +336,13 @@ describe("transactions", () => {
       const { fill, invalidate, state } = way({ transactional: false })
       return Effect.zipRight(fill, Transactions.around(Effect.zipRight(invalidate, state)))
     }
+  )
+
+  rule("so it is in a transaction that is not tracked", { ways: ofStores, gives: "ended" }, (way) =>
+    Effect.gen(function* () {
+      const [{ fill, invalidate, state }, sql] = [way(), yield* sqlClient]
+      return yield* Effect.zipRight(fill, sql.withTransaction(Effect.zipRight(invalidate, state)))
+    })
   )
 })
 

@@ -37,6 +37,12 @@ const page = <E, R>(load: Effect.Effect<string, E, R>) => pages.getOrElse("1", l
 const parts = GhostDB.store("part", Schema.String, { ttl: "1 day", tags: ["user:1"], clearable: true })
 const part = (row: string) => parts.getOrElse("1", Effect.succeed(row))
 
+/** Reads a page before and after an invalidation. It says "new" where it is not cached. */
+const pageAround = (invalidate: typeof expireTag) => {
+  const read = page(Effect.succeed("new"))
+  return Effect.all([read, Effect.zipRight(invalidate, read)])
+}
+
 const resolver = ["Resolver.cached"] as const
 const resolverIgnores = (option: string, gives: unknown) => ({ ways: resolver, gives, because: `it ignores ${option}` })
 
@@ -350,9 +356,8 @@ describe("nested values", () => {
     rule(`a tenant's page inherits the tag of ${what}`, { gives: ["old", "new"] }, (way) =>
       Effect.gen(function* () {
         const reader = yield* way(byKey)
-        const show = (text: string) => page(Effect.as(read(reader), text))
-        yield* Effect.all([reader.fill("Ann"), show("old")])
-        return [yield* show("new"), yield* Effect.zipRight(GhostDB.expireTags([tag]), show("new"))]
+        yield* Effect.all([reader.fill("Ann"), page(Effect.as(read(reader), "old"))])
+        return yield* pageAround(GhostDB.expireTags([tag]))
       }).pipe(inA)
     )
   }
@@ -401,6 +406,40 @@ describe("nested values", () => {
         return yield* Effect.all([page(read(gone)), page(read(gone)), page(Effect.succeed("new"))])
       })
   )
+
+  rule(
+    "a page inherits the tag that a failed load has named, also from the cached failure",
+    {
+      ways: storing,
+      gives: ["old", "new"],
+      failing: [{ ways: refreshing, gives: ["new", "new"], because: "a page around a failed refresh is not stored" }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way({ failure, tags: (name) => [`name:${name}`] })
+        const missing = read(Effect.zipRight(GhostDB.dependsOn(["user:1"]), gone))
+        yield* Effect.all([missing, page(Effect.as(missing, "old"))])
+        return yield* pageAround(expireTag)
+      })
+  )
+
+  rule("a page is not stored if the tags of a missing row cannot be known", { gives: Option.none() }, (way) =>
+    Effect.gen(function* () {
+      const { read } = yield* way({ tags: (name) => [`name:${name}`] })
+      return yield* Effect.zipRight(page(read(gone)), pages.get("1"))
+    })
+  )
+
+  rule(
+    "a page that has waited for a reload inherits the new value's tags",
+    { ways: storing, gives: ["old", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
+        yield* Effect.all([fill("untagged"), pass(hour + 1), page(read(part("old")))])
+        return yield* pageAround(expireTag)
+      })
+  )
 })
 
 describe("stale values", () => {
@@ -439,6 +478,20 @@ describe("stale values", () => {
         const { fill, read } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
         yield* Effect.all([fill("old"), pass(hour + 1)])
         return [yield* within(hour + minute, read(slowly("quick"))), yield* within(2000, read(slowly("slow", 2000)))]
+      })
+  )
+
+  rule(
+    "a caller with timeout.soft does not get a reload from before a write",
+    { ways: without(loading, ...resolver), gives: "written" },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, key, read, store } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
+        yield* Effect.all([fill("stale"), pass(hour + 1)])
+        const { finish } = yield* heldUp(read)
+        yield* elsewhere(Effect.all([store.put(key, "written"), store.expire(key, { keepStale: true })]))
+        const later = yield* start(read("written"))
+        return yield* Effect.zipRight(finish, Fiber.join(later))
       })
   )
 })
@@ -490,27 +543,56 @@ describe("tenants", () => {
   })) {
     rule(
       `a common value made of a tenant's entry is not stored, nor given to another who waits ${waiting}`,
-      { ways: storing, gives: { a: "of a", isLeaked: false, cached: null } },
+      { ways: storing, gives: { isForeign: [false, false, false], cached: null } },
       (way) =>
         Effect.gen(function* () {
           const { cached, fill, read } = yield* way({ ...options, namespace: "common" })
           yield* Effect.all([fill("common"), pass(hour + 1)])
-          const { finish } = yield* heldUp((held) => inA(read(Effect.zipRight(held, part("of a")))))
-          const b = yield* start(inB(read(part("of b"))))
-          const a = yield* within(500, finish)
-          return { a, isLeaked: (yield* Fiber.join(b)) === "of a", cached: yield* cached }
+          const isForeign = (tenant: string) =>
+            read(Effect.delay(part(tenant), 20)).pipe(
+              Effect.map((value) => value !== tenant && value !== "common"),
+              GhostDB.withNamespace(tenant)
+            )
+          // One tenant comes together with the first, and one during its load.
+          const tenants = Effect.all([isForeign("a"), isForeign("b"), Effect.delay(isForeign("c"), 10)], all)
+          return { isForeign: yield* within(900, tenants), cached: yield* cached }
         })
     )
   }
 
-  rule("a common page that reads a tenant's entry stays with that tenant", { gives: ["of a", "of b"] }, (way) =>
-    Effect.gen(function* () {
-      const { fill, read } = yield* way()
-      const common = GhostDB.store("common", Schema.String, { ttl: "1 hour", namespace: "common" })
-      const nested = (row: string) => common.getOrElse("outer", common.getOrElse("inner", read(row)))
-      yield* inA(fill("of a"))
-      return [yield* inA(nested("of a")), yield* inB(nested("of b"))]
-    })
+  rule(
+    "a common page that reads a tenant's entry stays with that tenant, even without inheritTags",
+    { gives: ["of a", "of b"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way()
+        const common = GhostDB.store("common", Schema.String, {
+          ttl: "1 hour",
+          namespace: "common",
+          inheritTags: false
+        })
+        const nested = (row: string) => common.getOrElse("outer", common.getOrElse("inner", read(row)))
+        yield* inA(fill("of a"))
+        return [yield* inA(nested("of a")), yield* inB(nested("of b"))]
+      })
+  )
+
+  rule(
+    "a report whose load enters a namespace ends by that tenant's expireTags",
+    {
+      ways: storing,
+      gives: [
+        ["old", null],
+        ["old", null]
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { cached, read } = yield* way()
+        return yield* Effect.forEach([part("old"), Effect.as(GhostDB.dependsOn(["user:1"]), "old")], (load) =>
+          Effect.all([Effect.zipRight(read(inA(load)), cached), Effect.zipRight(inA(expireTag), cached)])
+        )
+      })
   )
 })
 
@@ -646,6 +728,28 @@ describe("near caches", () => {
       return [yield* read("new"), yield* page(read("new"))]
     }).pipe(behindNearCache)
   )
+
+  rule("a load does not get its value by asking together with another caller", { ways: serving, gives: "new" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, key, read, store } = yield* way()
+      yield* Effect.all([fill("old"), read("old"), elsewhere(store.put(key, "new"))])
+      const together = yield* Effect.makeLatch()
+      yield* start(together.whenOpen(read("loaded")))
+      const made = yield* start(page(together.whenOpen(read("loaded"))))
+      return yield* Effect.zipRight(together.open, Fiber.join(made))
+    }).pipe(behindNearCache)
+  )
+
+  rule(
+    "a read before the retry of a delete does not bring the old value back",
+    { ways: serving, gives: ["fails: gone", "fails: gone", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, key, read, store } = yield* way()
+        yield* Effect.all([fill("old"), refuse("delete"), Effect.exit(store.delete(key)), heal])
+        return [yield* read(gone), yield* read(gone), yield* Effect.zipRight(pass(300), read("new"))]
+      }).pipe(behindNearCache)
+  )
 })
 
 describe("transactions", () => {
@@ -675,14 +779,17 @@ describe("transactions", () => {
 
   rule(
     "one that is not tracked gets hits, and stores nothing",
-    { ways: serving, gives: ["cached,uncommitted", "committed"] },
+    {
+      gives: ["cached,uncommitted", "committed"],
+      except: [{ ways: refreshing, gives: ["loaded,uncommitted", "committed"], because: "it always loads" }]
+    },
     (way) =>
       Effect.gen(function* () {
-        const [{ fill, readAll }, sql] = [yield* way(), yield* sqlClient]
+        const [{ fill, key, readAll, store }, sql] = [yield* way(), yield* sqlClient]
         yield* fill("cached")
         return [
           yield* sql.withTransaction(readAll({ 1: "loaded", 2: "uncommitted" })),
-          yield* readAll({ 2: "committed" })
+          yield* store.getOrElse(key.replace("1", "2"), Effect.succeed("committed"))
         ]
       })
   )
@@ -738,7 +845,7 @@ describe("audits", () => {
         {
           ways: [...looking, ...resolver],
           gives: { loads: 3, page: null },
-          because: "only reads by getOrElse know of the audit around them"
+          because: "these reads do not know of the audit around them"
         }
       ]
     },
