@@ -143,6 +143,8 @@ export interface Read {
   readonly dependsOn?: string
   /** A read inside a load enters this namespace, as a report over several tenants does. */
   readonly namespace?: Namespace
+  /** A read inside a load runs in the body of a resolver that other loads ask too. */
+  readonly isInResolver?: true
   /** What its load reads. */
   readonly inner?: ReadonlyArray<Read | Transaction>
 }

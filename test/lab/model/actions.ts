@@ -16,6 +16,7 @@ import {
   type Write
 } from "./Program.js"
 import { type Act, inNamespace, keysOf, type Scene } from "./Scene.js"
+import { inSharedResolver } from "./sharedResolver.js"
 import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.js"
 
 const isTagged = (error: unknown, tag: string) =>
@@ -448,7 +449,12 @@ const act = (scene: Scene, action: Action): Act => {
         unlessRefused(
           scene,
           action,
-          () => read(scene, action),
+          () =>
+            inSharedResolver(
+              scene,
+              action,
+              Effect.suspend(() => read(scene, action))
+            ),
           (store) => store.read(action, [action.key], (keys) => Effect.succeed(keys.map(placeholder)))
         )
       )

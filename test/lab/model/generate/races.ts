@@ -18,6 +18,17 @@ import { type Draw, flag, maybe, several } from "./draws.js"
 import { isListening, type Setting } from "./setting.js"
 import { subjectOf } from "./subject.js"
 
+/** A client waits so long before it first sends an invalidation again. */
+const firstRetryPause = 25
+
+/** Sets or removes `keepStale`, in the calls that have a form with this option. */
+const withKeepStale = (action: Action, keeps: boolean): Action => {
+  if (action.do === "clear" && keeps) return { ...action, do: "expireAll", keepStale: true }
+  if (action.do !== "expire" && action.do !== "expireTags" && action.do !== "expireAll") return action
+  const { keepStale, ...call } = action
+  return keeps ? { ...call, keepStale: true } : call
+}
+
 export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => {
   const { between, chance, int, pick, weighted } = random
   const { clients, server, tenants } = setting
@@ -109,6 +120,19 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     add(at, a, [{ ...subject.read(first), key: pick([0, 0, 1]), ...storingNothing(0.3) }])
     add(at + pick([0, 0, 0.3, 10]), b, [subject.read(second)])
     return at + first + second + 100
+  }
+
+  /** The loads of two entries ask one resolver for their parts, and the subject's load is not the first. */
+  const sharedBatch: Race = (at, a, b) => {
+    const { inner = [], ...outer } = subject.read(1)
+    const read: Read = {
+      ...outer,
+      do: "getOrElse",
+      inner: inner.map((part) => ("key" in part ? { ...part, isInResolver: true } : part))
+    }
+    for (const key of [1, 0]) add(at, a, [{ ...read, key }])
+    intrude(at + 300, b)
+    return at + 400
   }
 
   const slowReplies: Race = (at, a, b) => {
@@ -204,6 +228,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     const changes = subject.invalidate()
     add(at + 210, a, chance(0.2) ? [{ do: "transaction", actions: changes }] : changes)
     const back = at + 200 + trouble.lasts
+    if (chance(0.3)) add(back + between(0, 250), a, subject.invalidate())
     for (const after of [-100, 5, between(20, 300), between(300, 1100)]) add(back + after, a, [readAgain()])
     return back + (trouble.lasts < 1000 ? 1200 : recoveryTime + 200)
   }
@@ -217,6 +242,36 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     add(at + 100, a, subject.invalidate(), { givesUpAfter })
     add(at + 111 + givesUpAfter, a, [readAgain()])
     return at + 500
+  }
+
+  const invalidateFully = () => subject.invalidate().map((action) => withKeepStale(action, false))
+
+  /**
+   * The reply to an invalidation, or to its retry, is slow. Meanwhile the entry is loaded again, and the caller of a second
+   * invalidation gives up. That reply must not count for the second one.
+   */
+  const secondInvalidation: Race = (at, a, b) => {
+    const [delay, givesUpAfter, isRetried] = [60, 5, chance(0.5)]
+    add(at, a, [subject.read(1)])
+    troubles.push({ at: at + 99, is: "lag", client: a, delay, lasts: 400 })
+    add(at + 100, a, invalidateFully(), isRetried ? { givesUpAfter } : {})
+    // A tag's version is read before it is written.
+    const readsBefore = subject.endsByTag ? 1 : pick([0, 0, 1])
+    const writtenAt = at + 100 + (isRetried ? givesUpAfter + firstRetryPause : 0) + readsBefore * delay
+    add(writtenAt + 10, b, [subject.read(1)])
+    add(writtenAt + between(35, 52), a, invalidateFully(), { givesUpAfter })
+    add(writtenAt + delay + 10, a, [readAgain()])
+    return at + 1200
+  }
+
+  /** The caller of an invalidation gives up, and a write that may leave the old value succeeds before the retry. */
+  const writeBeforeRetry: Race = (at, a) => {
+    add(at, a, [subject.read(1)])
+    troubles.push({ at: at + 99, is: "lag", client: a, delay: 8, lasts: 5 })
+    add(at + 100, a, invalidateFully(), { givesUpAfter: 5 })
+    const second = subject.invalidate().map((action) => withKeepStale(action, true))
+    add(at + 112, a, chance(0.85) ? second : [{ do: "add", store: 0, key: 0 }])
+    return at + pick([125, 500])
   }
 
   /** A server falls silent before a read or in the middle of it, and more reads follow. */
@@ -266,6 +321,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [5, slowLoad],
       [3, unstoredLoad],
       [2, twoLoads],
+      [subject.parts === undefined ? 0 : 3, sharedBatch],
       [subject.stores[0]?.lock ? 5 : 0, lockWait],
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],
       [3, slowReplies],
@@ -274,6 +330,9 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [1, outage],
       [1.5, failedInvalidation],
       [2.5, interruptedInvalidation],
+      // Most calls with a key are sent at once, and so reach the server even if their caller gives up.
+      [subject.endsByTag ? 7 : 1, secondInvalidation],
+      [subject.endsByTag && subject.stores[0]?.staleFor !== undefined ? 5 : 0.5, writeBeforeRetry],
       [effective(subject.stores[0] ?? {}).readTimeout === undefined ? 0 : 2, silence],
       [subject.stores[0]?.audit === undefined ? 0 : 5, auditedHit],
       [subject.stores[0]?.staleFor === undefined ? 0 : 1.5, failingReloads],

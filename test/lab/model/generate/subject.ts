@@ -7,6 +7,8 @@ export interface Subject {
   /** A read of the entry, whose load takes about that long. */
   readonly read: (takes: number) => Read
   readonly invalidate: () => ReadonlyArray<Action>
+  /** Whether a tag or a `clear` ends it, and no call with its key. */
+  readonly endsByTag: boolean
   /** The reads of the inner values that the entry is made of, if it has any. */
   readonly parts: (() => ReadonlyArray<Action>) | undefined
   /** Something that has to do with the entry, and may come before a race. */
@@ -71,7 +73,8 @@ export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subjec
 
   /** What a load reads of an inner store: a value, two with time between them, or nothing. */
   const partsOf = (store: number, { ofRead }: Handle) => {
-    const part = (takes: number): Read => ({ ...plain(store, takes), ...ofRead })
+    const place = flag(random, 0.25, "isInResolver")
+    const part = (takes: number): Read => ({ ...plain(store, takes), ...ofRead, ...place })
     return weighted<(takes: number) => NonNullable<Read["inner"]>>([
       [4, () => [part(1)]],
       [2, (takes) => [part(takes)]],
@@ -127,6 +130,7 @@ export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subjec
     stores,
     read,
     invalidate,
+    endsByTag: tie === "its tag" || tie === "a part's tag",
     parts: parts && (() => parts(1)),
     prelude: () =>
       weighted<ReadonlyArray<Action>>([
