@@ -2,9 +2,10 @@
 import dns from "node:dns"
 import { setTimeout as sleep } from "node:timers/promises"
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "@effect/vitest"
-import { Effect, Exit, Redacted, Scope } from "effect"
+import { Data, Effect, Exit, Redacted, Scope } from "effect"
 import type * as Redis from "effect-ghostdb/Redis"
 import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
+import { lookupFor } from "../../src/redis/connection/Lookups.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { call, freePort, type Group, masters, moveSlot, type Server, sentinelOf, start } from "./servers.js"
@@ -165,6 +166,38 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
+  it.scopedLive("does not wait for the deadline of a first call that hangs", () =>
+    Effect.gen(function* () {
+      const service = tokens(async () => (service.calls === 1 ? hangs() : "first"))
+      const { write } = yield* open("a Cluster", { ...service.login, attemptTimeout: "200 millis", deadline: "1 hour" })
+      expect(yield* eventually(write)).toEqual(["STORED", "STORED"])
+    })
+  )
+
+  it.scopedLive("interrupts an Effect for the password when its layer closes", () =>
+    Effect.gen(function* () {
+      const [hasBegun, hasEnded] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      const password = Effect.ensuring(Effect.zipRight(hasBegun.open, Effect.never), hasEnded.open)
+      yield* Effect.scoped(Effect.zipRight(open("one server", { password, deadline: "1 hour" }), hasBegun.await))
+      yield* hasEnded.await
+    })
+  )
+
+  it.scopedLive("names the error of the function, and shows no secret of it", () =>
+    Effect.gen(function* () {
+      class VaultError extends Data.TaggedError("VaultError") {}
+      for (const [password, words] of [
+        [Effect.fail(new VaultError()), "VaultError"],
+        [Effect.tryPromise(fails), "no tokens today"],
+        [() => Promise.reject({ authorization: "secret" }), "an unknown error"],
+        [() => JSON.parse("secret"), "SyntaxError"]
+      ] as const) {
+        const { write } = yield* open("one server", { password, attemptTimeout: "100 millis" })
+        expect((yield* failsWith(write, words)).message).not.toContain("secret")
+      }
+    })
+  )
+
   it.scopedLive("for a flush may wait longer than attemptTimeout for a new password", () =>
     Effect.gen(function* () {
       const service = tokens()
@@ -198,7 +231,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       )
       const made = (yield* connections) - before
       const seconds = (performance.now() - since) / 1000
-      expect(service.calls - calls).toBeLessThan(1 + 2 * seconds)
+      expect(service.calls - calls).toBeLessThan(2 + 2 * seconds)
       expect(made).toBeLessThan(6 + 2 * seconds)
       service.answer = async () => "second"
       yield* eventually(db.get("{a}"))
@@ -222,4 +255,16 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       expect((yield* Effect.flip(write)).message).toMatch(/has no (other )?database/)
     })
   )
+})
+
+it("a lookup that has no answer after a second is repeated once", ({ onTestFinished }) => {
+  onTestFinished(() => void vi.restoreAllMocks())
+  const lookup = vi.spyOn(dns, "lookup").mockImplementation(() => {})
+  const start = performance.now()
+  const calls = [0, 100, 1000, 2000].map((millis) => {
+    vi.spyOn(performance, "now").mockReturnValue(start + millis)
+    lookupFor(() => true)("lost.localhost", {}, () => {})
+    return lookup.mock.calls.length
+  })
+  expect(calls).toEqual([1, 1, 2, 2])
 })

@@ -123,13 +123,13 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
 })
 
 describe.skipIf(!isInstalled)("with the program's own client", () => {
-  it.scopedLive("a database that is not a number makes commands fail", () =>
+  it.scopedLive("a database that is not a number is database 0, as it is for the client", () =>
     Effect.gen(function* () {
       const one = yield* server
       const client = new Client({ host, port: one.port, db: Number.NaN, lazyConnect: true })
-      const db = yield* Redis.make({ client, ...brief })
-      yield* until(one, ["info", "commandstats"], /cmdstat_select/)
-      expect((yield* Effect.flip(db.get("key")))._tag).toBe("NoMoreServers")
+      const db = yield* Redis.make({ client, attemptTimeout: "1 minute", deadline: "1 minute" })
+      expect(yield* db.put("key", 1)).toBe("STORED")
+      yield* until(one, ["info", "keyspace"], /db0:keys=1/)
     })
   )
 

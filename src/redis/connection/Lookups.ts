@@ -3,13 +3,16 @@ import dns from "node:dns"
 import type { LookupFunction } from "node:net"
 
 interface Lookup {
-  readonly answer: Promise<Parameters<Parameters<LookupFunction>[2]>>
+  answer: Promise<Parameters<Parameters<LookupFunction>[2]>>
+  /** From this time on, an attempt starts a second lookup beside the first, whose packet may be lost. */
+  repeatAt: number
   /** Until this time, an attempt takes this answer. */
   until: number
+  isAnswered?: boolean
 }
 
-/** After this many milliseconds without an answer, a name is looked up again. */
-const maxWait = 10_000
+/** After so many milliseconds without an answer, a lookup is repeated once, and is given up. */
+const [repeatAfter, maxWait] = [900, 10_000]
 
 /** An answer that has come too late for an attempt is kept for this many milliseconds, which outlast the pause. */
 const keptFor = 2000
@@ -24,14 +27,17 @@ export const lookupFor =
     for (const [key, { until }] of lookups) if (until <= now) lookups.delete(key)
     const key = JSON.stringify([name, options])
     const shared = lookups.get(key)
-    const lookup: Lookup = shared ?? {
-      answer: new Promise((resolve) => dns.lookup(name, options, (...answer) => resolve(answer))),
-      until: now + maxWait
-    }
+    const ask = (): Lookup["answer"] =>
+      new Promise((resolve) => dns.lookup(name, options, (...answer) => resolve(answer)))
+    const lookup: Lookup = shared ?? { answer: ask(), repeatAt: now + repeatAfter, until: now + maxWait }
+    if (!lookup.isAnswered && now >= lookup.repeatAt)
+      Object.assign(lookup, { answer: Promise.race([lookup.answer, ask()]), repeatAt: Infinity })
     lookups.set(key, lookup)
     lookup.answer.then(
       (answer) => {
-        if (shared === undefined) lookup.until = hasGivenUp() ? performance.now() + keptFor : now
+        if (shared === undefined && !hasGivenUp()) lookup.until = now
+        else if (!lookup.isAnswered) lookup.until = performance.now() + keptFor
+        lookup.isAnswered = true
         // A kept answer must not arrive before the socket has its listeners.
         setImmediate(() => onAnswer(...answer))
       },

@@ -1,8 +1,8 @@
 /** One server, a group under Sentinel, or a Cluster: how the servers are found, and how a connection to one is made. */
 import type { Settings } from "../../model/GhostDBConfig.js"
-import type { Fault } from "../../model/GhostDBError.js"
 import type { Dial } from "../connection/Connection.js"
 import type { Address, MakeSource } from "../discovery/Directory.js"
+import type { Login } from "./Login.js"
 
 export interface Deployment {
   /** The address of the server, the first of a Cluster's, or the name of a group under Sentinel. */
@@ -17,8 +17,8 @@ export interface Deployment {
   readonly source: Address | MakeSource
   /** Gives the options of a new connection. It asks for the password each time, because the tokens of clouds expire. */
   readonly dial: (address: Address) => ReturnType<Dial>
-  /** Why new connections have no password, while that is so. */
-  readonly loginFault?: () => Fault | undefined
+  /** The login of the options. A program's client has its own. */
+  readonly login?: Login
   /** Gives the address at which a node of a Cluster is reached, from the one that it announces. */
   readonly translate: (announced: Address) => Address
 }

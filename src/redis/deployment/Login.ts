@@ -2,13 +2,15 @@
  * The user and the password, where a function or an Effect gives them. Each new connection asks, since the tokens of
  * clouds expire. But a token outlasts most troubles of the service that issues it, so the last one stands in meanwhile.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import type { Fault } from "../../model/GhostDBError.js"
 import type { Credentials, Timeouts } from "../connection/Connection.js"
 import { faultOf, LoginError } from "../connection/Faults.js"
-import { countdown } from "../connection/Timers.js"
+import { countdown, later } from "../connection/Timers.js"
 import type { Renewed, Text } from "../RedisOptions.js"
 
 /** Runs an Effect of the options. */
@@ -21,12 +23,14 @@ export interface Login {
   readonly credentials: () => Promise<Credentials>
   /** Why there are no credentials that the servers take, while that is so. */
   readonly fault: () => Fault | undefined
+  /** Interrupts the Effects that still run, since one that retries would keep the process alive. */
+  readonly interrupt: () => void
 }
 
 /** The last answer stands in after this many milliseconds at most. */
 const maxPatience = 250
 
-/** The most milliseconds for which a call's outcome is reused. They are over when a server tries again after a second. */
+/** The most milliseconds for which a call's outcome is reused. It is less than the longest pause between two connections. */
 const maxRest = 900
 
 /** An Effect that has missed its deadline is interrupted after this many more milliseconds. */
@@ -48,6 +52,15 @@ const current = (given: Given): Effect.Effect<string | undefined, unknown> =>
       )
     : Effect.succeed(textOf(given))
 
+/** Names an error and its cause. Other members are left out, because they may hold a secret. */
+const describe = (error: unknown, depth = 0): string => {
+  if (typeof error === "string") return error
+  if (!(error instanceof Error)) return Predicate.hasProperty(error, "_tag") ? String(error._tag) : "an unknown error"
+  // `JSON.parse` quotes its input.
+  const own = error instanceof SyntaxError ? error.name : error.message || error.name
+  return error.cause instanceof Error && depth < 2 ? `${own}: ${describe(error.cause, depth + 1)}` : own
+}
+
 /** One call of the function, which all connections of that time share. */
 interface Call {
   readonly answer: Promise<Credentials>
@@ -61,6 +74,8 @@ class RenewedLogin implements Login {
   private call: Call | undefined
   /** The failure of the latest call that has ended. */
   private error: LoginError | undefined
+  private failures = 0
+  private readonly running = new Set<AbortController>()
   /** Until this time, a new connection takes the outcome of the latest call. */
   private restsUntil = -Infinity
   /** Whether a connection has had to wait since the last answer. */
@@ -85,6 +100,12 @@ class RenewedLogin implements Login {
   readonly fault = (): Fault | undefined =>
     this.isNeeded ? faultOf(this.error ?? new LoginError(unanswered)) : undefined
 
+  readonly interrupt = (): void => {
+    // Without a last answer, the failure of the interrupted call is not logged.
+    this.last = undefined
+    for (const interruption of this.running) interruption.abort()
+  }
+
   private get isResting(): boolean {
     return performance.now() < this.restsUntil
   }
@@ -98,20 +119,14 @@ class RenewedLogin implements Login {
   /** Calls the function, unless a call is under way. */
   private ask(): Call {
     if (this.call !== undefined) return this.call
-    const askedAt = performance.now()
     const after = (millis: number, f: () => void) => countdown(millis, () => this.call === call || undefined, f)()
     const answer = new Promise<Credentials>((resolve, reject) => {
       const fail = (message: string) => this.call === call && reject(this.failed(message))
-      const interruption = new AbortController()
       this.answer = resolve
-      this.run(this.given, { signal: interruption.signal }).then(
-        (credentials) => this.answered(credentials, askedAt),
-        (error) => fail(error instanceof Error ? error.message : String(error))
-      )
-      after(this.timeouts.deadline, () => {
-        fail(unanswered)
-        setTimeout(() => interruption.abort(), overtime).unref()
-      })
+      this.start(fail)
+      // Commands are failing by then, and often only one request to the token service is stuck.
+      after(this.timeouts.attemptTimeout, () => this.isNeeded && this.start(() => {}))
+      after(this.timeouts.deadline, () => fail(unanswered))
     })
     const promptAnswer = new Promise<Credentials | undefined>((resolve) => {
       answer.then(resolve, () => resolve(undefined))
@@ -122,6 +137,23 @@ class RenewedLogin implements Login {
     return call
   }
 
+  /** Runs the function once. */
+  private start(onFailure: (detail: string) => void): void {
+    const [askedAt, interruption] = [performance.now(), new AbortController()]
+    const cancel = later(this.timeouts.deadline + overtime, () => interruption.abort())
+    this.running.add(interruption)
+    this.run(Effect.exit(this.given), { signal: interruption.signal })
+      .then(
+        (exit) =>
+          Exit.isSuccess(exit) ? this.answered(exit.value, askedAt) : onFailure(describe(Cause.squash(exit.cause))),
+        () => onFailure(unanswered)
+      )
+      .finally(() => {
+        cancel()
+        this.running.delete(interruption)
+      })
+  }
+
   /** An answer also counts after its deadline, or a function that always takes longer would never be heard. */
   private answered(credentials: Credentials, askedAt: number): void {
     if (this.last !== undefined && askedAt < this.last.askedAt) return
@@ -129,11 +161,12 @@ class RenewedLogin implements Login {
       void this.run(Effect.logInfo("GhostDB: the password for Redis is renewed again"))
     }
     const now = performance.now()
-    // The answer serves for as long as it took, so that a master's connection does not wait again after discovery.
+    // The answer is reused for as long as the call took, so that a master's connection does not wait again.
     this.restsUntil = now + Math.min(now - askedAt, maxRest)
     this.last = { credentials, askedAt }
     this.call = undefined
     this.error = undefined
+    this.failures = 0
     this.isNeeded = false
     this.answer(credentials)
   }
@@ -143,7 +176,8 @@ class RenewedLogin implements Login {
     if (this.last !== undefined && this.error === undefined) {
       void this.run(Effect.annotateLogs(Effect.logWarning(failing), { detail }))
     }
-    this.restsUntil = performance.now() + maxRest
+    // A single failure must not fail the commands that wait for a connection.
+    this.restsUntil = performance.now() + (this.failures++ === 0 ? 0 : maxRest)
     this.call = undefined
     this.error = new LoginError(detail)
     return this.error
@@ -153,4 +187,8 @@ class RenewedLogin implements Login {
 export const make = (username: Given, password: Given, timeouts: Timeouts, run: Run): Login =>
   isRenewed(username) || isRenewed(password)
     ? new RenewedLogin(Effect.all({ username: current(username), password: current(password) }), timeouts, run)
-    : { credentials: async () => ({ username: textOf(username), password: textOf(password) }), fault: () => undefined }
+    : {
+        credentials: async () => ({ username: textOf(username), password: textOf(password) }),
+        fault: () => undefined,
+        interrupt: () => {}
+      }

@@ -78,8 +78,12 @@ const ofUrls = (
 ): Deployment => {
   const { cluster = false, password = first.password, sentinel, username = first.username } = options
   const tls = tlsOf(settings)
-  const { credentials: login, fault: loginFault } = Login.make(username, password, settings, run)
-  const dial = async (address: Address) => ({ ...address, ...(first.isEncrypted ? { tls } : {}), ...(await login()) })
+  const login = Login.make(username, password, settings, run)
+  const dial = async (address: Address) => ({
+    ...address,
+    ...(first.isEncrypted ? { tls } : {}),
+    ...(await login.credentials())
+  })
   const translate = (address: Address) => address
   const common = {
     settings,
@@ -87,12 +91,12 @@ const ofUrls = (
     isCluster: cluster,
     isUnderSentinel: sentinel !== undefined,
     dial,
-    loginFault,
+    login,
     translate
   }
   if (sentinel !== undefined) {
     const group = { name: sentinel, seeds, learns: true, translate, timeouts: settings }
-    const source = Sentinels.source({ ...group, ...toSentinels(options, first, tls, login) })
+    const source = Sentinels.source({ ...group, ...toSentinels(options, first, tls, login.credentials) })
     return { ...common, name: `redis://${sentinel}`, source }
   }
   const only = { host: first.host, port: first.port }
