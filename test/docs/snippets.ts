@@ -36,7 +36,8 @@ const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =
     }))
   )
 
-const sources = () => below("src").filter((file) => file.endsWith(".ts"))
+/** The examples in `src/build` are written for Effect 4, and `test/lab/effect4/smoke.ts` compiles them. */
+const sources = () => below("src").filter((file) => file.endsWith(".ts") && !file.startsWith(join("src", "build")))
 
 const comments = (): ReadonlyArray<Snippet> =>
   sources().flatMap((file) => {
