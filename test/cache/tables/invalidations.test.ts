@@ -262,6 +262,23 @@ describe("interruptions", () => {
   madeUpFor(interrupted, ofAdapters)
 
   rule(
+    "both hold if it is interrupted in its first request, which may be a read",
+    {
+      ways: ofStores,
+      gives: ["ended", "ended"],
+      except: [
+        { ways: ["refresh", "refresh of memoize"], gives: ["old", "old"], because: "its effect has not run yet" }
+      ]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* Effect.all([fill, state, inject("hang"), interrupted(invalidate)])
+        return [yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+      }).pipe(behindNearCache)
+  )
+
+  rule(
     "a process that shuts down during the call still sends it",
     {
       ways: [...ofStores, ...ofAdapters],

@@ -145,7 +145,12 @@ class Ask extends Request.TaggedClass("Ask")<
   { readonly key: string; readonly answer: Effect.Effect<string, unknown> }
 > {}
 
-const answering = () => RequestResolver.fromEffect(({ answer }: Ask) => answer)
+const complete = (request: Ask) =>
+  Effect.flatMap(Effect.exit(request.answer), (exit) => Request.complete(request, exit))
+
+/** A resolver with one body for the whole batch, which on Effect 4 has the context of the first caller. */
+const answering = () =>
+  RequestResolver.makeBatched((batch: ReadonlyArray<Ask>) => Effect.forEach(batch, complete, { ...all, discard: true }))
 
 const ask = (key: string, answer: Call<string>) =>
   Effect.map(GhostDB, (db) => new Ask({ key, answer: inProcess(db)(answer) }))
@@ -174,6 +179,15 @@ const loadingWays = {
     const resolver = Resolver.cached(answering(), { store, key: ({ key }) => key })
     return eachKey((key, load) => Effect.flatMap(ask(key, load), (request) => Effect.request(request, resolver)))
   }),
+  "Resolver.cached in a service": (options: Options = {}) => {
+    const store = storeOf(options)
+    return Effect.map(Resolver.cached(answering(), { store, key: ({ key }) => key }), (resolver) =>
+      readerOf(
+        eachKey((key, load) => Effect.flatMap(ask(key, load), (request) => Effect.request(request, resolver))),
+        store
+      )
+    )
+  },
   "Resolver.forCallers": ofStore((store) => {
     const resolver = Resolver.forCallers(answering())
     return eachKey((key, load) =>

@@ -43,7 +43,7 @@ const pageAround = (invalidate: typeof expireTag) => {
   return Effect.all([read, Effect.zipRight(invalidate, read)])
 }
 
-const resolver = ["Resolver.cached"] as const
+const resolver = ["Resolver.cached", "Resolver.cached in a service"] as const
 const resolverIgnores = (option: string, gives: unknown) => ({ ways: resolver, gives, because: `it ignores ${option}` })
 
 describe("entries", () => {

@@ -3,25 +3,40 @@ import { Effect, Request, RequestResolver } from "effect"
 import type { Caller } from "./History.js"
 import type { Read } from "./Program.js"
 import type { Act, Scene } from "./Scene.js"
+import type { Code } from "./Servers.js"
 
 class Run extends Request.TaggedClass("Run")<void, never, { readonly act: Effect.Effect<void> }> {}
 
-/** Each load gets all tags of its batch, so only equal reads share a resolver. Their namespaces may differ. */
-const resolvers = new WeakMap<Caller, Map<string, RequestResolver.RequestResolver<Run>>>()
+/** A load waits so many milliseconds for others, so that their requests meet in a batch. */
+const gatheringTime = 5
 
-/** Loads wait for the next multiple of so many milliseconds, so that their requests meet in a batch. */
-const beat = 5
+const runAll = (batch: ReadonlyArray<Run>) =>
+  Effect.forEach(batch, (run) => Effect.zipRight(run.act, Request.succeed(run, undefined)), {
+    concurrency: "unbounded",
+    discard: true
+  })
+
+const make = ({ GhostDB, Resolver }: Code) => {
+  const resolver = Resolver.forCallers(RequestResolver.makeBatched(runAll))
+  const gathered = Effect.unsafeMakeLatch()
+  return (act: Act): Act =>
+    Effect.gen(function* () {
+      const request = new Run({ act: Effect.provideService(act, GhostDB, yield* GhostDB) })
+      yield* Effect.fork(Effect.delay(gathered.release, gatheringTime))
+      yield* gathered.await
+      yield* Effect.request(request, resolver)
+    })
+}
+
+/** Each load gets all tags of its batch, so only equal reads share a resolver. Their namespaces may differ. */
+const resolvers = new WeakMap<Caller, Map<string, (act: Act) => Act>>()
 
 /** Releases before 0.5.0 lack `forCallers`, and Effect 3 does not split a batch by transaction. Those reads run directly. */
-export const inSharedResolver = ({ by, code, loading, moment, postponed }: Scene, read: Read, act: Act): Act => {
-  if (!read.isInResolver || loading === undefined || !("forCallers" in code.Resolver) || postponed !== undefined)
-    return act
-  const [own, name] = [resolvers.get(by) ?? new Map(), JSON.stringify(read)]
-  const resolver: RequestResolver.RequestResolver<Run> =
-    own.get(name) ?? code.Resolver.forCallers(RequestResolver.fromEffect(({ act }: Run) => act))
-  resolvers.set(by, own.set(name, resolver))
-  return Effect.flatMap(code.GhostDB, (db) => {
-    const request = new Run({ act: Effect.provideService(act, code.GhostDB, db) })
-    return Effect.delay(Effect.request(request, resolver), beat - (moment() % beat))
-  })
+export const inSharedResolver = ({ by, code, loading, postponed }: Scene, read: Read, act: Act): Act => {
+  const isPossible = "forCallers" in code.Resolver && postponed === undefined
+  if (!read.isInResolver || loading === undefined || !isPossible) return act
+  const [own, name] = [resolvers.get(by) ?? new Map<string, (act: Act) => Act>(), JSON.stringify(read)]
+  const ask = own.get(name) ?? make(code)
+  resolvers.set(by, own.set(name, ask))
+  return ask(act)
 }
