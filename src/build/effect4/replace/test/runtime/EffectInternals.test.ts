@@ -13,7 +13,11 @@ const key = { "sql/CurrentTransactionService": "sql/Innermost" }
 describe.concurrent("no resolver hangs, and no rolled-back value is served", () => {
   it.each([
     ["with the installed Effect, which lacks nothing", {}, []],
-    ["if a resolver gets no scheduler", mark, [/Scheduler service in the context of a resolver, so a read/]],
+    [
+      "if a resolver gets no scheduler",
+      mark,
+      [/Scheduler service in the context of a resolver, so a read/, /forks get their ids/]
+    ],
     ["without the resumes of a Deferred", waiters, [/resumes of a Deferred, so reads/]],
     ["if transactions have another key", key, [/CurrentTransactionService, so stores search/]]
   ])("%s", async (_, changes, warnings) => {
