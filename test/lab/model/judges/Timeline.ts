@@ -28,7 +28,8 @@ export const isPrivate = (value: Value, ofGot: "every" | "some"): boolean =>
   value.reads.some(({ entry, got, hasOwnNamespace }) =>
     entry.owner === "common"
       ? (ofGot === "some" || !hasOwnNamespace) && got.length > 0 && got[ofGot]((part) => isPrivate(part, ofGot))
-      : entry.owner !== undefined && !hasOwnNamespace
+      : // L22: that is also so if the load enters its caller's namespace again.
+        entry.owner !== undefined && (!hasOwnNamespace || entry.owner === value.read?.namespace)
   )
 
 /** Whether a change names this entry, or one of these tags. */
