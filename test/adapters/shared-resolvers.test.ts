@@ -145,7 +145,10 @@ describe("code that is given the context of a ManagedRuntime's layer, as the han
     "in a daemon": handler(Effect.flatMap(Effect.forkDaemon(work), Fiber.join)),
     "in a load in the background": handler(pages.getOrElse("1", Effect.as(work, ""), { timeout: { hard: "1 hour" } })),
     "right after a request": handler(
-      Effect.zipRight(Effect.suspend(() => Effect.request(Name({ row: "" }), resolverOf(Effect.succeed))), timed(work))
+      Effect.zipRight(
+        Effect.suspend(() => Effect.request(Name({ row: "" }), resolverOf(Effect.succeed))),
+        timed(work)
+      )
     )
   }
   for (const [where, forked] of Object.entries(forks)) {
