@@ -13,6 +13,7 @@ import { quoted } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Listen from "./Listen.js"
 import * as Names from "./Names.js"
+import * as Session from "./Session.js"
 
 /** The default of `pollInterval`, in milliseconds. */
 export const usualInterval = 200
@@ -33,7 +34,7 @@ export interface Settings {
 /** Listens in the background until the scope closes. */
 export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const { listen, pollInterval, rules, silent, sql, wake } = settings
+    const { listen, pollInterval, rules, silent, sql } = settings
     const isSlow = pollInterval > usualInterval
     if (listen === false || (listen !== true && !isSlow)) return
     const warn = (reason: string, remedy: string) =>
@@ -56,7 +57,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
     // A notification only saves time: the next poll finds what a lost one would have announced.
     yield* until(() => listen === true || silent().length < rules.length).pipe(
-      Effect.flatMap(() => Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, wake)),
+      Effect.flatMap(() => listenOnce(settings)),
       Effect.catchAllCause((cause) =>
         Effect.zipRight(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
       ),
@@ -65,6 +66,27 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
       Fibers.forkScoped
     )
   })
+
+/**
+ * Listens until the connection is silent. Commits from before its `LISTEN` are not announced, and not every driver tells
+ * when that has taken effect. So the layer notifies itself until it hears something, unless a poll comes as soon.
+ */
+const listenOnce = ({ pollInterval, sql, wake }: Settings): Effect.Effect<void, unknown> =>
+  Effect.gen(function* () {
+    let hasHeard = false
+    yield* Effect.gen(function* () {
+      for (let pause = usualInterval; pause < pollInterval; pause *= 2) {
+        yield* Effect.sleep(pause)
+        if (hasHeard) return
+        yield* Effect.ignore(Session.make(sql)("select pg_notify($1, 'listening')::text", Names.channel))
+      }
+    }).pipe(Effect.withTracerEnabled(false), Fibers.forkScoped)
+    const hear = Effect.suspend(() => {
+      hasHeard = true
+      return wake
+    })
+    yield* Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, hear)
+  }).pipe(Effect.scoped)
 
 const until = (holds: () => boolean): Effect.Effect<void> =>
   Effect.gen(function* () {

@@ -9,6 +9,7 @@ import {
   count,
   drained,
   fill,
+  isListening,
   isolated,
   leaveOpen,
   noPolls,
@@ -273,6 +274,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             yield* Layer.build(
               draining.Outbox.layer(ofTenants(draining).rules, { pollInterval: "1 hour", listen: true })
             )
+            yield* isListening
             for (const [write, withName, withList] of [
               ["insert into users (id, team) values (1, 'a:b')", ["moved", "other"], ["moved", "other"]],
               ["update users set team = 'moved'", ["other"], ["other"]],
