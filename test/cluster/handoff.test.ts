@@ -313,3 +313,25 @@ describe("a tag version that a node makes", () => {
     })
   )
 })
+
+it.effect("nodes that stop at the instant of their start keep their entries, whenever they return", () =>
+  Effect.gen(function* () {
+    // A schedule with jitter leaves a test clock at such times, and the ages in messages are rounded then.
+    for (let step = 1; step <= 40; step++) {
+      const found = yield* run(
+        "v2",
+        Effect.gen(function* () {
+          const cluster = yield* TestCluster
+          const db = yield* cluster.client({ ...options, retry: Schedule.stop })
+          yield* db.put("a", step)
+          yield* Effect.forEach(cluster.nodes, (node) => cluster.stop(node))
+          yield* Effect.flip(db.get("a"))
+          for (const millis of [1000, 1000 / 7, step / 13]) yield* TestClock.adjust(millis)
+          yield* Effect.forEach(cluster.nodes, (node) => cluster.start(node, { keep: true }))
+          return yield* db.get("a")
+        })
+      )
+      expect(found).toEqual(Option.some(step))
+    }
+  })
+)

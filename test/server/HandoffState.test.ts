@@ -25,6 +25,15 @@ describe("a node that left at 100 and is settled at 200", () => {
     expect(State.settled(returning, [answered("a", 60)], 50, 200).actions).toContain("DropAllEntries")
   })
 
+  it("takes times that differ only by rounding as the same", () => {
+    const [before, after] = [100 - 1e-9, 100 + 1e-9]
+    for (const peer of [answered("a", after), missing("a", after)]) {
+      expect(outcomeOf(State.settled(returning, [peer], before, 200))).toEqual(["Serving", "DropFallbackEntries"])
+      expect(outcomeOf(State.reported(quarantined, [peer, answered("b", 0)]))).toEqual(["Serving", "RevealEntries"])
+    }
+    expect(State.isBehind(State.settled(returning, [], undefined, 100).state, before)).toBe(true)
+  })
+
   it("needs another handoff only for a client that lost it at 200 or later", () => {
     const { state } = State.settled(returning, [], undefined, 200)
     expect([undefined, 199, 200].map((lostAt) => State.isBehind(state, lostAt))).toEqual([false, false, true])

@@ -56,6 +56,12 @@ export const longPause = 1500
 /** The most peers that a node awaits. */
 export const maxPeers = 10_000
 
+/**
+ * Whether a time is later than another. Those that come from the ages in messages have errors of rounding, which must
+ * not decide between events of one instant. No request is served within the microsecond that is left open.
+ */
+const isAfter = (time: number, other: number): boolean => time > other + 0.001
+
 const nobody: Awaited = new Map()
 
 /** A node that has never run before, so that nobody can have missed it. */
@@ -73,7 +79,7 @@ export const behindSince = (self: HandoffState): number | undefined => {
 
 /** Whether the node needs a handoff: it is returning, or has had none since the asking client lost it at `lostAt`. */
 export const isBehind = (self: HandoffState, lostAt: number | undefined): boolean =>
-  self._tag === "Returning" || (lostAt !== undefined && self.settledAt <= lostAt)
+  self._tag === "Returning" || (lostAt !== undefined && !isAfter(self.settledAt, lostAt))
 
 /** The node was out of reach, from `at` on if that is known. An absence that no handoff has ended goes on. */
 export const left = (self: HandoffState, at: number | undefined): HandoffState => ({
@@ -103,10 +109,10 @@ export const dropped = (self: HandoffState): HandoffState => awaiting(self, nobo
 export const reported = (self: HandoffState, peers: ReadonlyArray<PeerReport>): Transition => {
   const awaited = new Map(awaitedOf(self))
   if (awaited.size === 0) return { state: self, actions: [] }
-  if (peers.some(({ at, isReached, node }) => isReached && at > (awaited.get(node) ?? Infinity))) {
+  if (peers.some(({ at, isReached, node }) => isReached && isAfter(at, awaited.get(node) ?? Infinity))) {
     return { state: dropped(self), actions: ["DropHiddenEntries"] }
   }
-  for (const { at, node } of peers) if (at <= (awaited.get(node) ?? -Infinity)) awaited.delete(node)
+  for (const { at, node } of peers) if (!isAfter(at, awaited.get(node) ?? -Infinity)) awaited.delete(node)
   return { state: awaiting(self, awaited), actions: awaited.size === 0 ? ["RevealEntries"] : [] }
 }
 
@@ -131,10 +137,10 @@ export const settled = (
   const leftAt = leftAtOf(self)
   const since = Math.min(lostAt ?? now, leftAt ?? now)
   // A peer whose hints begin later may have served this node's keys, and forgotten what was written.
-  if (reached.some(({ at }) => at > since)) return serve(nobody, "DropAllEntries")
+  if (reached.some(({ at }) => isAfter(at, since))) return serve(nobody, "DropAllEntries")
 
   const awaited = new Map(awaitedOf(earlier.state))
-  const missing = peers.filter(({ at, isReached }) => !isReached && at > since)
+  const missing = peers.filter(({ at, isReached }) => !isReached && isAfter(at, since))
   if (missing.length === 0 || (lostAt ?? leftAt) === undefined) return serve(awaited)
   for (const { node } of missing) awaited.set(node, Math.min(awaited.get(node) ?? since, since))
   return awaited.size > maxPeers ? serve(nobody, "DropAllEntries") : serve(awaited, "HideEntries")
