@@ -4,8 +4,9 @@ import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import * as HostileServer from "../support/HostileServer.js"
+import { freePort } from "../support/ports.js"
 import { hasBash, hasTerminal, isLinux } from "../support/tools.js"
-import { both, cliFor, closedPort, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
+import { both, cliFor, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
 import { build, onTerminal, plain, type Running, session, start, until } from "./support.js"
 
 let main = ""
@@ -230,7 +231,7 @@ describe("commands on the cluster", () => {
 describe("errors are one line", () => {
   live("no server: 3", () =>
     Effect.gen(function* () {
-      const address = `127.0.0.1:${yield* closedPort}`
+      const address = `127.0.0.1:${yield* freePort}`
       const { ghostdb } = cliFor(fileOf(address))
       const refused = new RegExp(
         `^ghostdb: no GhostDB node served the command: ${address} Refused \\([^\\n]*\\); [^\\n]*\\n$`
@@ -272,7 +273,7 @@ describe("errors are one line", () => {
     Effect.gen(function* () {
       const bad = fileOf("10.0.0.1\nnot a node\u001b[31m\n")
       const { ghostdb } = cliFor(bad)
-      const url = `http://127.0.0.1:${yield* closedPort}`
+      const url = `http://127.0.0.1:${yield* freePort}`
       const other = fileOf("10.0.0.1\n")
       const taken = yield* NodeServer.make()
       const cases: ReadonlyArray<readonly [ReadonlyArray<string>, string | RegExp]> = [
@@ -543,7 +544,7 @@ describe.skipIf(!hasTerminal).concurrent("on a terminal", () => {
 
   live("the wizard asks for a command's arguments and options, and runs it", () =>
     Effect.gen(function* () {
-      const env = { GHOSTDB_NODES: `127.0.0.1:${yield* closedPort}` }
+      const env = { GHOSTDB_NODES: `127.0.0.1:${yield* freePort}` }
       const wizard = yield* onTerminal(process.execPath, [main, "leader", "--wizard"], { env })
       yield* until("the first question", () => wizard.stdout().includes("--json"))
       const enter = Effect.sync(() => wizard.child.stdin?.write("\r"))

@@ -3,9 +3,10 @@ import { fileURLToPath } from "node:url"
 import { assert, describe } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import { freePort } from "../support/ports.js"
 import * as RawServer from "../support/RawServer.js"
 import { inUtf16, pem, serverTls } from "../support/tls.js"
-import { cliFor, closedPort, cluster, expectEnd, fileOf, live } from "./scene.js"
+import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.js"
 import { runHere, startHere, until } from "./support.js"
 
 const tlsFile = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url))
@@ -34,7 +35,7 @@ describe.concurrent("ping", () => {
       const web = yield* RawServer.listen((_, socket) =>
         socket.end("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello")
       )
-      const refused = `127.0.0.1:${yield* closedPort}`
+      const refused = `127.0.0.1:${yield* freePort}`
       const nodes = [good.address, refused, silent.address, web.address, "no-such-host.invalid", encrypted.address]
       const { ghostdb } = cliFor("unused")
       const { code, stderr, stdout } = yield* ghostdb(["ping", "--timeout", "10s", "--nodes", nodes.join(",")])

@@ -1,6 +1,5 @@
 /** Embedded nodes, files that name them, and the command that runs in this process. */
 import { mkdtempSync, writeFileSync } from "node:fs"
-import { createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
@@ -64,11 +63,3 @@ export const live = (name: string, test: () => Effect.Effect<unknown, unknown, S
 /** The result of `ping --json` without its times. */
 export const withoutMillis = (ended: { readonly code: number | string | null; readonly document: unknown }): unknown =>
   JSON.parse(JSON.stringify(ended, (name, value) => (name === "millis" ? undefined : value)))
-
-/** A port of the loopback interface that no one listens on. */
-export const closedPort = Effect.async<number>((resume) => {
-  const server = createServer().listen(0, "127.0.0.1", () => {
-    const address = server.address()
-    server.close(() => resume(Effect.succeed(typeof address === "object" && address !== null ? address.port : 0)))
-  })
-})

@@ -1,5 +1,4 @@
 import { existsSync, mkdtempSync, writeFileSync } from "node:fs"
-import { createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -9,6 +8,7 @@ import { awaited } from "../../src/discovery/awaited.js"
 import { nodesFileError } from "../../src/discovery/Parse.js"
 import type { Watched } from "../../src/discovery/Watched.js"
 import { host } from "../support/host.js"
+import { freePort } from "../support/ports.js"
 import { listen } from "./listen.js"
 import { logged, makeLogs } from "./observe.js"
 
@@ -17,14 +17,6 @@ const fileName = () => join(mkdtempSync(join(tmpdir(), "ghostdb-late-")), "gdb.c
 /** Moves the time until an effect ends. */
 const passing = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.raceFirst(effect, Effect.forever(TestClock.adjust("100 millis")))
-
-/** A port of loopback that nothing listens on. */
-const freePort = Effect.async<number>((resume) => {
-  const server = createServer().listen(0, "127.0.0.1", () => {
-    const address = server.address()
-    server.close(() => resume(Effect.succeed(address !== null && typeof address === "object" ? address.port : 0)))
-  })
-})
 
 /** Sources that are not there yet, and what puts them there. */
 const late = {

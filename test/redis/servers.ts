@@ -2,13 +2,14 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, writeFileSync } from "node:fs"
-import * as Net from "node:net"
+import type * as Net from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
+import { freePort } from "../support/ports.js"
 import { cliProgram, serverProgram } from "./programs.js"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
@@ -28,14 +29,7 @@ export const poll = <A, E, R>(effect: Effect.Effect<A, E, R>, isWanted: (result:
     }
   })
 
-/** A port that nobody uses. */
-export const freePort = Effect.suspend(() => {
-  const server = Net.createServer()
-  const closed = Effect.async<void>((resume) => {
-    server.close(() => resume(Effect.void))
-  })
-  return Effect.zipLeft(listen(server, 0), closed)
-})
+export { freePort }
 
 /** A server. */
 export interface Server {
@@ -58,14 +52,20 @@ const vacated = (port: number) =>
     if (before !== undefined) await once(before, "exit")
   })
 
-/** Runs a server until the scope closes. Fails if it ends at once: somebody may have taken its port meanwhile. */
-const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, Error, Scope.Scope> =>
+/** Runs a server until the scope closes. If it ends at once, that is a defect which shows its log. */
+const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function* () {
     yield* vacated(port)
     const child = yield* Effect.acquireRelease(
-      Effect.sync(() => spawn(serverProgram, args, { stdio: "ignore" })),
+      Effect.sync(() => spawn(serverProgram, args, { stdio: ["ignore", "pipe", "pipe"] })),
       (child) => Effect.sync(() => void child.kill("SIGKILL"))
     )
+    let log = ""
+    for (const output of [child.stdout, child.stderr]) {
+      output.on("data", (chunk) => {
+        log = `${log}${chunk}`.slice(-2000)
+      })
+    }
     running.set(port, child)
     child.once("exit", () => running.delete(port))
     const client = yield* Effect.acquireRelease(
@@ -82,8 +82,8 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, E
       (client) => Effect.sync(() => client.disconnect())
     )
     client.on("error", () => {})
-    const ended = Effect.async<never, Error>((resume) => {
-      child.once("exit", () => resume(Effect.fail(new Error(`${serverProgram} has ended: ${args.join(" ")}`))))
+    const ended = Effect.async<never>((resume) => {
+      child.once("close", () => resume(Effect.die(new Error(`${serverProgram} has ended: ${args.join(" ")}\n${log}`))))
     })
     yield* Effect.raceFirst(
       Effect.promise(() => client.ping()),
@@ -91,11 +91,6 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, E
     )
     return { port, child, client }
   })
-
-const startOn = (port: number, ...options: ReadonlyArray<string>) =>
-  Effect.flatMap(folder, (dir) =>
-    run(port, ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", dir, "--save", "", ...options])
-  )
 
 /** Sends a command of the test's own. */
 export const call = ({ client }: Server, name: string, ...args: ReadonlyArray<string | number>) =>
@@ -117,11 +112,13 @@ export const kill = ({ child, client }: Server, signal: NodeJS.Signals = "SIGKIL
   })
 
 /** Starts a server again, as it was started before: from its last snapshot. */
-export const restart = ({ child, port }: Server) => Effect.orDie(run(port, child.spawnargs.slice(1)))
+export const restart = ({ child, port }: Server) => run(port, child.spawnargs.slice(1))
 
 /** Starts a server, which ends with the scope. */
 export const start = (port: number, ...options: ReadonlyArray<string>): Effect.Effect<Server, never, Scope.Scope> =>
-  Effect.orDie(startOn(port, ...options))
+  Effect.flatMap(folder, (dir) =>
+    run(port, ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", dir, "--save", "", ...options])
+  )
 
 /** Replicas are ready as soon as possible. */
 const fast = ["--repl-diskless-sync-delay", "0"]
@@ -148,8 +145,8 @@ export const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${po
 export const member = (timeout: number, options: ReadonlyArray<string>) =>
   Effect.flatMap(Effect.all([freePort, freePort]), ([port, bus]) => {
     const cluster = ["--cluster-enabled", "yes", "--cluster-port", `${bus}`, "--cluster-node-timeout", `${timeout}`]
-    return startOn(port, ...cluster, ...fast, ...options)
-  }).pipe(Effect.retry({ times: 3 }), Effect.orDie)
+    return start(port, ...cluster, ...fast, ...options)
+  })
 
 export const ready = (servers: ReadonlyArray<Server>) =>
   Effect.forEach(

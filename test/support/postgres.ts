@@ -2,12 +2,11 @@
 import { execFile, spawn } from "node:child_process"
 import { once } from "node:events"
 import { chownSync, existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from "node:fs"
-import * as Net from "node:net"
 import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
-import { listening } from "./listening.js"
+import { freePort } from "./ports.js"
 
 /** Debian keeps the server's programs off the PATH, in a folder for each version. The newest comes first. */
 const debian = "/usr/lib/postgresql"
@@ -51,8 +50,6 @@ const temporaryFolder = Effect.acquireRelease(
   (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
 )
 
-const freePort = Effect.scoped(Effect.suspend(() => listening(Net.createServer(), "127.0.0.1", () => {})))
-
 /** A running server. Its user `postgres` needs no password. */
 export interface Server {
   readonly port: number
@@ -82,8 +79,7 @@ const serve = (cwd: string, settings: Readonly<Record<string, string>>) =>
       child.once("close", () => resume(Effect.fail(new Error(`PostgreSQL has ended: ${log}`))))
     })
     return { port, url: `postgres://postgres@127.0.0.1:${port}/postgres` }
-    // Another test may have taken the port before the server did.
-  }).pipe(Effect.retry({ times: 2 }), Effect.orDie)
+  }).pipe(Effect.orDie)
 
 /** Starts a server with an empty database, which ends with the scope. `settings` are those of postgresql.conf. */
 export const start = (settings: Readonly<Record<string, string>> = {}): Effect.Effect<Server, never, Scope.Scope> =>

@@ -1,7 +1,8 @@
 /** Processes that the benchmark starts, and ends with the scope: its own scripts, and servers of other products. */
 import { type ChildProcess, spawn } from "node:child_process"
-import { connect, createServer } from "node:net"
+import { connect } from "node:net"
 import { Data, Effect, type Option, Queue, Schedule, type Scope } from "effect"
+import { freePort } from "../../support/ports.js"
 
 /** A process failed to start, to answer or to keep running. */
 export class ProcessError extends Data.TaggedError("ProcessError")<{ readonly message: string }> {}
@@ -72,20 +73,9 @@ export const script = (
     }
   })
 
-/** A free port: the system has just assigned and released it. */
-const freePort = Effect.async<number>((resume) => {
-  const server = createServer()
-  server.listen(0, "127.0.0.1", () => {
-    const address = server.address()
-    server.close(() => resume(Effect.succeed(typeof address === "object" && address !== null ? address.port : 0)))
-  })
-})
-
 /** `count` different free ports. */
 export const freePorts = (count: number): Effect.Effect<ReadonlyArray<number>> =>
-  Effect.replicateEffect(freePort, count).pipe(
-    Effect.repeat({ until: (ports) => new Set(ports).size === ports.length })
-  )
+  Effect.replicateEffect(freePort, count)
 
 const accepts = (port: number) =>
   Effect.async<void, ProcessError>((resume) => {

@@ -7,12 +7,13 @@
  */
 import { ok } from "node:assert/strict"
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { createServer } from "node:net"
 import { join } from "node:path"
 import process from "node:process"
 import { parseArgs } from "node:util"
+import { Effect } from "effect"
 import { build } from "esbuild"
 import { root } from "../../docs/snippets.js"
+import { freePort } from "../../support/ports.js"
 import { type Edition, editions, translated, translating } from "./editions.js"
 import * as jest from "./jest.js"
 import * as support from "./support.js"
@@ -106,13 +107,7 @@ const nodesIn = (path: string): string =>
     .join(",")
 
 /** A port on which nobody listens. */
-const deadPort = () =>
-  new Promise<number>((resolve) => {
-    const server = createServer().listen(0, "127.0.0.1", () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === "object" && address !== null ? address.port : 1))
-    })
-  })
+const deadPort = () => Effect.runPromise(freePort)
 
 const contractResult = (stdout: string): string => {
   const { checks, failed }: { readonly checks: number; readonly failed: ReadonlyArray<string> } = JSON.parse(
