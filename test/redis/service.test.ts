@@ -1,4 +1,6 @@
-import { describe } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { GhostDB, Ring } from "effect-ghostdb"
 import { contract } from "../client/service.contract.js"
 import { onRedis } from "./observed.js"
 import { isInstalled } from "./programs.js"
@@ -6,5 +8,12 @@ import { isInstalled } from "./programs.js"
 describe.skipIf(!isInstalled)("real servers", () => {
   for (const [name, layer] of onRedis) {
     contract(name, { dialect: "v2", size: name === "a Redis cluster" ? 3 : 1, servers: "real", layer })
+
+    it.effect(`the ring is empty on ${name}`, () =>
+      Effect.gen(function* () {
+        yield* GhostDB.put("a", 1)
+        expect(Ring.nodes(yield* GhostDB.ring)).toEqual([])
+      }).pipe(Effect.provide(layer))
+    )
   }
 })
