@@ -9,6 +9,7 @@ import * as Tls from "node:tls"
 import { Array as Arr, type Duration, Effect, FiberId, FiberSet, Option, Queue, Schedule, type Scope } from "effect"
 import { type Json, Ring } from "effect-ghostdb"
 import { hostFor } from "./host.js"
+import { freePort } from "./ports.js"
 
 /** A request as it has arrived. */
 export interface Request {
@@ -260,7 +261,8 @@ export const make = Effect.fnUntraced(function* (
     for (const socket of sockets) socket.destroy()
   })
 
-  yield* Effect.acquireRelease(listen(0), () => stop)
+  // On the address that all processes share, the port must stay free while the server is stopped.
+  yield* Effect.acquireRelease(listen(host === "127.0.0.1" ? yield* freePort : 0), () => stop)
   const bound = server.address()
   const port = typeof bound === "object" && bound !== null ? bound.port : 0
   return {
