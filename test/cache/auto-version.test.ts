@@ -1,7 +1,7 @@
 /** `version: "auto"`: a schema that stores something else has another version, and the same schema has the same. */
 import { expect, it } from "@effect/vitest"
 import { Schema } from "effect"
-import * as SchemaKey from "../../src/cache/entry/SchemaKey.js"
+import * as SchemaKey from "../../src/cache/codec/SchemaKey.js"
 import * as Random from "../lab/simulation/Random.js"
 import { type AnySchema, setOf } from "../support/schemas.js"
 import { seeds } from "../support/seeds.js"

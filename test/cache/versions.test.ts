@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schema, TestClock } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
-import * as SchemaKey from "../../src/cache/entry/SchemaKey.js"
+import * as SchemaKey from "../../src/cache/codec/SchemaKey.js"
 import { inProcess } from "../support/clusters.js"
 
 const of = (version: string | number, ttl = -1) => GhostDB.forSchema(Schema.Number, { expiry: "exact", version, ttl })

@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as JsonValue from "../../model/JsonValue.js"
+import * as ValueCodec from "../codec/ValueCodec.js"
 import type { Found, StoredEntry } from "../entry/EntryFormat.js"
-import type { Reader } from "../entry/Serve.js"
-import * as ValueCodec from "../entry/ValueCodec.js"
 import * as KeyContents from "../keys/KeyContents.js"
 import * as KeyOrder from "../keys/KeyOrder.js"
+import type { Reader } from "../lookup/Lookup.js"
 import * as Compare from "./Compare.js"
 
 /** What a load has given for a key. A `"Failure"` is one that the store would cache, and any other is an `"Error"`. */

@@ -3,10 +3,10 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as misuse from "../../model/misuse.js"
 import * as Entries from "../entry/Entries.js"
-import * as Serve from "../entry/Serve.js"
+import * as Serve from "../lookup/Lookup.js"
 import type { Settings } from "../options/Settings.js"
 import * as Enclosing from "../tags/Enclosing.js"
-import type { Missing, Source } from "./Lookup.js"
+import type { Missing, Source } from "./Source.js"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
   readonly isMany = false

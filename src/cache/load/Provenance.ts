@@ -4,7 +4,7 @@ import * as Duration from "effect/Duration"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import type { Found } from "../entry/EntryFormat.js"
-import type { LookupResult } from "./LookupResult.js"
+import type { LookupResult } from "../lookup/LookupResult.js"
 
 /** A caller notes here where its value comes from. */
 export interface Provenance {

@@ -12,7 +12,7 @@ import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
 import type { Found } from "../entry/EntryFormat.js"
-import * as Serve from "../entry/Serve.js"
+import * as Serve from "../lookup/Lookup.js"
 import * as Enclosing from "../tags/Enclosing.js"
 
 type Caller = Fiber.RuntimeFiber<unknown, unknown>

@@ -8,7 +8,7 @@ import type * as Types from "effect/Types"
 import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
 import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
-import type { LookupResult } from "../load/LookupResult.js"
+import type { LookupResult } from "../lookup/LookupResult.js"
 import type {
   CallDecodeError,
   ExpireOptions,

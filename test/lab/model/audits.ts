@@ -5,7 +5,7 @@
  */
 import { Effect, type Exit } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import * as Auditing from "../../../src/cache/audit/Auditing.js"
+import * as Auditing from "../../../src/cache/context/Auditing.js"
 import type { Change, History, Value } from "./History.js"
 import { names } from "./judges/Timeline.js"
 import { prefixOf, type Read } from "./Program.js"

@@ -215,7 +215,7 @@ export const bugs: ReadonlyArray<Bug> = [
     " || validity.right.isInvalidated",
     ""
   ),
-  switchedOff("callers share a value that was refused", "src/cache/load/Read.ts", "state.isOutdated && ", "false && "),
+  switchedOff("callers share a value that was refused", "src/cache/read/Read.ts", "state.isOutdated && ", "false && "),
   switchedOff(
     "every caller counts as earlier than a load",
     "src/cache/flight/SingleFlight.ts",

@@ -6,7 +6,7 @@ import * as ClientContext from "../../backend/ClientContext.js"
 import * as Backoff from "../../runtime/Backoff.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import { Lru } from "../../runtime/Lru.js"
-import type { Lookup, Missing } from "./Lookup.js"
+import type { Lookup, Missing } from "../load/Source.js"
 
 interface Pause {
   /** Identifies the entry whose reload has failed. The pause ends when anybody replaces that. */

@@ -14,11 +14,11 @@ import type { KeyError } from "../../model/GhostDBError.js"
 import { keyError } from "../../model/keyError.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Entries from "../entry/Entries.js"
-import * as Serve from "../entry/Serve.js"
-import { LoadTimeout } from "../load/LoadTimeout.js"
-import type { LookupError, Missing } from "../load/Lookup.js"
-import type { Caller } from "../load/Read.js"
+import type { LookupError, Missing } from "../load/Source.js"
+import * as Serve from "../lookup/Lookup.js"
+import { LoadTimeout } from "../options/LoadTimeout.js"
 import type { Reading } from "../store/Operations.js"
+import type { Caller } from "./Read.js"
 
 /** Finds the values of distinct keys. It leaves out those that have none. */
 export type Find = <A, E, R>(

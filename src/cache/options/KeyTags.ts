@@ -2,7 +2,7 @@
  * The tags of a key that has no value: its row is absent, or its load has failed or is not over. A function of the
  * user's gives tags for a value and its key, so it is called with a placeholder, and the tags made of that are left out.
  */
-import type { Settings } from "../options/Settings.js"
+import type { Settings } from "./Settings.js"
 
 export interface KeyTags {
   readonly tags: ReadonlyArray<string>

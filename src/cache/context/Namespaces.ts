@@ -2,11 +2,11 @@
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../runtime/Fibers.js"
-import * as Frames from "../flight/Frames.js"
-import * as Traversals from "../flight/Traversals.js"
 import type { Dependencies } from "../tags/Dependencies.js"
 import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./Entered.js"
+import * as Frames from "./Frames.js"
 import * as Owners from "./Owners.js"
+import * as Traversals from "./Traversals.js"
 
 export type { Namespace } from "./Entered.js"
 
