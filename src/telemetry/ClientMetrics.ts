@@ -170,6 +170,33 @@ export const store = (name: string): StoreMetrics => {
 }
 
 /**
+ * `ghostdb.client.store.gets`: the keys that a store's `get`, `getMany`, `getSomes` and `request` have found, or not.
+ *
+ * @category metrics
+ * @since 0.5.0
+ */
+export const storeGets = (store: string, outcome: "hit" | "miss"): Metric.Metric.Counter<number> =>
+  Instrument.counter("ghostdb.client.store.gets", "Keys of reads that load nothing", { store, outcome })
+
+/**
+ * `ghostdb.client.store.miss_reasons`: the keys that a store has missed for a `MissReason`, in any way to read.
+ *
+ * @category metrics
+ * @since 0.5.0
+ */
+export const storeMissReasons = (store: string, reason: string): Metric.Metric.Counter<number> =>
+  Instrument.counter("ghostdb.client.store.miss_reasons", "Keys that were missed", { store, reason })
+
+/**
+ * `ghostdb.client.store.not_stored`: the keys for which a store's loads have left no entry, for a `NotStoredReason`.
+ *
+ * @category metrics
+ * @since 0.5.0
+ */
+export const storeNotStored = (store: string, reason: string): Metric.Metric.Counter<number> =>
+  Instrument.counter("ghostdb.client.store.not_stored", "Keys whose loads have left no entry", { store, reason })
+
+/**
  * `ghostdb.client.outages`: how often the cache was bypassed because no node served a command.
  *
  * @category metrics

@@ -82,7 +82,7 @@ const cutShort = (write: (hang: Effect.Effect<void>) => Effect.Effect<unknown, u
 test("a refresh that is interrupted before its write removes the old value", () =>
   Effect.gen(function* () {
     yield* names.put("1", "old")
-    yield* cutShort((hang) => names.refresh("1", Effect.as(hang, "new")))
+    yield* cutShort((hang) => names.refresh("1", Effect.as(hang, "new"), { tags: (name) => [name] }))
     yield* pass(100)
     expect(yield* GhostDB.get("name:1")).toEqual(Option.none())
   }))

@@ -71,7 +71,8 @@ describe("getOrElseMany starts no more fibers than one lookup, and one write of 
       const two = yield* fibersOf(
         Effect.all([Effect.yieldNow(), Effect.yieldNow()], { concurrency: "unbounded", discard: true })
       )
-      expect(yield* fibersOf(both)).toBe(got + put + two)
+      // One more fiber ends the wait if the load hangs.
+      expect(yield* fibersOf(both)).toBe(got + put + two + 1)
       const failing = store.getOrElseMany(
         keys.map((key) => `no ${key}`),
         () => Effect.fail("no database"),

@@ -286,7 +286,9 @@ const contract = <E>(
         yield* Effect.all([read("a"), read("a"), read("a"), later, read("a"), later, read("b")])
         yield* Effect.all([users.expireTags("counted"), read("b")])
         const counts = { hits: 2, misses: 4, loads: 4, reloads: 2, unchanged: 1, audited: 0, outdated: 0 }
-        expect(yield* GhostDB.storeStats).toContainEqual({ store: own, ...counts, loadMillis: 1000, savedMillis: 500 })
+        const missReasons = { absent: 1, expired: 2, invalidated: 1 }
+        const others = { loadMillis: 1000, savedMillis: 500, getHits: 0, getMisses: 0, missReasons, notStored: {} }
+        expect(yield* GhostDB.storeStats).toContainEqual({ store: own, ...counts, ...others })
         const metrics = Object.entries(ClientMetrics.store(own))
         const values = yield* Effect.forEach(metrics, ([name, one]) =>
           Effect.map(Metric.value(one), ({ count }) => [name, count])

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Clocks from "../../runtime/Clocks.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Auditing from "../context/Auditing.js"
+import { storedAtOf } from "../entry/EntryFormat.js"
 import * as Alarm from "./Alarm.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
@@ -65,7 +66,7 @@ const ageOfOldest = <A, E, R>(
   suspects: ReadonlyArray<Suspect>
 ): number => {
   const madeAt = ({ entry }: Suspect) =>
-    Number.isFinite(entry.loadedAt) ? entry.loadedAt : Round.storedAtOf(entry, settings.longest)
+    Number.isFinite(entry.loadedAt) ? entry.loadedAt : storedAtOf(entry, settings.longest)
   const earliest = suspects.reduce((time, suspect) => Math.min(time, madeAt(suspect)), Infinity)
   return Number.isFinite(earliest) ? clock.unsafeCurrentTimeMillis() - earliest : defaultAge
 }

@@ -8,7 +8,7 @@ import * as ValueCodec from "../codec/ValueCodec.js"
 import type { Found, StoredEntry } from "../entry/EntryFormat.js"
 import * as KeyContents from "../keys/KeyContents.js"
 import * as KeyOrder from "../keys/KeyOrder.js"
-import type { Reader } from "../lookup/Lookup.js"
+import type { Call } from "../lookup/Call.js"
 import * as Compare from "./Compare.js"
 
 /** What a load has given for a key. A `"Failure"` is one that the store would cache, and any other is an `"Error"`. */
@@ -26,7 +26,7 @@ export interface Suspect {
   paths: ReadonlyArray<Compare.Path>
 }
 
-type Store<A, E, R> = Pick<Reader<A, E, R>, "entries" | "settings">
+type Store<A, E, R> = Pick<Call<A, E, R>, "entries" | "settings">
 
 /** Adds the result of a load, which is undefined for a key that was left out. It says whether the entry still differs. */
 export const differsAfter = <A, E, R>(

@@ -2,7 +2,6 @@
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../runtime/Fibers.js"
-import type { Dependencies } from "../tags/Dependencies.js"
 import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./Entered.js"
 import * as Frames from "./Frames.js"
 import * as Owners from "./Owners.js"
@@ -17,11 +16,8 @@ export const ofReader = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace
   return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous
 }
 
-/** The namespace in which a fiber writes. */
-export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace => {
-  const namespace = ofReader(fiber)
-  return namespace.writesOutside === true ? outside : namespace
-}
+/** The namespace in which a reader of this one writes. */
+export const forWrites = (namespace: Namespace): Namespace => (namespace.writesOutside === true ? outside : namespace)
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
@@ -40,11 +36,17 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
     return within({ owner, fiber, loads }, effect)
   })
 
+/** What this module knows of a load. `tags/Dependencies.ts` has the rest of it. */
+interface Load {
+  readonly holder: { readonly owner?: Owners.Owner | undefined }
+  isPrivate: boolean
+}
+
 /**
  * Notes that these loads have read a tenant's entry. Those that make a value for all tenants must keep it to their own
  * caller.
  */
-export const readBy = (namespace: Namespace, loads: ReadonlyArray<Dependencies>): void => {
+export const readBy = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {
     if (load.holder.owner === Owners.everybody && !namespace.loads.includes(load)) load.isPrivate = true
   }

@@ -15,6 +15,9 @@ export type Freshness =
   /** The entry cannot be served. If it holds a value, a load gets that as the previous one. */
   | { readonly _tag: "Expired"; readonly entry: StoredEntry | undefined }
 
+/** The settings of a reader that loads nothing in the background, and so has no use for a stale value. */
+export const withoutReloads = { refreshAhead: 0, staleFor: 0 } as const
+
 /**
  * The freshness of an entry. Refreshing ahead follows XFetch: a value is due when `now - took * beta * ln(random)` is
  * past its expiry, for a `random` from 0 to 1. (Vattani, Chierichetti, Lowenstein: Optimal Probabilistic Cache Stampede

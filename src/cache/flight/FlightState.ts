@@ -39,6 +39,10 @@ const detachedLate: FlightState = { _tag: "detached", wasStoring: true }
 /** Whether the flight's value may be stored. */
 export const isWanted = (self: FlightState): boolean => self._tag === "loading" || self._tag === "storing"
 
+/** Whether the effect of a load may still be running. */
+export const isRunning = (self: FlightState): boolean =>
+  self._tag === "loading" || (self._tag === "detached" && !self.wasStoring)
+
 /** Whether the flight's value is on its way to the server. */
 export const isStoring = (self: FlightState): boolean =>
   self._tag === "storing" || (self._tag === "detached" && self.wasStoring)

@@ -2,14 +2,14 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as misuse from "../../model/misuse.js"
+import * as ValueCodec from "../codec/ValueCodec.js"
 import * as Entries from "../entry/Entries.js"
-import * as Serve from "../lookup/Lookup.js"
 import type { Settings } from "../options/Settings.js"
 import * as Enclosing from "../tags/Enclosing.js"
-import type { Missing, Source } from "./Source.js"
+import type { Source, Wanted } from "./Source.js"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
-  readonly isMany = false
+  readonly way = "one"
   readonly isOwnFailure = true
 
   constructor(
@@ -24,7 +24,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return this.id
   }
 
-  load([one]: ReadonlyArray<Missing>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
+  load([one]: ReadonlyArray<Wanted>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
     const { effect, key } = this
     const value = Effect.isEffect(effect) ? effect : this.#fromPrevious(one)
     return Effect.map(value, (value) => new Map([[key, value]]))
@@ -34,10 +34,10 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
    * Runs the user's function of the previous value. If the new value is made of the old one, it keeps the old entry's
    * tags.
    */
-  #fromPrevious(one: Missing | undefined): Effect.Effect<A, E, R> {
+  #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))
-    return Effect.flatMap(Effect.orDie(Serve.recover("miss", entries.decode(one.previous.json))), (previous) => {
+    return Effect.flatMap(ValueCodec.orNone(entries.decode(one.previous.json)), (previous) => {
       let isRead = false
       const loaded = applied(effect, id, previous, () => {
         isRead = true

@@ -1,6 +1,7 @@
 /** What `lookup` says about a value besides the value itself. */
 import type * as Duration from "effect/Duration"
 import type * as Option from "effect/Option"
+import type { MissReason, NotStoredReason } from "../stats/Reasons.js"
 
 /**
  * A value, and where it came from.
@@ -19,4 +20,16 @@ export interface LookupResult<A> {
   readonly age: Option.Option<Duration.Duration>
   /** The time until its TTL ends, and zero if it is stale. There is none if the value has no entry that records an end. */
   readonly timeLeft: Option.Option<Duration.Duration>
+  /**
+   * Why the cache had no answer. Every miss has it.
+   *
+   * @since 0.5.0
+   */
+  readonly reason?: MissReason
+  /**
+   * Why the loaded value is not in the cache. Only a miss whose load has stored nothing has it.
+   *
+   * @since 0.5.0
+   */
+  readonly notStored?: NotStoredReason
 }

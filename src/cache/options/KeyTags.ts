@@ -1,8 +1,14 @@
 /**
- * The tags of a key that has no value: its row is absent, or its load has failed or is not over. A function of the
- * user's gives tags for a value and its key, so it is called with a placeholder, and the tags made of that are left out.
+ * The tags of a key that has no value: it is not read yet, its row is absent, or its load has failed or is not over. A
+ * function of the user's gives tags for a value and its key, so it is called with a placeholder, and the tags made of
+ * that are left out.
  */
-import type { Settings } from "./Settings.js"
+
+/** The members of a store's settings that give tags. */
+interface Settings<A> {
+  readonly tagsOf: (value: A, key: unknown) => ReadonlyArray<string>
+  readonly fixedTags: ReadonlyArray<string>
+}
 
 export interface KeyTags {
   readonly tags: ReadonlyArray<string>
@@ -10,21 +16,37 @@ export interface KeyTags {
   readonly needsValue: boolean
 }
 
-export const of = <A>(settings: Pick<Settings<A>, "fixedTags" | "tagsOf">, id: unknown): KeyTags => {
+export const of = <A>(settings: Settings<A>, id: unknown): KeyTags => {
   const { isWhole, tags } = withoutValue(settings, id)
   if (isWhole) return { tags, needsValue: false }
-  const ofAnyKey = new Set(withoutValue(settings, placeholder().value).tags)
+  const ofAnyKey = new Set(withoutValue(settings, placeholder).tags)
   const all = [...new Set([...settings.fixedTags, ...tags])]
   return { tags: all, needsValue: tags.every((tag) => ofAnyKey.has(tag)) }
 }
 
+/** The tags of a value, or those of its key if the user's function throws. */
+export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): ReadonlyArray<string> => {
+  try {
+    return settings.tagsOf(value, id)
+  } catch {
+    return of(settings, id).tags
+  }
+}
+
+/**
+ * Foresees a key's tags before its read, so that their versions come with the entry. This may guess wrongly, since the
+ * placeholder does not notice every use. So it only decides which versions are read early.
+ */
+export const foresee = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
+  withoutValue({ tagsOf }, id).tags
+
 const withoutValue = <A>({ tagsOf }: Pick<Settings<A>, "tagsOf">, id: unknown) => {
-  const unknown = placeholder()
+  uses = 0
   try {
     // The placeholder answers whatever a value is asked.
-    const all = tagsOf(unknown.value as A, id)
-    const tags = all.filter((tag) => typeof tag === "string" && !isMadeOfPlaceholder(tag, unknown.uses > 0))
-    return { tags, isWhole: unknown.uses === 0 && tags.length === all.length }
+    const all = tagsOf(placeholder as A, id)
+    const tags = all.filter((tag) => typeof tag === "string" && !isMadeOfPlaceholder(tag, uses > 0))
+    return { tags, isWhole: uses === 0 && tags.length === all.length }
   } catch {
     return { tags: [], isWhole: false }
   }
@@ -39,24 +61,25 @@ const isMadeOfPlaceholder = (tag: string, isUsed: boolean) =>
 /** A loop along a chain of members would never end, so a placeholder throws after this many uses. */
 const maxUses = 1000
 
-/** A value whose members and results are that value again, and which has no items. As a number it is `NaN`. */
-const placeholder = () => {
-  const use = <B>(result: B): B => {
-    if (++made.uses > maxUses) throw new RangeError("there is no value")
-    return result
-  }
-  const value: unknown = new Proxy(() => {}, {
-    apply: () => use(value),
-    has: () => use(false),
-    ownKeys: () => use([]),
-    getPrototypeOf: () => use(null),
-    get: (_, name) => {
-      if (name === Symbol.toPrimitive) return use(() => text)
-      if (name === "concat") return use((...items: ReadonlyArray<unknown>) => items.flat())
-      if (name === Symbol.iterator) return use(() => [].values())
-      return use(typeof name === "symbol" ? undefined : value)
-    }
-  })
-  const made = { value, uses: 0 }
-  return made
+/** How often the running function has used the placeholder. */
+let uses = 0
+
+const use = <B>(result: B): B => {
+  if (++uses > maxUses) throw new RangeError("there is no value")
+  return result
 }
+
+/** A value whose members and results are that value again, and which has no items. As a number it is `NaN`. */
+const placeholder: unknown = /* @__PURE__ */ new Proxy(() => {}, {
+  apply: () => use(placeholder),
+  has: () => use(false),
+  ownKeys: () => use([]),
+  getPrototypeOf: () => use(null),
+  set: () => use(true),
+  get: (_, name) => {
+    if (name === Symbol.toPrimitive) return use(() => text)
+    if (name === "concat") return use((...items: ReadonlyArray<unknown>) => items.flat())
+    if (name === Symbol.iterator) return use(() => [].values())
+    return use(typeof name === "symbol" ? undefined : placeholder)
+  }
+})

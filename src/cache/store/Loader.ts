@@ -50,7 +50,7 @@ export const sourceOf = <K, A, E, R>(
     })
   }, Exit.succeed(new Map()))
   return {
-    isMany: true,
+    way: "many",
     get isOwnFailure() {
       return most === 1
     },

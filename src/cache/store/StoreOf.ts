@@ -357,7 +357,8 @@ export interface StoreOf<
    * that it has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has
    * the values by key, in the order of the keys. Concurrent callers of the same keys share lookups and runs, including
    * those of `getOrElse`. Fails as a whole with the first key's error. A failure of the loader is cached, as the option
-   * `failure` says, if it was asked for one key: of several, any may have failed.
+   * `failure` says, if it was asked for one key: of several, any may have failed. A failure that `getOrElse` has cached
+   * is a miss here.
    *
    * @example
    * import { Effect, Schema } from "effect"

@@ -9,11 +9,21 @@ import * as Settings from "../options/Settings.js"
 import type { NamespaceRule } from "../options/StoreOptions.js"
 import * as Operations from "./Operations.js"
 
-export interface View<A, R, K> {
+/** The part of a view that reads need. */
+export interface Keyed<A, R, K> {
   readonly entries: Entries.Entries<A, R>
-  /** These apply outside transactions. */
-  readonly operations: Operations.Operations<A, R>
   readonly fix: (id: K) => Fixed<K>
+}
+
+/** The part of {@link Views} that reads need. A store of another copy of the package has it too. */
+export interface ViewsToRead<A, R, K> extends Pick<Views<A, R, K>, "isAmbiguous" | "rule"> {
+  readonly root: Keyed<A, R, K>
+  of(owner: Owners.Owner): Keyed<A, R, K>
+}
+
+export interface View<A, R, K> extends Keyed<A, R, K> {
+  /** These apply outside transactions. */
+  readonly operations: Operations.Operations
   /** `clear` replaces the version under this key. A store that cannot be cleared has none. */
   readonly clearKey: string | undefined
 }
@@ -89,7 +99,7 @@ export class Views<A, R, K> {
     const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
     return {
       entries,
-      operations: Operations.make(entries, hasSource),
+      operations: Operations.make(hasSource),
       fix: isTenant ? fixOfTenant : this.fix,
       clearKey
     }

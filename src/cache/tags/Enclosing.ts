@@ -3,11 +3,11 @@
  * counts, and it hands its tags outwards when it ends. A batch that runs for several loads is part of them all.
  */
 import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Frames from "../context/Frames.js"
-import * as Namespaces from "../context/Namespaces.js"
 import * as Owners from "../context/Owners.js"
 import * as Traversals from "../context/Traversals.js"
 import type { Dependencies, Ingredient } from "./Dependencies.js"
@@ -37,17 +37,20 @@ export const within = <A, E, R>(
   flights: ReadonlyArray<Frames.Framed> = []
 ): Effect.Effect<A, E, R> => Frames.enter(loads, flights, effect)
 
-/** Runs the user's effect as a load, which counts as running from this call on. */
+/** Runs the user's effect as a load, which counts as running from this call on. `onEnd` also sees an interruption. */
 export const run = <A, E, R>(
   load: Dependencies,
   effect: Effect.Effect<A, E, R>,
-  flights: ReadonlyArray<Frames.Framed> = []
+  flights: ReadonlyArray<Frames.Framed> = [],
+  onEnd?: (exit: Exit.Exit<A, E>) => void
 ): Effect.Effect<A, E, R> => {
   load.isRunning = true
   const loads = [load]
-  return Effect.ensuring(
-    within(loads, Traversals.asPartOf({ loads, flights }, effect), flights),
-    Effect.sync(() => load.end())
+  return Effect.onExit(within(loads, Traversals.asPartOf({ loads, flights }, effect), flights), (exit) =>
+    Effect.sync(() => {
+      load.end()
+      onEnd?.(exit)
+    })
   )
 }
 
@@ -56,9 +59,9 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
   if (ingredient !== undefined) for (const load of loads) load.use(ingredient)
 }
 
-/** Gives tags to the entries that are being loaded. */
-export const dependsOn = (tags: ReadonlyArray<string>): Effect.Effect<void> =>
-  Fibers.withCaller((fiber) => declare(of(fiber).filter(isRunning), Namespaces.of(fiber).owner, tags))
+/** Gives tags to the entries that are being loaded, for a caller who works for this owner. */
+export const dependsOn = (loads: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> =>
+  declare(loads.filter(isRunning), caller, tags)
 
 /**
  * Gives tags to several loads, which may be of different stores and tenants. Those that are alike read the versions

@@ -6,6 +6,7 @@ import * as Clocks from "../../support/Clocks.js"
 import { all, settle } from "../../support/cache.js"
 import { heal, pass, refuse } from "../../support/logged.js"
 import { sqlClient } from "../../support/privateMembers.js"
+import { recorder } from "../../support/recorder.js"
 import {
   failure,
   loading,
@@ -44,6 +45,7 @@ const pageAround = (invalidate: typeof expireTag) => {
 }
 
 const resolver = ["Resolver.cached", "Resolver.cached in a service"] as const
+const sharing = without(loading, ...resolver)
 const resolverIgnores = (option: string, gives: unknown) => ({ ways: resolver, gives, because: `it ignores ${option}` })
 
 describe("entries", () => {
@@ -92,19 +94,12 @@ describe("entries", () => {
     })
   )
 
-  rule(
-    "a miss and a hit read their key once each",
-    {
-      ways: serving,
-      gives: 2,
-      except: [{ ways: resolver, gives: 3, because: "it looks for other versions again before it stores" }]
-    },
-    (way) =>
-      Effect.gen(function* () {
-        const [{ read }, cluster] = [yield* way(), yield* TestCluster]
-        yield* Effect.all([read("Ann"), read("Ann")])
-        return (yield* (yield* cluster.node("node-1")).commandCounts).get
-      })
+  rule("a miss and a hit read their key once each", { ways: serving, gives: 2 }, (way) =>
+    Effect.gen(function* () {
+      const [{ read }, cluster] = [yield* way(), yield* TestCluster]
+      yield* Effect.all([read("Ann"), read("Ann")])
+      return (yield* (yield* cluster.node("node-1")).commandCounts).get
+    })
   )
 
   rule("with GhostDBOff, every read loads", { gives: ["old", "new"] }, (way) =>
@@ -165,18 +160,8 @@ describe("loads", () => {
 
   rule(
     "after one slow query, callers with a timeout get values again",
-    {
-      // Only Effect 3 interrupts the body of a resolver.
-      ways: without(loading, "Resolver.forCallers"),
-      gives: "Ann",
-      failing: [
-        {
-          ways: without(loading, ...resolver),
-          gives: null,
-          because: "an interrupted load passes to the waiter whose time is nearly up"
-        }
-      ]
-    },
+    // Only Effect 3 interrupts the body of a resolver.
+    { ways: without(loading, "Resolver.forCallers"), gives: "Ann" },
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way()
@@ -188,21 +173,30 @@ describe("loads", () => {
       })
   )
 
+  rule("a load that hangs does not hide a value that the cache has", { ways: serving, gives: "new" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read } = yield* way()
+      const { finish } = yield* heldUp(read)
+      yield* Effect.all([elsewhere(fill("new")), pass(5000)])
+      return yield* Effect.zipLeft(within(10, read("loaded")), finish)
+    })
+  )
+
   rule(
-    "a load that hangs does not hide a value that the cache has",
+    "a load that hangs holds up other callers for a minute, and the log says so",
     {
-      ways: serving,
-      gives: "new",
-      failing: [
-        { ways: without(loading, ...resolver), gives: "waits", because: "callers join a load however old it is" }
-      ]
+      ways: loading,
+      gives: ["waits", "second", true],
+      except: [{ ways: resolver, gives: ["second", "second", false], because: "it joins no load" }]
     },
     (way) =>
       Effect.gen(function* () {
-        const { fill, read } = yield* way()
+        const [{ read }, { layer, lines }] = [yield* way(), recorder()]
         const { finish } = yield* heldUp(read)
-        yield* Effect.all([elsewhere(fill("new")), pass(10 * minute)])
-        return yield* Effect.zipLeft(within(minute, read("loaded")), finish)
+        const waiter = yield* start(Effect.provide(read("second"), layer))
+        const results = [yield* within(minute - 1, Fiber.join(waiter)), yield* within(2, Fiber.join(waiter))]
+        yield* finish
+        return [...results, lines.some(({ text }) => text.includes("a load has run for a minute"))]
       })
   )
 })
@@ -268,22 +262,17 @@ describe("tags", () => {
     tagged({ ...byKey, namespace: "common" }, ({ read }) => read("old"))
   )
 
-  const ignoresTag = { ways: serving, gives: "old", because: "only the tags that the entry has recorded are checked" }
-
-  rule(
-    "a read heeds a tag of its store that the entry lacks",
-    { ways: serving, gives: "new", failing: [ignoresTag] },
-    (way) =>
-      Effect.gen(function* () {
-        const [untagged, { read }] = [yield* way(), yield* way(listed)]
-        yield* Effect.all([untagged.fill("old"), pass(10), expireTag])
-        return yield* read("new")
-      })
+  rule("a read heeds a tag of its store that the entry lacks", { ways: serving, gives: "new" }, (way) =>
+    Effect.gen(function* () {
+      const [untagged, { read }] = [yield* way(), yield* way(listed)]
+      yield* Effect.all([untagged.fill("old"), pass(10), expireTag])
+      return yield* read("new")
+    })
   )
 
   rule(
     "a read heeds a tag of its call that a put has left out",
-    { ways: ["getOrElse", "lookup", "getOrElseMany"], gives: "new", failing: [ignoresTag] },
+    { ways: ["getOrElse", "lookup", "getOrElseMany"], gives: "new" },
     (way) =>
       Effect.gen(function* () {
         const { key, read, store } = yield* way()
@@ -291,6 +280,57 @@ describe("tags", () => {
         return yield* read("new", listed)
       })
   )
+
+  for (const [kind, options] of Object.entries({ "the key": byKey, "the value": byValue })) {
+    rule(
+      `a tenant's read heeds a tag from ${kind} that the entry lacks`,
+      { ways: serving, gives: ["old", "new"] },
+      (way) =>
+        Effect.gen(function* () {
+          const [untagged, { read }] = [yield* way(), yield* way(options)]
+          yield* Effect.all([expireTag, pass(10), untagged.fill("old"), pass(10)])
+          return [yield* read("new"), yield* Effect.zipRight(elsewhere(expireTag), read("new"))]
+        }).pipe(inA)
+    )
+  }
+
+  rule(
+    "a read heeds its store's tag although a put has replaced that",
+    {
+      ways: serving,
+      gives: "new",
+      except: [{ ways: looking, gives: "old", because: "it names no tags itself, and cannot load the value again" }]
+    },
+    (way) =>
+      Effect.gen(function* () {
+        const { key, read, store } = yield* way(listed)
+        yield* Effect.all([store.put(key, "old", { tags: ["other"] }), pass(10), expireTag])
+        return yield* read("new")
+      })
+  )
+
+  rule("a page inherits a tag that its read names and the entry lacks", { gives: ["old", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const [untagged, { read }] = [yield* way(), yield* way(listed)]
+      yield* Effect.all([untagged.fill("old"), pass(10), page(read("old"))])
+      return yield* pageAround(expireTag)
+    })
+  )
+
+  for (const [what, between, gives] of [
+    ["shares it", Effect.void, "old"],
+    ["does not share it after its tag was expired", elsewhere(expireTag), "new"]
+  ] as const) {
+    rule(`a caller who names another tag than a running load ${what}`, { ways: sharing, gives }, (way) =>
+      Effect.gen(function* () {
+        const [untagged, { read }] = [yield* way(), yield* way(listed)]
+        const { finish } = yield* heldUp(untagged.read)
+        yield* Effect.all([pass(10), between])
+        const later = yield* start(read("new"))
+        return yield* Effect.zipRight(finish, Fiber.join(later))
+      })
+    )
+  }
 
   rule(
     "callers with different tags do not keep displacing each other's entry",
@@ -303,26 +343,18 @@ describe("tags", () => {
       })
   )
 
-  for (const [kind, options, late] of [
-    ["a list", listed, []],
-    ["the key", byKey, [...looking, ...storing]]
-  ] as const) {
-    const because = "tags from a function are known only with the value"
-
-    rule(
-      `a hit with tags from ${kind} takes one round trip`,
-      { ways: serving, gives: "cached", failing: [{ ways: late, gives: "waits", because }] },
-      (way) =>
-        Effect.gen(function* () {
-          const { fill, read } = yield* way(options)
-          yield* Effect.all([elsewhere(fill("cached")), GhostDB.get("connect"), inject({ latency: "10 millis" })])
-          return yield* Effect.zipLeft(within(15, read("loaded")), pass(10))
-        })
+  for (const [kind, options] of Object.entries({ "a list": listed, "the key": byKey })) {
+    rule(`a hit with tags from ${kind} takes one round trip`, { ways: serving, gives: "cached" }, (way) =>
+      Effect.gen(function* () {
+        const { fill, read } = yield* way(options)
+        yield* Effect.all([elsewhere(fill("cached")), GhostDB.get("connect"), inject({ latency: "10 millis" })])
+        return yield* Effect.zipLeft(within(15, read("loaded")), pass(10))
+      })
     )
 
     rule(
       `a load with tags from ${kind} notices an expireTags whose clock is behind`,
-      { ways: storing, gives: null, failing: [{ ways: late, gives: "old", because }] },
+      { ways: storing, gives: null },
       (way) =>
         Effect.gen(function* () {
           const [{ cached, read }, clock] = [yield* way(options), yield* Effect.clock]
@@ -397,7 +429,7 @@ describe("nested values", () => {
 
   rule(
     "a page that has had to use a kept value is not stored",
-    { ways: without(loading, ...resolver), gives: ["old", "old", "new"] },
+    { ways: sharing, gives: ["old", "old", "new"] },
     (way) =>
       Effect.gen(function* () {
         const { fill, read } = yield* way({ ...byKey, staleFor: "1 hour" })
@@ -483,7 +515,7 @@ describe("stale values", () => {
 
   rule(
     "a caller with timeout.soft does not get a reload from before a write",
-    { ways: without(loading, ...resolver), gives: "written" },
+    { ways: sharing, gives: "written" },
     (way) =>
       Effect.gen(function* () {
         const { fill, key, read, store } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
@@ -627,9 +659,6 @@ describe("failures", () => {
       gives: "Ann,Bea",
       except: [
         { ways: without(loading, "getOrElseMany", ...resolver), gives: "fails: gone", because: "it is such a read" }
-      ],
-      failing: [
-        { ways: ["getOrElseMany"], gives: "fails: gone", because: "one key's failure fails every list with that key" }
       ]
     },
     (way) =>
@@ -638,6 +667,14 @@ describe("failures", () => {
         yield* fill(gone)
         return yield* readAll({ 1: "Ann", 2: "Bea" })
       })
+  )
+
+  rule("the cached failure of a loader is served to batches too", { ways: sharing, gives: "fails: gone" }, (way) =>
+    Effect.gen(function* () {
+      const { key, readAll, store } = yield* way({ failure })
+      yield* Effect.exit(store.getOrElseMany([key], () => gone))
+      return yield* elsewhere(readAll({ 1: "Ann", 2: "Bea" }))
+    })
   )
 
   rule(
@@ -838,17 +875,7 @@ describe("audits", () => {
 
   rule(
     "an audit ends without a verdict at a newer entry of a store that may lag",
-    {
-      ways: serving,
-      gives: { loads: 1, page: "old" },
-      failing: [
-        {
-          ways: [...looking, ...resolver],
-          gives: { loads: 3, page: null },
-          because: "these reads do not know of the audit around them"
-        }
-      ]
-    },
+    { ways: serving, gives: { loads: 1, page: "old" } },
     (way) =>
       Effect.gen(function* () {
         const { fill, key, read, store } = yield* way({ audit: false })
@@ -865,68 +892,114 @@ describe("audits", () => {
 })
 
 describe("statistics", () => {
-  const none = { hits: 0, misses: 0, loads: 0 }
-  const uncounted = { ways: resolver, because: "a cached resolver has no statistics" }
+  const none = { hits: 0, misses: 0, loads: 0, getHits: 0, getMisses: 0 }
 
   rule(
     "hits, misses and loads are counted by key, for all tenants together",
     {
-      gives: { hits: 1, misses: 3, loads: 3 },
+      gives: { ...none, hits: 1, misses: 3, loads: 3 },
       except: [
-        { ways: looking, gives: none, because: "these numbers are about reads that load" },
+        { ways: looking, gives: { ...none, getMisses: 4 }, because: "reads that load nothing have their own numbers" },
         { ways: refreshing, gives: { ...none, loads: 4 }, because: "it looks nothing up" }
-      ],
-      failing: [{ ...uncounted, gives: none }]
+      ]
     },
     (way) =>
       Effect.gen(function* () {
         const { read, readAll } = yield* way()
         yield* Effect.all([read("Ann"), readAll({ 1: "Ann", 2: "Bea" }), inA(read("Ann"))])
-        const { hits, loads, misses } = (yield* stats) ?? none
-        return { hits, misses, loads }
+        const { getHits, getMisses, hits, loads, misses } = (yield* stats) ?? none
+        return { hits, misses, loads, getHits, getMisses }
       })
   )
 
-  /** Whether any number of the store is above zero. */
-  const isCounted = Effect.map(stats, (numbers) => /[1-9]/.test(JSON.stringify(numbers ?? {})))
+  /** What a read adds to the store's counts of a kind. */
+  const added = (kind: "missReasons" | "notStored", read: Effect.Effect<unknown, unknown, GhostDB>) =>
+    Effect.gen(function* () {
+      const before: Readonly<Record<string, number>> = (yield* stats)?.[kind] ?? {}
+      yield* read
+      const counts = Object.entries((yield* stats)?.[kind] ?? {})
+      return Object.fromEntries(
+        counts.map(([reason, count]) => [reason, count - (before[reason] ?? 0)]).filter(([, count]) => count !== 0)
+      )
+    })
 
-  rule(
-    "a read in an outage is counted",
-    {
-      ways: serving,
-      gives: true,
-      failing: [
-        { ...uncounted, gives: false },
-        { ways: looking, gives: false, because: "no number counts the reads that load nothing" }
-      ]
-    },
-    (way) => Effect.flatMap(way(), ({ read }) => Effect.zipRight(Effect.all([inject("reset"), read("Ann")]), isCounted))
+  type Before = (reader: Reader) => Effect.Effect<unknown, unknown, GhostDB | TestCluster>
+  const ofNumbers = (version: number) => GhostDB.store("name", Schema.Number, { ttl: "1 hour", version })
+
+  for (const [reason, before] of Object.entries<Before>({
+    absent: () => Effect.void,
+    expired: ({ fill }) => Effect.all([fill("old"), pass(hour + 1)]),
+    invalidated: ({ fill }) => Effect.all([fill("old"), expireTag]),
+    version: ({ key }) => ofNumbers(2).put(key, 7),
+    undecodable: ({ key }) => ofNumbers(1).put(key, 7),
+    outage: () => inject("reset")
+  })) {
+    rule(`a miss has the reason ${reason}`, { ways: serving, gives: { [reason]: 1 } }, (way) =>
+      Effect.gen(function* () {
+        const reader = yield* way({ ...listed, version: 1 })
+        return yield* Effect.zipRight(before(reader), added("missReasons", reader.read("Ann")))
+      })
+    )
+  }
+
+  rule("a miss has the reason transaction", { ways: serving, gives: { transaction: 1 } }, (way) =>
+    Effect.flatMap(way(), ({ read }) => added("missReasons", Transactions.around(read("Ann"))))
   )
 
-  rule(
-    "a read in a transaction is counted",
-    {
-      ways: serving,
-      gives: true,
-      failing: [{ ways: serving, gives: false, because: "a read that bypasses the cache bypasses the statistics" }]
-    },
-    (way) => Effect.flatMap(way(), ({ read }) => Effect.zipRight(Transactions.around(read("Ann")), isCounted))
+  rule("a miss has the reason off", { ways: serving, gives: { off: 1 } }, (way) =>
+    Effect.provide(
+      Effect.flatMap(way(), ({ read }) => added("missReasons", read("Ann"))),
+      GhostDBOff
+    )
   )
 
   rule(
     "a read with a key that does not fit gets its row, and is counted",
-    {
-      ways: serving,
-      gives: ["Ann", true],
-      failing: [
-        { ways: resolver, gives: ["dies", false], because: "a cached resolver dies on such a key" },
-        { ways: serving, gives: ["Ann", false], because: "a read that bypasses the cache bypasses the statistics" }
-      ]
-    },
+    { ways: serving, gives: ["Ann", { key: 1 }] },
+    (way) =>
+      Effect.flatMap(way(), ({ readUnfit }) => Effect.all([readUnfit("Ann"), added("missReasons", readUnfit("Ann"))]))
+  )
+
+  rule(
+    "a caller who shares a load has missed for the same reason",
+    { ways: sharing, gives: { invalidated: 1 } },
     (way) =>
       Effect.gen(function* () {
-        const { readUnfit } = yield* way()
-        return [yield* Effect.catchAllDefect(readUnfit("Ann"), () => Effect.succeed("dies")), yield* isCounted]
+        const { fill, read } = yield* way(listed)
+        yield* Effect.all([fill("old"), expireTag])
+        const { finish } = yield* heldUp(read)
+        return yield* Effect.zipLeft(added("missReasons", within(10, read("Ann"))), finish)
+      })
+  )
+
+  type Load = (reader: Reader) => Effect.Effect<unknown, unknown, GhostDB | TestCluster>
+
+  for (const [reason, load] of Object.entries<Load>({
+    failed: ({ read }) => read(gone),
+    overtaken: ({ key, read, store }) =>
+      Effect.flatMap(heldUp(read), ({ finish }) => Effect.zipRight(elsewhere(store.delete(key)), finish)),
+    too_large: ({ read }) => read("x".repeat(4 << 20)),
+    unfit: ({ read }) => read(Effect.succeed(7 as never))
+  })) {
+    rule(`a load stores nothing for the reason ${reason}`, { ways: storing, gives: { [reason]: 1 } }, (way) =>
+      Effect.flatMap(way(), (reader) =>
+        Effect.zipRight(
+          load(reader),
+          Effect.map(stats, (all) => all?.notStored)
+        )
+      )
+    )
+  }
+
+  rule(
+    "a load in a transaction or an outage is counted",
+    { ways: loading, gives: [2, { bypassed: 1, outage: 1 }] },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way()
+        yield* Effect.all([Transactions.around(read("Ann")), inject("reset"), read("Ann")])
+        const { loads, notStored } = (yield* stats) ?? {}
+        return [loads, notStored]
       })
   )
 })

@@ -211,11 +211,16 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "callers share a load whose tag has expired",
-    "src/cache/load/Load.ts",
-    " || validity.right.isInvalidated",
-    ""
+    "src/cache/load/Storing.ts",
+    ' || validity.right.isInvalidated) outdated.set(key, "invalid")',
+    ') outdated.set(key, "invalid")'
   ),
-  switchedOff("callers share a value that was refused", "src/cache/read/Read.ts", "state.isOutdated && ", "false && "),
+  switchedOff(
+    "callers share a value that was refused",
+    "src/cache/read/Steps.ts",
+    "return state.isOutdated || ",
+    "return "
+  ),
   switchedOff(
     "every caller counts as earlier than a load",
     "src/cache/flight/SingleFlight.ts",

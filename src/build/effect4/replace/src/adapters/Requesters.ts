@@ -12,27 +12,23 @@ import * as Tracer from "effect/Tracer"
 import * as Frames from "../cache/context/Frames.js"
 import * as Namespaces from "../cache/context/Namespaces.js"
 import * as Owners from "../cache/context/Owners.js"
-import * as Enclosing from "../cache/tags/Enclosing.js"
-import * as Transaction from "../cache/transactions/Transaction.js"
+import * as Caller from "../cache/lookup/Caller.js"
 import * as Callers from "../runtime/Callers.js"
 import * as EffectInternals from "../runtime/EffectInternals.js"
 import * as ResolverBatch from "./ResolverBatch.js"
 
 /** What stores know of the caller that has made a request. */
-export interface Requester {
-  readonly namespace: Namespaces.Namespace
+export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
-  readonly loads: Enclosing.Loads
   /** See `ResolverBatch.roleOf`. */
   readonly role: string
 }
 
-const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => ({
-  namespace: Namespaces.ofReader(fiber),
-  frame: Frames.innermost.of(fiber),
-  loads: Enclosing.of(fiber),
-  role: ResolverBatch.roleOf(fiber)
-})
+const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
+  const caller = Caller.of(fiber)
+  const { loads, namespace, transaction } = caller
+  return { loads, namespace, transaction, frame: Frames.innermost.of(fiber), role: ResolverBatch.roleOf(caller) }
+}
 
 const known = /* @__PURE__ */ new WeakMap<object, Requester>()
 
@@ -85,7 +81,7 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
 /** What the requests of one group have in common. Callers whose tenant is unknown are also grouped by their services. */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
-  return `${of(entry).role} ${Callers.nameOf(Transaction.of(entry.context)?.id)} ${services}`
+  return `${of(entry).role} ${Callers.nameOf(of(entry).transaction?.id)} ${services}`
 }
 
 /** The entry that a wrapped resolver gets in place of the caller's own. */

@@ -1,0 +1,41 @@
+/** What a call asks for. A call that loads has its source in this place. */
+import type { Fixed } from "../keys/StoreKeys.js"
+
+/** The keys of a call, and the way in which it asks for them. */
+export interface Asked {
+  /**
+   * | way          | loads                | takes besides fresh values                               |
+   * | ------------ | -------------------- | -------------------------------------------------------- |
+   * | `"get"`      | nothing              | nothing                                                  |
+   * | `"one"`      | one key              | stale values, and cached failures                        |
+   * | `"many"`     | a batch              | stale values, absences, and failures that a batch cached |
+   * | `"resolver"` | a batch, not shared  | nothing                                                  |
+   */
+  readonly way: "get" | "one" | "many" | "resolver"
+  /** Gives a key as the user gave it. */
+  idOf(key: string): unknown
+}
+
+/** The key of a `get`. */
+export class OneKey implements Asked {
+  readonly way = "get"
+
+  constructor(private readonly id: unknown) {}
+
+  idOf(): unknown {
+    return this.id
+  }
+}
+
+/** The keys of a `getMany`. Only a store with tags asks for their ids. */
+export class ManyKeys implements Asked {
+  readonly way = "get"
+  #ids: ReadonlyMap<string, unknown> | undefined = undefined
+
+  constructor(private readonly keys: ReadonlyArray<Fixed<unknown>>) {}
+
+  idOf(key: string): unknown {
+    this.#ids ??= new Map(this.keys.map(({ id, key }) => [key, id]))
+    return this.#ids.get(key)
+  }
+}

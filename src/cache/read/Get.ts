@@ -1,0 +1,53 @@
+/** `get` and `getMany` of a store. They load nothing, so they answer only with values that are fresh. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import type { ParseError } from "effect/ParseResult"
+import type { CommandError } from "../../backend/Backend.js"
+import * as Eager from "../../runtime/Eager.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import type { Call } from "../lookup/Call.js"
+import * as Lookup from "../lookup/Lookup.js"
+import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.js"
+
+type GetError = CommandError | ParseError
+
+type Got<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
+
+export const one = <A, E, R>(call: Call<A, E, R>, key: string): Got<A, R> => {
+  const known = call.bypass === undefined ? Lookup.held(call, key) : Lookup.withoutAsking(key)
+  if (known !== undefined) return after(call, key, known)
+  return Effect.matchEffect(Lookup.fetch(call, key), {
+    onFailure: (error) => after(call, key, errorReply(error)),
+    onSuccess: (read) => after(call, key, Lookup.examine(call, key, read))
+  })
+}
+
+const after = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe<Reply>): Got<A, R> => {
+  const verdict = Lookup.answer(call, key, reply)
+  return Eager.isThere(verdict) ? resultOf(call, verdict) : Effect.flatMap(verdict, (one) => resultOf(call, one))
+}
+
+const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Got<A, R> => {
+  if (verdict._tag !== "Miss") return Fibers.succeed(valueOf(verdict))
+  if (verdict.error !== undefined) return Fibers.fail(verdict.error)
+  return Eager.map(Lookup.reportOutages(call, [verdict]), () => Option.none())
+}
+
+/** The results are in the order of the keys. */
+export const many = <A, E, R>(
+  call: Call<A, E, R>,
+  keys: ReadonlyArray<string>
+): Effect.Effect<ReadonlyArray<Either.Either<Option.Option<A>, GetError>>, never, R> =>
+  Effect.flatMap(Lookup.many(call, keys), (verdicts) => {
+    const missing = verdicts.filter((verdict) => verdict._tag === "Miss").filter(({ error }) => error === undefined)
+    return Eager.map(Lookup.reportOutages(call, missing), () =>
+      verdicts.map((verdict) =>
+        verdict._tag === "Miss" && verdict.error !== undefined
+          ? Either.left(verdict.error)
+          : Either.right(valueOf(verdict))
+      )
+    )
+  })
+
+const valueOf = <A, E>(verdict: Verdict<A, E>) => (verdict._tag === "Hit" ? Option.some(verdict.value) : Option.none())
