@@ -1,4 +1,5 @@
 /** What a run of a program has recorded, as a user of the package could see it. No two of its times are equal. */
+import type { MissReason, NotStoredReason } from "effect-ghostdb"
 import type { Finding } from "./judges/Finding.js"
 import type { Namespace, NearPlan, Program, Step, StorePlan } from "./Program.js"
 
@@ -59,6 +60,8 @@ export interface Report {
   readonly outcome: "hit" | "stale" | "miss"
   readonly age: number | undefined
   readonly timeLeft: number | undefined
+  readonly reason?: MissReason | undefined
+  readonly notStored?: NotStoredReason | undefined
 }
 
 /** One key of a call that reads. */
@@ -69,7 +72,7 @@ export interface Read {
   readonly version: number
   /** Whether it loads what it misses, and whether its loader may leave keys out. A resolver knows only fresh values. */
   readonly way: "look" | "load" | "load many" | "resolve"
-  /** A load that misses the entry gets these tags of its store and its call, as if it had read the data itself. */
+  /** The tags that its store and its call name. A load that misses the entry gets them, as if it had read the data itself. */
   readonly fixedTags: ReadonlyArray<string>
   /** The entries that its call asks for. */
   readonly asked: ReadonlyArray<Entry>

@@ -145,8 +145,8 @@ export const make = (code: Code, at: number, given: StorePlan, { client }: Calle
       case "getOrElse":
         return one(store.getOrElse(key, only(load, first), ofCall))
       case "lookup":
-        return Effect.map(store.lookup(key, only(load, first), ofCall), ({ age, outcome, timeLeft, value }) => {
-          onReport?.({ outcome, age: inMillis(age), timeLeft: inMillis(timeLeft) })
+        return Effect.map(store.lookup(key, only(load, first), ofCall), ({ age, timeLeft, value, ...report }) => {
+          onReport?.({ ...report, age: inMillis(age), timeLeft: inMillis(timeLeft) })
           return [value]
         })
       case "getOrElseMany":

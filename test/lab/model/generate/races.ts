@@ -115,6 +115,45 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     return at + 500
   }
 
+  /** The first caller gives up, and so may the one who takes its place, while others go on waiting. */
+  const interruptedLoad: Race = (at, a, b) => {
+    add(at, a, [subject.read(400)], { givesUpAfter: 100 })
+    add(
+      at + 20,
+      a,
+      [{ ...subject.read(200), ...storingNothing(0.3) }],
+      maybe(random, 0.6, () => ({ givesUpAfter: 150 }))
+    )
+    add(at + 40, a, [subject.read(200)], { callers: 2 })
+    if (chance(0.6)) intrude(at + between(50, 280), b)
+    add(at + 290, a, [subject.read(1)])
+    return at + 900
+  }
+
+  /** A load is so slow that later callers ask the cache before they join it, or take it for hung. */
+  const hungLoad: Race = (at, a, b) => {
+    const takes = isListening(setting) ? 8000 : pick([8000, 70_000])
+    add(at, a, [subject.read(takes)])
+    add(at + 100, a, [subject.read(pick([1, takes / 4]))], { callers: 2 })
+    if (chance(0.5)) add(at + between(200, takes), b, [subject.read(1)])
+    if (chance(0.6)) intrude(at + between(200, takes), pick([a, b]))
+    for (const share of [0.7, 0.9]) add(at + share * takes, a, [subject.read(1)])
+    return at + 1.5 * takes
+  }
+
+  /** A caller names a tag that the entry lacks, or that the load which it joins does. */
+  const otherTag: Race = (at, a, b) => {
+    const naming = (): Read => ({ ...subject.read(1), extraTag: "named" })
+    const takes = pick([1, 200])
+    if (chance(0.3)) add(at, a, [{ do: "put", store: 0, key: 0 }])
+    else add(at, a, [subject.read(takes)])
+    if (chance(0.4)) add(at + 40, a, [naming()])
+    if (chance(0.8))
+      add(at + 80, pick([a, b]), [{ do: "expireTags", tags: ["named"], ...flag(random, 0.2, "keepStale") }])
+    for (const after of [120, 400]) for (const read of [subject.read(1), naming()]) add(at + after, a, [read])
+    return at + 600
+  }
+
   const twoLoads: Race = (at, a, b) => {
     const [first, second] = [pick([20, 200]), pick([20, 200])]
     add(at, a, [{ ...subject.read(first), key: pick([0, 0, 1]), ...storingNothing(0.3) }])
@@ -321,6 +360,10 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [5, slowLoad],
       [3, unstoredLoad],
       [2, twoLoads],
+      [2, interruptedLoad],
+      // A store with `timeout.hard` interrupts such a load.
+      [subject.stores.some(({ timeout }) => timeout?.hard !== undefined) ? 0 : 1, hungLoad],
+      [effective(subject.stores[0] ?? {}).expiry === undefined ? 0 : 2, otherTag],
       [subject.parts === undefined ? 0 : 3, sharedBatch],
       [subject.stores[0]?.lock ? 5 : 0, lockWait],
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],

@@ -29,8 +29,9 @@ const isOutcomeTrue = (time: Timeline, read: Read, value: Value, { outcome }: Re
 const isAgeTrue = (time: Timeline, { ended }: Read, value: Value, { age, outcome }: Report): boolean => {
   if (outcome === "miss") return age === 0
   if (age === undefined) return !value.entry.options.isNamed
-  // R20: the age counts from the expiry of a tag that the load has inherited afterwards.
+  // V14: in the last release, the age counts from the expiry of a tag that the load has inherited afterwards.
   const isRaised =
+    time.isReleased(value.by) &&
     value.reads.length > 0 &&
     threats(time, { value, since: value.askedAt }, value.ended).some(({ tag }) => tag !== undefined)
   return isBetween(ended - age, value.askedAt, isRaised ? value.ended : value.madeAt)
@@ -48,7 +49,59 @@ const isTimeLeftTrue = (time: Timeline, { ended }: Read, value: Value, { outcome
   return isBetween(timeLeft, least, Math.max(0, time.storedBy(value) + value.ttl - ended))
 }
 
-const checks = { outcome: isOutcomeTrue, age: isAgeTrue, timeLeft: isTimeLeftTrue }
+const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }: Report): boolean => {
+  const { began, by, ended, entry, isInTransaction } = read
+  const { program, values } = time.history
+  if (outcome !== "miss" || time.isReleased(by)) return reason === undefined
+  if (program.server.kind === "off") return reason === "off"
+  if (isInTransaction) return reason === "transaction"
+  const earlier = values.filter((one) => one.entry === entry && one.askedAt < ended && one.read !== read)
+  const mayHold = (one: Value) => one.kind !== "value" || one.version !== read.version
+  switch (reason) {
+    case "absent":
+      return true
+    case "expired":
+      return earlier.some((one) => freshUntil(time, one, read) < ended)
+    case "invalidated":
+      // A trouble may hide a tag's version, and a load that has learned its tags too late is invalid from the start.
+      return earlier.length > 0 && (time.history.changes.length > 0 || program.troubles.length > 0)
+    case "version":
+    case "negative":
+      return earlier.some(mayHold) || program.troubles.some(({ is }) => is === "foreign text")
+    case "undecodable":
+      return program.troubles.some(({ is }) => is === "foreign text")
+    case "outage":
+      // A caller who shares a load has its leader's reason.
+      return !time.isCalm(by, read, Math.min(began, ...earlier.map(({ askedAt }) => askedAt)), ended)
+    default:
+      return false
+  }
+}
+
+const isNotStoredTrue = (
+  time: Timeline,
+  read: Read,
+  value: Value,
+  { notStored, outcome, timeLeft }: Report
+): boolean => {
+  if (outcome !== "miss" || time.isReleased(read.by)) return notStored === undefined
+  if (read.isInTransaction || time.history.program.server.kind === "off") return notStored === "bypassed"
+  const isCalm = time.isCalm(value.by, value, value.askedAt, read.ended)
+  if (notStored === undefined) return value.ttl > 0 || !isCalm
+  if (timeLeft !== undefined) return false
+  if (notStored === "ttl" || notStored === "too_large") return value.ttl === 0
+  if (notStored === "inner") return value.reads.length > 0
+  if (notStored === "overtaken") return !isCalm || time.history.values.length + time.history.changes.length > 1
+  return (notStored === "outage" || notStored === "refused") && !isCalm
+}
+
+const checks = {
+  outcome: isOutcomeTrue,
+  age: isAgeTrue,
+  timeLeft: isTimeLeftTrue,
+  reason: isReasonTrue,
+  notStored: isNotStoredTrue
+}
 
 export const falseReports = (time: Timeline): ReadonlyArray<Finding> =>
   time.history.reads.flatMap((read) => {

@@ -1,6 +1,6 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
 import { type Change, type Read, type Value, versionOf } from "../History.js"
-import { contentsFor, freshUntil, type Held, startOf, threats } from "./Contents.js"
+import { contentsFor, freshUntil, type Held, ofNamedTags, startOf, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { isOrderly } from "./oldValues.js"
 import { isPrivate, latenessOf, type Timeline } from "./Timeline.js"
@@ -11,6 +11,9 @@ const [shortestBackoff, longestBackoff] = [700, 6000]
 /** Callers wait for a reload until it has run for so long (L10). */
 const reloadPatience = 5000
 
+/** They wait for any other load until it has run for so long (L10). */
+const loadPatience = 60_000
+
 type Objection = readonly [rule: string, why: string] | undefined
 
 /** The number of the rule or exception by which a read may miss until that time; undefined if it must hit. */
@@ -18,6 +21,7 @@ export const excuseForMiss = (time: Timeline, read: Read, until: number): string
   const contents = contentsFor(time, read, until)
   if (typeof contents === "string") return contents
   if (contents.some(({ value }) => freshUntil(time, value, read) <= until)) return "R3"
+  if (contents.some(({ value }) => ofNamedTags(time, value, read, until).length > 0)) return "R1"
   return contents.some((held) => threats(time, held, until).length > 0) ? "L2" : undefined
 }
 
@@ -38,6 +42,7 @@ const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
       keepsStale && (entry === undefined || by === undefined || versionOf(by, entry) === value.version)
     return (
       value.kind === "value" &&
+      ofNamedTags(time, value, read, load.madeAt).length === 0 &&
       staleSince + staleFor > read.ended &&
       changes.every((one) => keeps(one) && isOrderly(time, one, read.by) && one.began > time.storedBy(value))
     )
@@ -89,7 +94,7 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   if (time.hidesForOtherTenant(by, entry, theirs.began, until)) return undefined
   const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
-  if (isThreatened(other) || isThreatened(load)) return undefined
+  if (isThreatened(other) || isThreatened(load) || ofNamedTags(time, other, read, until).length > 0) return undefined
   // L3, L6: a third load may have been stored first, and have ended since or be of another version.
   const isOvertaken = time.history.values.some(
     (rival) =>
@@ -107,8 +112,8 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
     time.isCalm(by, read, theirs.began - latenessOf(by), until) && time.isCalm(other.by, read, theirs.began, until)
   // L12: in an outage, lookups fail at different times, so only callers that ask together are sure to share a load.
   const isMet = isUndisturbed || (theirs.step === step && !read.isNested && !theirs.isNested)
-  // L8: the first caller was interrupted. L10: its reload takes long.
-  const isGivenUp = other.isAbandoned || (isReload(other) && until > other.askedAt + reloadPatience)
+  // L8: the first caller was interrupted. L10: its load takes long.
+  const isGivenUp = other.isAbandoned || until > other.askedAt + (isReload(other) ? reloadPatience : loadPatience - 1)
   // L8: `getOrElse` and `getOrElseMany` do not share a failure or an absence, and with a lock nobody need.
   const isShareable = !isGivenUp && (other.kind === "value" || (theirs.way === read.way && !entry.options.lock))
   // L1: a load that stores nothing may end while the next caller is still looking the key up.

@@ -1,4 +1,4 @@
-/** The judge of the first guarantee, R1 to R7, and of R15, R17 and R19: which values a read may get. */
+/** The judge of the first guarantee, R1 to R7, and of R15, R17, R19 and R21: which values a read may get. */
 import type { Caller, Change, Read, Value } from "../History.js"
 import { type Finding, shown } from "./Finding.js"
 import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.js"
@@ -114,6 +114,17 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.isUncommitted) return ["R7, a transaction's value", "a transaction has made it"]
   if (read.isInTransaction) return ["R7, a cached value in a transaction", "the store must be empty there"]
 
+  if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load" && !time.isReleased(read.by))
+    return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
+
+  // R1: a read heeds its own tags too. V10: that needs their versions, which a trouble may lose.
+  const heeds =
+    ![read.by, value.by].some((by) => time.isReleased(by)) &&
+    time.history.program.troubles.every(({ is }) => is === "lag")
+  const isEnded = (change: Change) =>
+    ends(time, change, value) ||
+    (heeds && change.tag !== undefined && value.madeAt < change.began && names(change, { entry, tags: read.fixedTags }))
+
   const staleFor = read.way === "look" || read.way === "resolve" ? 0 : (entry.options.staleFor ?? 0)
   // R3: the TTL counts from when the value is stored, and the reply that says what is left of it takes a round trip.
   const storedBy = time.storedBy(value) + (latenessOf(read.by) > 0 ? time.margin(read.by, began) : 1)
@@ -125,7 +136,7 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
     if (began <= due) continue
     // V6: `keepStale` keeps the value for `staleFor`. R6: all who wait for a later load get what it makes of that value.
     const keptUntil = change.keepsStale ? Math.max(due + staleFor, value.madeAt > change.began ? value.ended : 0) : due
-    if (began > keptUntil && ends(time, change, value))
+    if (began > keptUntil && isEnded(change))
       return [read.isNested ? "R4, an old value within a load" : "R1, an old value", `${change.name} has ended it`]
     const isStalePart = ({ began, got }: Read) =>
       began > change.ended && got.length === 1 && got.every((part) => ends(time, change, part))
