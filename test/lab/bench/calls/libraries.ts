@@ -86,12 +86,13 @@ const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "f
     return withEffect(Layer.provide(layer(), client), await limiting())
   }
   const { schema }: Shape = shapes[row.shape]
-  const exact = { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact" } as const
+  const ofKey = row.hasKeyTag && { tags: (_: unknown, key: string) => [`order:${key}`] }
+  const exact = { prefix: "orders:", ttl: `${ttl} millis`, expiry: "exact", ...ofKey } as const
   const stores = {
     forSchema: () => GhostDB.forSchema(schema, exact),
     // A checkout of an earlier release gets the nearest options that it has.
     store: () =>
-      GhostDB.store?.("orders", schema, { ttl: exact.ttl }) ??
+      GhostDB.store?.("orders", schema, { ttl: exact.ttl, ...ofKey }) ??
       GhostDB.forSchema(schema, { ...exact, version: "auto", inheritTags: true, onDecodeError: "miss" })
   }
   const store: ReturnType<typeof stores.forSchema> = stores[constructorName]()

@@ -12,6 +12,8 @@ export interface Row {
   readonly call: "hit" | "miss" | "near" | "limit"
   readonly shape: keyof typeof shapes
   readonly hasTags?: true
+  /** The store makes a tag of each key. */
+  readonly hasKeyTag?: true
   readonly sharesValues?: true
   readonly beside: ReadonlyArray<(typeof others)[number]>
 }
@@ -23,6 +25,7 @@ export const rows: ReadonlyArray<Row> = [
   { label: "hit of a record", call: "hit", shape: "record", beside: ["cache-manager", "bentocache"] },
   { label: "hit of a list", call: "hit", shape: "list", beside: ["cache-manager", "bentocache"] },
   { label: "hit with two tags", call: "hit", shape: "record", hasTags: true, beside: ["bentocache"] },
+  { label: "hit with a tag from its key", call: "hit", shape: "record", hasKeyTag: true, beside: [] },
   { label: "miss of a record", call: "miss", shape: "record", beside: ["cache-manager", "bentocache"] },
   { label: "miss with two tags", call: "miss", shape: "record", hasTags: true, beside: ["bentocache"] },
   { label: "near hit of a record", call: "near", shape: "record", beside: others },
