@@ -229,9 +229,9 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "a resolver looks at the stamps after its load",
-    "src/adapters/ResolverBatch.ts",
-    "{ dependencies, took: 0 }",
-    "{ dependencies: new Dependencies(backend, dependencies.holder, undefined), took: 0 }"
+    "src/cache/load/Load.ts",
+    "exit, dependencies, took }",
+    'exit, dependencies: source.way === "resolver" ? new Dependencies(backend, holder, undefined) : dependencies, took }'
   ),
   switchedOff(
     "a persisted cache stores without a fence",
