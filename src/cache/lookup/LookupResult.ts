@@ -25,11 +25,11 @@ export interface LookupResult<A> {
    *
    * @since 0.5.0
    */
-  readonly reason?: MissReason
+  readonly reason?: MissReason | undefined
   /**
    * Why the loaded value is not in the cache. Only a miss whose load has stored nothing has it.
    *
    * @since 0.5.0
    */
-  readonly notStored?: NotStoredReason
+  readonly notStored?: NotStoredReason | undefined
 }
