@@ -132,7 +132,9 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
 
   /** A load is so slow that later callers ask the cache before they join it, or take it for hung. */
   const hungLoad: Race = (at, a, b) => {
-    const takes = isListening(setting) ? 8000 : pick([8000, 70_000])
+    // A reload in the background is interrupted after a minute.
+    const reloads = subject.stores.some(({ refreshAhead, staleFor }) => refreshAhead || staleFor !== undefined)
+    const takes = reloads || isListening(setting) ? 8000 : pick([8000, 70_000])
     add(at, a, [subject.read(takes)])
     add(at + 100, a, [subject.read(pick([1, takes / 4]))], { callers: 2 })
     if (chance(0.5)) add(at + between(200, takes), b, [subject.read(1)])
