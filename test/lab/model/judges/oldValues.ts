@@ -3,6 +3,9 @@ import type { Caller, Change, Read, Value } from "../History.js"
 import { type Finding, shown } from "./Finding.js"
 import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.js"
 
+/** The version that an `expireTags` writes lasts at least so long (V10). */
+const versionLife = 600_000
+
 /** From when on a reader without a near cache must see a change; `Infinity` if it need never see it. */
 const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => {
   const { began, by, ended, isConfirmed, isDone, isInTransaction } = change
@@ -117,13 +120,17 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load" && !time.isReleased(read.by))
     return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
 
-  // R1: a read heeds its own tags too. V10: that needs their versions, which a trouble may lose.
+  // R1: a read heeds its own tags too. V10: that needs their versions, which end, and which a trouble may lose.
   const heeds =
     ![read.by, value.by].some((by) => time.isReleased(by)) &&
     time.history.program.troubles.every(({ is }) => is === "lag")
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
-    (heeds && change.tag !== undefined && value.madeAt < change.began && names(change, { entry, tags: read.fixedTags }))
+    (heeds &&
+      change.tag !== undefined &&
+      value.madeAt < change.began &&
+      read.ended < change.began + versionLife &&
+      names(change, { entry, tags: read.fixedTags }))
 
   const staleFor = read.way === "look" || read.way === "resolve" ? 0 : (entry.options.staleFor ?? 0)
   // R3: the TTL counts from when the value is stored, and the reply that says what is left of it takes a round trip.
