@@ -43,7 +43,8 @@ const load = <A, E, R>(
 ): Effect.Effect<ReadonlyMap<string, A>, E, R> => {
   const { backend, caller, entries, pending, source } = call
   const startedAt = Fibers.now(caller.clock)
-  const counted = Effect.onExit(source.load(missing), (exit) =>
+  const effect = source.load(missing)
+  const counted = Effect.onExit(pending?.unstored(effect) ?? effect, (exit) =>
     Effect.sync(() => {
       const reason = Exit.isSuccess(exit) ? "bypassed" : reasonOfEnd(exit.cause)
       if (reason !== "interrupted") call.loaded(missing.length, Fibers.now(caller.clock) - startedAt)

@@ -410,6 +410,17 @@ describe("nested values", () => {
       })
   )
 
+  rule(
+    "a tenant's page ends by any tenant's expireTags for a common value that it has loaded in a transaction",
+    { ways: storing, gives: ["old", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way({ namespace: "common" })
+        yield* page(Transactions.around(read(Effect.as(GhostDB.dependsOn(["user:1"]), "old"))))
+        return yield* pageAround(inB(expireTag))
+      }).pipe(inA)
+  )
+
   rule("a clear reaches a page through the entry between them", { gives: ["old", "new"] }, (way) =>
     Effect.gen(function* () {
       const { fill, read } = yield* way()
