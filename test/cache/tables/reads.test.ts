@@ -473,6 +473,13 @@ describe("nested values", () => {
     })
   )
 
+  rule("nor if that row was asked for beside a hit", { gives: Option.none() }, (way) =>
+    Effect.gen(function* () {
+      const { fill, readAll } = yield* way({ tags: (name) => [`name:${name}`] })
+      return yield* Effect.zipRight(Effect.all([fill("Ann"), page(readAll({ 1: "Ann", 2: gone }))]), pages.get("1"))
+    })
+  )
+
   rule(
     "a page that has waited for a reload inherits the new value's tags",
     { ways: storing, gives: ["old", "new"] },
