@@ -452,11 +452,7 @@ describe("nested values", () => {
 
   rule(
     "a page inherits the tag that a failed load has named, also from the cached failure",
-    {
-      ways: storing,
-      gives: ["old", "new"],
-      failing: [{ ways: refreshing, gives: ["new", "new"], because: "a page around a failed refresh is not stored" }]
-    },
+    { ways: storing, gives: ["old", "new"] },
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way({ failure, tags: (name) => [`name:${name}`] })
