@@ -41,7 +41,7 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 /** Whether the key is that of a tag, of which there may be one for each row. */
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
 
-/** Whether a tag's first version was made for a value that is put, and so must last as that does. */
+/** Whether a tag's first version was made for a value that is put or was read, and so must last as that does. */
 export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
 
 /** Whether the key holds the generation of an adapter's entries, which never extend its life. */
