@@ -11,8 +11,11 @@ interface Lookup {
   isAnswered?: boolean
 }
 
-/** After so many milliseconds without an answer, a lookup is repeated once, and is given up. */
-const [repeatAfter, maxWait] = [900, 10_000]
+/** After this many milliseconds without an answer, a lookup is repeated once. */
+const repeatAfter = 900
+
+/** After this many milliseconds without an answer, a lookup is given up. */
+const maxWait = 10_000
 
 /** An answer that has come too late for an attempt is kept for this many milliseconds, which outlast the pause. */
 const keptFor = 2000
@@ -30,8 +33,10 @@ export const lookupFor =
     const ask = (): Lookup["answer"] =>
       new Promise((resolve) => dns.lookup(name, options, (...answer) => resolve(answer)))
     const lookup: Lookup = shared ?? { answer: ask(), repeatAt: now + repeatAfter, until: now + maxWait }
-    if (!lookup.isAnswered && now >= lookup.repeatAt)
-      Object.assign(lookup, { answer: Promise.race([lookup.answer, ask()]), repeatAt: Infinity })
+    if (!lookup.isAnswered && now >= lookup.repeatAt) {
+      lookup.answer = Promise.race([lookup.answer, ask()])
+      lookup.repeatAt = Infinity
+    }
     lookups.set(key, lookup)
     lookup.answer.then(
       (answer) => {
