@@ -452,7 +452,11 @@ describe("nested values", () => {
 
   rule(
     "a page inherits the tag that a failed load has named, also from the cached failure",
-    { ways: storing, gives: ["old", "new"] },
+    {
+      ways: storing,
+      gives: ["old", "new"],
+      except: [{ ways: refreshing, gives: ["new", "new"], because: "as released, the page is not stored" }]
+    },
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way({ failure, tags: (name) => [`name:${name}`] })
@@ -466,6 +470,13 @@ describe("nested values", () => {
     Effect.gen(function* () {
       const { read } = yield* way({ tags: (name) => [`name:${name}`] })
       return yield* Effect.zipRight(page(read(gone)), pages.get("1"))
+    })
+  )
+
+  rule("nor if a refresh has gained other tags before it fails", { ways: refreshing, gives: Option.none() }, (way) =>
+    Effect.gen(function* () {
+      const { read } = yield* way({ tags: (name) => [`name:${name}`] })
+      return yield* Effect.zipRight(page(read(Effect.zipRight(part("other"), gone))), pages.get("1"))
     })
   )
 
