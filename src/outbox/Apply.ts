@@ -9,6 +9,7 @@ import * as Warnings from "../cache/Warnings.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import { escaped, shorten } from "../model/shown.js"
 import type { Rule } from "./Rule.js"
+import * as TableTags from "./TableTags.js"
 
 /** A rule, and the back end of its store. That must be strict: one that fails open would report an outage as a removal. */
 export interface Target {
@@ -52,7 +53,8 @@ export const apply = ({ backend, rule }: Target, rows: ReadonlyArray<string>): E
     const read = [...new Set(rows)].map((row) => ({ row, entries: rule.entriesOf(row) }))
     const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
     const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))
-    const tags = Batch.distinctKeys(all.flatMap(({ tags }) => tags))
+    const named = Batch.distinctKeys(all.flatMap(({ tags }) => tags))
+    const tags = rule.kinds === undefined ? named : TableTags.fewer(named)
 
     const removed = Batch.zip(keys, keys.length > 0 ? yield* backend.delete(keys) : [])
     const expired = tags.length > 0 ? [yield* Effect.either(TagVersions.expire(backend, tags))] : []

@@ -9,6 +9,7 @@ import { quoted } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Instrument from "../runtime/Instrument.js"
 import type { Installation } from "./Installation.js"
+import * as Names from "./Names.js"
 
 /** The shortest pause between two checks of the installation, in milliseconds. */
 export const checkInterval = 5000
@@ -97,7 +98,7 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
         }),
       checked: ({ broken, lastLoss, outdated }) =>
         Effect.gen(function* () {
-          check = { at: now(), broken }
+          check = { at: now(), broken: broken.map(Names.queue) }
           const names = (some: ReadonlyArray<string>) => some.map(quoted).join(", ")
           if (broken.length > 0) {
             const remedy = "mend the rule or run the SQL of Outbox.migration, then flush the cache"

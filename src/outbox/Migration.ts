@@ -6,6 +6,7 @@ import * as Noter from "./Noter.js"
 import { array, body, identifier, literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
 import * as Table from "./Table.js"
+import * as TableTags from "./TableTags.js"
 import * as Triggers from "./Triggers.js"
 
 const block = (code: string) =>
@@ -76,8 +77,19 @@ const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regc
 const check = (schema: string, rule: Rule) =>
   `${setRoot(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}`
 
+/** Writes a note that invalidates all readers of a declared table. */
+const noteAllRows = (schema: string, name: string) =>
+  `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
+
+/** A declared table whose triggers must be repaired may have had changes that left no note. */
+const noteRepair = (schema: string, rule: Rule) => `
+  if to_regprocedure(${literal(Names.noter(schema, rule.name))}) is not null and exists (${Triggers.changes(rule)}) then
+    ${noteAllRows(schema, rule.name)}
+  end if;`
+
 const install = (schema: string, rule: Rule, notifies: boolean) =>
   setRoot(rule) +
+  (rule.kinds ? noteRepair(schema, rule) : "") +
   Noter.create(schema, rule, notifies) +
   Triggers.replaceOthers(schema, rule) +
   Triggers.create(schema, rule)
@@ -101,10 +113,21 @@ export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notif
     ]
   )
 
+/**
+ * The notes of a declared table stay while it has other triggers. Entries may be narrowed by a column that only these
+ * triggers have noted, so all are invalidated.
+ */
+const dropNotes = (schema: string, name: string) => {
+  const queue = Names.queue(name)
+  const remove = `delete from ${Names.notes(schema)} where rule = ${literal(queue)}`
+  if (queue === name) return `${remove};`
+  return `${remove} and not exists (${Names.rulesOfQueue(queue)});\n    ${noteAllRows(schema, name)}`
+}
+
 const drop = (schema: string, name: string) => `
   drop function if exists ${Names.noter(schema, name)}, ${Compat.noter(schema, name)} cascade;
   if to_regclass(${literal(Names.notes(schema))}) is not null then
-    delete from ${Names.notes(schema)} where rule = ${literal(name)};
+    ${dropNotes(schema, name)}
   end if;`
 
 /** Drops the triggers and the notes of a rule. */

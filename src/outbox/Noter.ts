@@ -5,6 +5,7 @@
 import * as Names from "./Names.js"
 import { array, body, identifier, literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
+import * as TableTags from "./TableTags.js"
 
 /** The most rows in a note. */
 const packSize = 1000
@@ -65,7 +66,7 @@ const readChanges = (rule: Rule) => {
           execute ${literal(`select ${ofRow("($1)", "($2)", "$3")}`)} into changes using old, new, tg_op;
         end;
       elsif tg_op = 'INSERT' then changes := ${from("new_rows")};
-      elsif tg_op = 'DELETE' then changes := ${from("old_rows")};
+      elsif tg_op = 'DELETE' then changes := ${from("old_rows")};${rule.kinds ? `\n      else changes := array['${TableTags.unknownRows}'::jsonb];` : ""}
       end if;`
 }
 
@@ -82,6 +83,24 @@ const openPacks = (rule: Rule) => {
               when 'UPDATE' then 'old_rows as r union all ' || ${texts} || 'new_rows'
               when 'INSERT' then 'new_rows' when 'DELETE' then 'old_rows' else tg_relid::regclass::text
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
+}
+
+/**
+ * Opens that cursor for a declared table. Its one pack has the distinct values of each column, or says that they are
+ * many. So the size of a statement changes neither the number of its notes nor that of the tags.
+ */
+const openSummary = (rule: Rule) => {
+  const ofColumn = (column: string) => {
+    const entry = (value: string) => `jsonb_build_object(${literal(column)}, ${value})`
+    const texts = `select distinct ${textOf("r", column)} collate "C" as text from changed as r limit ${TableTags.mostValues + 1}`
+    return `select unnest(case when count(*) > ${TableTags.mostValues} then array[${entry("true")}]
+                else array_agg(${entry("text")}) end) from (${texts}) as texts`
+  }
+  const entries = rule.columns.map(ofColumn).join(" union all ") || "select '{}'::jsonb"
+  return `
+            open packs no scroll for execute 'with changed as not materialized (' || case tg_op
+              when 'UPDATE' then 'table old_rows union all table new_rows' when 'INSERT' then 'table new_rows' else 'table old_rows'
+            end || ${literal(`) select jsonb_agg(entry), count(*)::int from (${entries}) as entries (entry)`)};`
 }
 
 /** Tells PostgreSQL's log and the layers that changes have left no note. `reason` is an expression. */
@@ -119,14 +138,15 @@ export const markOfRelease = "packs refcursor"
  */
 export const create = (schema: string, rule: Rule, notifies: boolean): string => {
   const [noter, notes] = [Names.noter(schema, rule.name), Names.notes(schema)]
+  const queue = Names.queue(rule.name)
   const setting = literal(Names.ownNotes(schema))
   const isGivenUp = `list ^@ '${tooMany}'`
   const isProven = "ascii(list) > ascii(' ')"
   const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
   const into = `insert into ${notes} (id, rule, data, size) overriding system value`
   const nextId = `${firstId} - case when ${isGivenUp} then substr(list, 2)::int else octet_length(list) end`
-  const insert = `${into} values (note_id, ${literal(rule.name)}, note, coalesce(added, 1));`
-  const listed = (id: string) => `${literal(`,[${JSON.stringify(rule.name)},"`)} || ${id} || '",' || note::text || ']'`
+  const insert = `${into} values (note_id, ${literal(queue)}, note, coalesce(added, 1));`
+  const listed = (id: string) => `${literal(`,[${JSON.stringify(queue)},"`)} || ${id} || '",' || note::text || ']'`
   const hasNote = `select case when exists (select from ${notes} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
   const notify = notifies ? ` perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
   const code = `  declare
@@ -145,7 +165,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
         -- The short path: one row, and the transaction's first note.
         if list = '' and not (${isReplicated}) then
           lock table ${notes} in row exclusive mode nowait;
-          ${into} values (${firstId}, ${literal(rule.name)}, note, 1);
+          ${into} values (${firstId}, ${literal(queue)}, note, 1);
           list := set_config(${setting}, ${listed(`${firstId}::text`)}, true);${notify}
           return null;
         end if;
@@ -164,7 +184,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
     loop
       if note is null or not ${isProven} then
         begin
-          if note is null and packs is null then${openPacks(rule)}
+          if note is null and packs is null then${rule.kinds ? openSummary(rule) : openPacks(rule)}
             if tg_op = 'TRUNCATE' and row_security_active(tg_relid) then${reportLoss(schema, rule, "'row-level security may hide truncated rows'", 14)}
             end if;
           end if;

@@ -10,6 +10,7 @@ import type { GhostDBService } from "../model/GhostDBService.js"
 import { refuseOldSchema } from "../model/oldSchema.js"
 import { illegal, shown } from "../model/shown.js"
 import * as Withheld from "../telemetry/Withheld.js"
+import type { Kind } from "./Kinds.js"
 
 /**
  * The columns that a rule needs, each with a schema that decodes its text: `Schema.String`, `Schema.NumberFromString`,
@@ -109,6 +110,12 @@ export interface Rule {
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
   /** Whether tenants use the rule's store, whose entries its keys do not reach. */
   readonly lacksNamespace?: (() => boolean) | undefined
+  /**
+   * The kinds of the columns, if the rule is a table of `Outbox.table`.
+   *
+   * @since 0.5.0
+   */
+  readonly kinds?: ReadonlyMap<string, Kind> | undefined
   /** What the layer logs about the rule's options. */
   readonly warnings?: ReadonlyArray<string> | undefined
 }

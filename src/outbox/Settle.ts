@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import { quoted } from "../model/shown.js"
-import { apply, type Target } from "./Apply.js"
+import { apply, inOrder, type Target } from "./Apply.js"
 import type { Health } from "./Health.js"
 import type { Kept, Note, Notes, Taken } from "./Notes.js"
 import type * as Replicas from "./Replicas.js"
@@ -29,50 +29,73 @@ export interface Settled {
   readonly outage: NoMoreServers | undefined
 }
 
+/** The taken notes of one rule. */
+export interface Share {
+  readonly target: Target
+  readonly taken: ReadonlyArray<Taken>
+}
+
+/** Settles the notes of some rules, in their order. One query removes all that are done. */
 export const settle = (
   { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
-  target: Target,
-  taken: ReadonlyArray<Taken>,
+  shares: ReadonlyArray<Share>,
   isUrgent: boolean
 ): Query<Settled> =>
   Effect.gen(function* () {
-    const { name } = target.rule
-    const present = yield* ask(taken, isUrgent)
-    const wanted = new Set(taken.filter((note) => isWanted(note, present(note))))
-    const { outage, rejected, waiting } = yield* apply(
-      target,
-      [...wanted].flatMap(({ rows }) => rows)
+    const present = yield* ask(
+      shares.flatMap(({ taken }) => taken),
+      isUrgent
     )
-
     const done: Array<Note> = []
     const kept: Array<Kept> = []
-    const counts = { applied: 0, postponed: 0, rejected: 0 }
+    const reports: Array<Effect.Effect<void>> = []
+    /** The transactions that have a note which is postponed now. */
+    const unfinished = new Set<string>()
     let hasProgressed = false
-    for (const note of taken) {
-      const isFinal = wanted.has(note) && !note.isEarly && !merged(note, present(note)).includes("0")
-      const isApplied = wanted.has(note) && !note.rows.some((row) => waiting.has(row))
-      const left = isFinal ? note.rows.filter((row) => waiting.has(row) || rejected.has(row)) : note.rows
-      const error = isFinal && isApplied ? rejected.get(left[0] ?? "") : undefined
-      hasProgressed ||= isApplied
-      counts.applied += note.rows.length - left.length
-      counts[error === undefined ? "postponed" : "rejected"] += left.length
-      if (left.length === 0) done.push(note)
-      else {
-        const rows = left.length < note.rows.length ? left : undefined
-        const replicas = isApplied && error === undefined ? merged(note, present(note)) : note.replicas
-        kept.push({ id: note.id, noted: note.noted, rows, replicas, error })
-      }
-    }
+    let firstOutage: NoMoreServers | undefined
+
+    yield* inOrder(shares, ({ taken: given, target }, isInOrder) =>
+      Effect.gen(function* () {
+        const { name } = target.rule
+        const taken = given.map((note) => (isInOrder && !unfinished.has(note.xid) ? note : { ...note, isEarly: true }))
+        const wanted = new Set(taken.filter((note) => isWanted(note, present(note))))
+        const { outage, rejected, waiting } = yield* apply(
+          target,
+          [...wanted].flatMap(({ rows }) => rows)
+        )
+
+        const counts = { applied: 0, postponed: 0, rejected: 0 }
+        for (const note of taken) {
+          const isFinal = wanted.has(note) && !note.isEarly && !merged(note, present(note)).includes("0")
+          const isApplied = wanted.has(note) && !note.rows.some((row) => waiting.has(row))
+          const left = isFinal ? note.rows.filter((row) => waiting.has(row) || rejected.has(row)) : note.rows
+          const error = isFinal && isApplied ? rejected.get(left[0] ?? "") : undefined
+          hasProgressed ||= isApplied
+          counts.applied += note.rows.length - left.length
+          counts[error === undefined ? "postponed" : "rejected"] += left.length
+          if (left.length === 0) done.push(note)
+          else {
+            const rows = left.length < note.rows.length ? left : undefined
+            const replicas = isApplied && error === undefined ? merged(note, present(note)) : note.replicas
+            kept.push({ id: note.id, noted: note.noted, rows, replicas, error })
+            if (error === undefined) unfinished.add(note.xid)
+          }
+        }
+
+        firstOutage ??= outage
+        if (outage !== undefined) reports.push(health.warn("notes wait for the cache", outage.message))
+        const [reason] = rejected.values()
+        if (reason !== undefined) {
+          reports.push(health.warn(`the rule ${quoted(name)} cannot apply some notes, which are set aside`, reason))
+        }
+        for (const outcome of ["applied", "postponed", "rejected"] as const) {
+          reports.push(health.count(name, outcome, counts[outcome]))
+        }
+        return outage === undefined
+      })
+    )
     if (done.length > 0) yield* notes.remove(done)
     if (kept.length > 0) yield* notes.keep(kept)
-
-    if (outage !== undefined) yield* health.warn("notes wait for the cache", outage.message)
-    const [reason] = rejected.values()
-    if (reason !== undefined) {
-      yield* health.warn(`the rule ${quoted(name)} cannot apply some notes, which are set aside`, reason)
-    }
-    for (const outcome of ["applied", "postponed", "rejected"] as const) {
-      yield* health.count(name, outcome, counts[outcome])
-    }
-    return { hasProgressed, hasPostponed: counts.postponed > 0, outage }
+    yield* Effect.all(reports)
+    return { hasProgressed, hasPostponed: unfinished.size > 0, outage: firstOutage }
   })

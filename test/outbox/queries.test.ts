@@ -1,9 +1,8 @@
 /** How many round trips a writer's wait takes, and what becomes of a query whose connection breaks. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Layer } from "effect"
+import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Clocks from "../support/Clocks.js"
 import * as Postgres from "../support/postgres.js"
 import {
   cached,
@@ -17,21 +16,13 @@ import {
   run,
   serverLayer,
   until,
-  users
+  users,
+  withoutPeriods
 } from "./support.js"
 
 const kill = "select pg_terminate_backend(pg_backend_pid())"
 
 const having = (sent: ReadonlyArray<string>, part: string) => sent.filter((text) => text.includes(part))
-
-/** Only short sleeps end on this clock, so a layer makes no periodic query. */
-const withoutPeriods = Effect.map(Effect.clock, (real) =>
-  Clocks.make({
-    wall: Date.now,
-    monotonic: process.hrtime.bigint,
-    sleep: (time) => (Duration.toMillis(time) < 200 ? real.sleep(time) : Effect.never)
-  })
-)
 
 /**
  * Starts a layer, and gives the list of its statements after the first poll. If `isKilled` holds for a statement's index
@@ -58,7 +49,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
     yield* run(Outbox.migration(rules))
     yield* Layer.build(Outbox.layer(rules, noPolls)).pipe(
       Effect.provideService(SqlClient.SqlClient, { ...sql, reserve } as never),
-      Effect.withClock(yield* withoutPeriods)
+      Effect.withClock(yield* withoutPeriods())
     )
     yield* until(Effect.sync(() => reserved === 0 && having(sent, "as heads").length > 0))
     isReady = true
@@ -68,7 +59,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("awaitApplied", (it) => {
-    it.effect("takes no round trip for a rule without notes", () =>
+    it.effect("takes one round trip, and one more if there are notes of any rules", () =>
       Effect.gen(function* () {
         const sent = yield* observed(["first", "second", "third"].map((name) => ofUsers(name)))
         const tripsAfter = (...statements: ReadonlyArray<string>) =>
@@ -78,7 +69,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* tripsAfter("insert into users values (1)", `delete from ${notes} where rule <> 'second'`),
           yield* tripsAfter("insert into users values (2)")
         ]
-        assert.deepStrictEqual([trips, yield* count()], [[4, 16, 32], 0])
+        assert.deepStrictEqual([trips, yield* count()], [[1, 2, 2], 0])
       }).pipe(isolated())
     )
 
@@ -89,12 +80,20 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Effect.map(intercepted(Effect.sync(() => order.push(name))), (store) => ofUsers(name, store))
         let fatal = 0
         const sent = yield* observed([yield* rule("inner"), yield* rule("outer")], (at) => at === fatal)
-        // Each transaction has four statements. The first and the last look, and the others take and delete in turn.
-        for (fatal of [0, 6, 7, 10, 11, 13, 23]) {
-          yield* Effect.all([fill(users, [fatal]), run(`insert into users values (${fatal})`), Outbox.awaitApplied])
-          assert.include(sent.splice(0), "rollback")
-          assert.deepStrictEqual([order.splice(0), yield* cached(users, [fatal])], [["inner", "outer"], []])
-        }
+        const breaksAt = (places: ReadonlyArray<number>, rows: number) =>
+          Effect.gen(function* () {
+            for (fatal of places) {
+              const write = `insert into users select generate_series(1, ${rows}) on conflict (id) do update set name = ''`
+              yield* Effect.all([fill(users, [1]), run(write), Outbox.awaitApplied])
+              assert.include(sent.splice(0), "rollback")
+              const turns = order.splice(0).filter((name, at, all) => name !== all[at - 1])
+              assert.deepStrictEqual([turns, yield* cached(users, [1])], [["inner", "outer"], []])
+            }
+          })
+        // One statement takes a few notes, and another deletes them.
+        yield* breaksAt([0, 1], 1)
+        // With more rows the first only looks. Each rule then has a transaction of four statements and a delete.
+        yield* breaksAt([3, 4, 5, 7, 11], 501)
         assert.strictEqual(yield* count(), 0)
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
@@ -107,13 +106,27 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("repeats no query that has failed on a sound connection", () =>
+    it.effect("repeats a query that has failed on a sound connection only if it was sent bare", () =>
       Effect.gen(function* () {
         const sent = yield* observed([ofUsers()])
         yield* run(`alter table ${notes} rename due to other`, "insert into users values (1)")
         assert.match((yield* Effect.flip(Outbox.awaitApplied)).message, /a query has failed/)
-        assert.lengthOf(having(sent, "rollback"), 1)
+        assert.lengthOf(having(sent, "as heads"), 2)
       }).pipe(isolated())
+    )
+
+    it.effect("keeps out of the serializable transactions that a session has by default", () =>
+      Effect.gen(function* () {
+        const sent = yield* observed([ofUsers()])
+        yield* run("set default_transaction_isolation = 'serializable'")
+        const tripsFor = (id: number) =>
+          Effect.gen(function* () {
+            yield* Effect.all([fill(users, [id]), run(`insert into users values (${id})`), Outbox.awaitApplied])
+            assert.deepStrictEqual(yield* cached(users, [id]), [])
+            return sent.splice(0).length
+          })
+        assert.deepStrictEqual([yield* tripsFor(1), yield* tripsFor(2), yield* count()], [9, 8, 0])
+      }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
   })
 )

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { perProcess } from "../../model/perProcess.js"
+import * as Statements from "./Statements.js"
 
 /**
  * Runs once and uninterruptibly, when the transaction has returned its connection and the program's own removals have
@@ -18,13 +19,14 @@ export type Step = Effect.Effect<AfterEnd | undefined>
  */
 const steps = /* @__PURE__ */ perProcess("Transaction/1/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 
-/** The steps of an SQL client. */
-export const of = (client: object): ReadonlyArray<Step> => steps.get(client) ?? []
+/** The steps of an SQL client, whether they were added to it or to its proxy. */
+export const of = (client: object): ReadonlyArray<Step> =>
+  Statements.namesOf(client).flatMap((name) => steps.get(name) ?? [])
 
 /** Adds a step until the scope closes. It never runs for a client without `Transactions.track`. */
 export const add = (client: object, step: Step): Effect.Effect<void, never, Scope.Scope> => {
   const change = (f: (steps: ReadonlyArray<Step>) => ReadonlyArray<Step>) =>
-    Effect.sync(() => void steps.set(client, f(of(client))))
+    Effect.sync(() => void steps.set(client, f(steps.get(client) ?? [])))
   return Effect.acquireRelease(
     change((all) => [...all, step]),
     () => change((all) => all.filter((_, at) => at !== all.indexOf(step)))

@@ -1,0 +1,173 @@
+/** A declared table is a rule that expires the tags of changed rows. Its readers name the rows that they depend on. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Predicate from "effect/Predicate"
+import { warnOnce } from "../backend/WarningLog.js"
+import * as Namespaces from "../cache/context/Namespaces.js"
+import * as Owners from "../cache/context/Owners.js"
+import type { Dependencies } from "../cache/tags/Dependencies.js"
+import * as Enclosing from "../cache/tags/Enclosing.js"
+import * as Outboxes from "../cache/transactions/Outboxes.js"
+import { unknownOptions } from "../model/GhostDBConfig.js"
+import { illegal, shown } from "../model/shown.js"
+import * as Fibers from "../runtime/Fibers.js"
+import * as Kinds from "./Kinds.js"
+import * as Names from "./Names.js"
+import { qualified } from "./Quote.js"
+import { checkName, type Rule } from "./Rule.js"
+import * as TableTags from "./TableTags.js"
+
+/**
+ * The columns by which readers can narrow a table, each with the kind of its type.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type TableColumns = Readonly<Record<string, Kinds.Kind>>
+
+/**
+ * The options of `Outbox.table`.
+ *
+ * @category options
+ * @since 0.5.0
+ */
+export interface TableOptions {
+  /** The schema of the table. Default: the one that the `search_path` finds. */
+  readonly schema?: string | undefined
+  /**
+   * A name for the cache, if several are made of this table, as in two services or regions. A change is applied once
+   * for each name.
+   */
+  readonly cache?: string | undefined
+}
+
+/**
+ * Rows of a table, for `Outbox.reads`.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Rows {
+  readonly _tag: "Rows"
+  /** The table's name, quoted as in SQL. */
+  readonly table: string
+  /** The tags of the rows, if the triggers tell the values of these columns. */
+  readonly tagsFor: (columns: ReadonlySet<string>) => ReadonlyArray<string>
+}
+
+/**
+ * A value or a list of values for some of a table's columns.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Where<C extends TableColumns> = keyof C extends never
+  ? never
+  : { readonly [Name in keyof C]?: Kinds.Values[C[Name]] | null | Iterable<Kinds.Values[C[Name]] | null> | undefined }
+
+/**
+ * A table that loads can depend on, and the rule that invalidates them.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Table<C extends TableColumns = TableColumns> extends Rule {
+  /** All rows, so that each change of the table invalidates the reader. */
+  readonly all: Rows
+  /**
+   * The rows in which a column has a value, or one of a list, including those that get it later. With several columns,
+   * a change that matches any of them invalidates the reader, so the most selective one is enough.
+   */
+  where(values: Where<C>): Rows
+}
+
+/** A longer list stands for the whole table, because each hit would read the version of each value. */
+const longestList = 1000
+
+const known: { readonly [Name in keyof TableOptions]-?: true } = { schema: true, cache: true }
+
+const check = (table: string, kinds: TableColumns, { cache, schema }: TableOptions) => {
+  checkName("table", table)
+  if (schema !== undefined) checkName("schema", schema)
+  if (cache !== undefined) checkName("cache", cache)
+  if (!Predicate.isRecord(kinds)) throw illegal(`its columns are an object, as { id: "integer" }, not ${shown(kinds)}`)
+  for (const [column, kind] of Object.entries(kinds)) {
+    checkName("a column", column)
+    if (Kinds.isKind(kind)) continue
+    throw illegal(`the column ${shown(column)} is "integer", "uuid" or "text", not ${shown(kind)}`)
+  }
+}
+
+/** The texts that the triggers give for these values, or undefined if one of them is in doubt. */
+const textsOf = (kind: Kinds.Kind | undefined, given: unknown): ReadonlyArray<string | null> | undefined => {
+  const values = typeof given !== "string" && Predicate.isIterable(given) ? [...new Set(given)] : [given]
+  if (kind === undefined || values.length > longestList) return undefined
+  const texts = values.map((value) => (value === null ? null : Kinds.textOf(kind, value)))
+  return texts.every((text) => text !== undefined) ? texts : undefined
+}
+
+/** Throws if the arguments are invalid. */
+export const make = <C extends TableColumns>(table: string, given: C, options: TableOptions): Table<C> => {
+  check(table, given, options)
+  const { cache, schema } = options
+  const kinds = new Map(Object.entries(given))
+  const columns = [...kinds.keys()].sort()
+  const [id, tag] = [qualified(schema, table), TableTags.ofTable(schema, table)]
+  const all: Rows = { _tag: "Rows", table: id, tagsFor: () => [tag] }
+  return {
+    name: Names.ofTable(table, [tag, cache ?? ""], [id, ...columns]),
+    table,
+    schema,
+    columns,
+    kinds,
+    client: undefined,
+    entriesOf: (note) =>
+      Either.right({ keys: [], tags: Owners.expired(Owners.nobody, TableTags.expired(tag, JSON.parse(note))) }),
+    warnings: unknownOptions(options, (name) => Object.hasOwn(known, name), `schema in the table ${shown(table)}`),
+    all,
+    where: (values) => {
+      const tags: Array<string> = []
+      const named = Object.entries(values ?? {})
+      for (const [column, value] of named) {
+        const texts = textsOf(kinds.get(column), value)
+        if (texts === undefined) return all
+        tags.push(...TableTags.recorded(tag, column, texts))
+      }
+      if (named.length === 0) return all
+      return { ...all, tagsFor: (told) => (named.every(([column]) => told.has(column)) ? tags : [tag]) }
+    }
+  }
+}
+
+const unwatched = ({ backend, holder }: Dependencies, table: string) =>
+  warnOnce(
+    backend.context,
+    holder.holdsTags
+      ? `GhostDB outbox: values that read the table ${table} are not cached, because nothing would invalidate them. ` +
+          "Give the table to Outbox.migration, and to an Outbox.layer that runs in this process with the store's client"
+      : `GhostDB outbox: the store ${shown(holder.name)} cannot hold tags, so its values that read a table are not cached; give it expiry: "exact"`
+  )
+
+/** Makes the enclosing loads depend on the rows. A load that nothing would invalidate is not stored. */
+export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
+  if (!all.every((rows) => Predicate.isTagged(rows, "Rows"))) {
+    throw illegal("it takes table.all or table.where({ column: value }) for each table")
+  }
+  return Fibers.withCaller((fiber) => {
+    const loads = Enclosing.of(fiber)
+    const tags = new Set<string>()
+    const warnings = new Map<string, Effect.Effect<void>>()
+    for (const load of loads) {
+      for (const { table, tagsFor } of all) {
+        load.tables = (load.tables ?? new Set()).add(table)
+        const columns = load.holder.holdsTags ? Outboxes.columnsOf(load.backend.context, table) : undefined
+        load.isUnguarded ||= columns === undefined
+        if (columns === undefined) warnings.set(table, unwatched(load, table))
+        else for (const tag of tagsFor(columns)) tags.add(tag)
+      }
+    }
+    const { owner } = Namespaces.forWrites(Namespaces.ofReader(fiber))
+    const declared = tags.size === 0 ? Effect.void : Enclosing.dependsOn(loads, owner, [...tags])
+    return warnings.size === 0 ? declared : Effect.zipRight(Effect.all([...warnings.values()]), declared)
+  })
+}

@@ -1,0 +1,58 @@
+/**
+ * The kinds of columns by which a reader can narrow a table. Equal values of these have one text, so the reader's tag
+ * is the trigger's. That is not so for `numeric`, `citext` or `char(n)`.
+ */
+import { literal } from "./Quote.js"
+
+/**
+ * The values that `where` takes for each kind of column. `"integer"` is for `smallint`, `integer` and `bigint`, and
+ * `"text"` for `text`, `varchar` and enums.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export interface Values {
+  readonly integer: number | bigint | string
+  readonly uuid: string
+  readonly text: string
+}
+
+/**
+ * The kind of a column's type.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Kind = keyof Values
+
+/** For each kind, a condition on a row of `pg_type`. */
+const types: { readonly [Name in Kind]: string } = {
+  integer: "oid = any ('{int2, int4, int8}'::regtype[])",
+  uuid: "oid = 'uuid'::regtype",
+  text: "oid = any ('{text, varchar}'::regtype[]) or typtype = 'e'"
+}
+
+export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" && Object.hasOwn(types, kind)
+
+/**
+ * The text that a trigger gives for a value, or undefined if that is in doubt. PostgreSQL also finds the row 7 by
+ * `"007"`, and a uuid without its dashes.
+ */
+export const textOf = (kind: Kind, value: unknown): string | undefined => {
+  if (kind === "integer" && (typeof value === "bigint" || Number.isSafeInteger(value))) return String(value)
+  if (typeof value !== "string") return undefined
+  if (kind === "integer") return /^(?:0|-?[1-9]\d*)$/.test(value) ? value : undefined
+  if (kind === "text") return value
+  return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined
+}
+
+/**
+ * The condition that a column is of a kind, or of a domain over one, and that its collation tells different texts apart.
+ * `table` is an expression.
+ */
+export const holds = (table: string, column: string, kind: Kind): string => `exists (
+      with recursive base (type) as (
+        select atttypid from pg_attribute where attrelid = ${table} and attname = ${literal(column)}
+          and not exists (select from pg_collation where oid = attcollation and not collisdeterministic)
+        union select typbasetype from base join pg_type on oid = type
+      ) select from base join pg_type on oid = type where ${types[kind]})`

@@ -1,0 +1,58 @@
+/**
+ * The tags of a declared table, which are a stored format. A note names its own columns, so any process can apply it,
+ * whichever columns that process has declared.
+ *
+ * | tag                    | recorded by           | expired by                                   |
+ * | ---------------------- | --------------------- | -------------------------------------------- |
+ * | `table:todos`          | `all`                 | each change                                  |
+ * | `table:todos/org_id=7` | `where` of that value | a change of a row that had or has the value  |
+ * | `table:todos/org_id`   | `where` of the column | a change of rows with many different values  |
+ * | `table:todos/`         | each `where`          | a change of unknown rows, such as `TRUNCATE` |
+ */
+import type { Json } from "../model/Json.js"
+import { isRecord } from "../model/JsonCodec.js"
+
+/** A change with more values in a column than this expires the column's tag in place of theirs. */
+export const mostValues = 200
+
+/** The JSON of a note for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
+export const unknownRows = "null"
+
+/** Longer texts are cut, so that a tag stays short. Those that begin alike then share one. */
+const longestValue = 200
+
+/** The tag of the whole table. It is the same whether or not a declaration names the schema `public`. */
+export const ofTable = (schema: string | undefined, table: string): string =>
+  `table:${(schema === undefined || schema === "public" ? [table] : [schema, table]).map(encodeURIComponent).join(":")}`
+
+const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
+
+const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, longestValue) ?? "\\N"}`
+
+/** The tags of a reader of the rows that have one of these values. */
+export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
+  const column = ofColumn(table, name)
+  return [`${table}/`, column, ...values.map((value) => ofValue(column, value))]
+}
+
+/** The tags that one row of a note expires. */
+export const expired = (table: string, row: Json): ReadonlyArray<string> => {
+  if (!isRecord(row)) return [table, `${table}/`]
+  const tags = Object.entries(row).map(([name, value]) => {
+    const column = ofColumn(table, name)
+    return typeof value === "string" || value === null ? ofValue(column, value) : column
+  })
+  return [table, ...tags]
+}
+
+/** Replaces the tags of a column's values by the column's own, if they are many. It also works on their keys. */
+export const fewer = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const byColumn = new Map<string, Array<string>>()
+  for (const tag of tags) {
+    const [column = tag] = tag.split("=", 1)
+    const some = byColumn.get(column) ?? []
+    byColumn.set(column, some)
+    some.push(tag)
+  }
+  return [...byColumn].flatMap(([column, some]) => (some.length > mostValues || some.includes(column) ? column : some))
+}

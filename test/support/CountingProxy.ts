@@ -1,0 +1,41 @@
+/** A proxy on loopback that counts round trips: a client's data that follows an answer begins a new one. */
+import * as Net from "node:net"
+import { Effect } from "effect"
+import { listening } from "./listening.js"
+
+export const before = (direct: { readonly port: number; readonly url: string }) =>
+  Effect.gen(function* () {
+    const sockets = new Set<Net.Socket>()
+    let trips = 0
+    const proxy = Net.createServer({ noDelay: true }, (near) => {
+      const far = Net.connect({ host: "127.0.0.1", port: direct.port, noDelay: true })
+      let isAnswered = true
+      near.on("data", () => {
+        if (isAnswered) trips++
+        isAnswered = false
+      })
+      far.on("data", () => {
+        isAnswered = true
+      })
+      for (const [from, to] of [
+        [near, far],
+        [far, near]
+      ] as const) {
+        sockets.add(from)
+        from
+          .on("error", () => {})
+          .on("close", () => to.destroy())
+          .pipe(to)
+      }
+    })
+    const port = yield* listening(proxy, "127.0.0.1", () => {
+      for (const socket of sockets) socket.destroy()
+    })
+    /** The round trips on all connections while an effect runs. */
+    const tripsOf = <E, R>(effect: Effect.Effect<unknown, E, R>) =>
+      Effect.suspend(() => {
+        const first = trips
+        return Effect.map(effect, () => trips - first)
+      })
+    return { server: { port, url: direct.url.replace(`:${direct.port}`, `:${port}`) }, tripsOf }
+  })
