@@ -196,14 +196,14 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.scoped("a load that outlasts its claim is stored, but not over a newer entry", () =>
+  it.scoped("a load that outlasts its claim is not stored, since its key may have been deleted", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
       const fences = yield* claim(db)
-      yield* TestClock.adjust("2 minutes")
+      expect(yield* Effect.promise(() => client.ttl(`${prefix}${first}`))).toBeGreaterThan(3000)
+      yield* TestClock.adjust("2 hours")
       yield* Effect.promise(() => client.del(`${prefix}${first}`))
-      yield* db.put(second, "new", 60)
-      expect(yield* fill(db, fences)).toEqual(["STORED", "REFUSED"])
+      expect(yield* fill(db, fences)).toEqual(["REFUSED", "STORED"])
     })
   )
 

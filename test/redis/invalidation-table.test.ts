@@ -3,9 +3,9 @@ import { describe } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { byKey, byTag, invalidators, ofPersistedCache, ofStores } from "../cache/tables/invalidators.js"
+import { invalidators, ofPersistedCache, ofStores } from "../cache/tables/invalidators.js"
 import { heldUp } from "../cache/tables/scenes.js"
-import { table, without } from "../cache/tables/table.js"
+import { table } from "../cache/tables/table.js"
 import { inProcess } from "../support/clusters.js"
 import { pass } from "../support/logged.js"
 import { isInstalled } from "./programs.js"
@@ -25,15 +25,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
     "another process's load that takes three minutes does not undo it",
     {
       ways: [...ofStores, ...ofPersistedCache],
-      gives: "ended",
-      failing: [
-        {
-          ways: without(byKey, "put", "putMany", "refresh", "refresh of memoize"),
-          gives: "old",
-          because: "a claim ends after two minutes, and a removal leaves no trace"
-        },
-        { ways: ofPersistedCache, gives: "old", because: "the adapter discards its fence after a minute" }
-      ]
+      gives: "ended"
     },
     (way) =>
       Effect.gen(function* () {
@@ -48,10 +40,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
     "it ends the entry on a server that is full and evicts nothing",
     {
       ways: [...ofStores, ...ofPersistedCache],
-      gives: "ended",
-      failing: [
-        { ways: [...byTag, "clear of Persistence"], gives: "old", because: "Redis refuses to store the new version" }
-      ]
+      gives: "ended"
     },
     (way) =>
       Effect.gen(function* () {
