@@ -1,11 +1,13 @@
-/** The generation of an adapter's store is a version like a tag's. There is one for each store, so it has no TTL. */
+/**
+ * The generation of an adapter's store is a version like a tag's. There is one for each store, so it has no TTL. No two
+ * are alike, so removing it ends all entries.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError, Read } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as TagState from "../cache/tags/TagState.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
-import { perOwner } from "../model/perProcess.js"
 
 /** The generation that a read has found, if any. */
 export const of = (read: Read): string | undefined => {
@@ -26,21 +28,4 @@ export const readOrMake = (backend: Backend, key: string): Effect.Effect<string,
     // Another process has just made one, or the reply was lost. Otherwise the stored value is not a version.
     const other = of(yield* backend.get(key, { fresh: true }))
     return other ?? (yield* Effect.as(Batch.only(backend.put([entry])), version.id))
-  })
-
-/** The keys of the generations whose `clear` has reached no server, for each client. */
-const owed = /* @__PURE__ */ perOwner("owedClears/1", () => new Set<string>())
-
-/** Begins a new generation, which ends all entries. Behind a wrapper a key may stand for others, so none is owed. */
-export const replace = (backend: Backend, key: string): Effect.Effect<void, CommandError> =>
-  Effect.tapError(TagVersions.replaceForever(backend, key), () =>
-    Effect.sync(() => backend.wrapper === undefined && owed(backend.context).add(key))
-  )
-
-/** Makes up for a `clear` that has failed, so that this process does not get what it has cleared. */
-export const catchUp = (backend: Backend, key: string): Effect.Effect<void, CommandError> =>
-  Effect.suspend(() => {
-    const keys = owed(backend.context)
-    if (backend.wrapper !== undefined || !keys.has(key)) return Effect.void
-    return Effect.map(TagVersions.replaceForever(backend, key), () => void keys.delete(key))
   })

@@ -3,7 +3,7 @@
  *
  * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since 1970, or null> }`. It is
  * valid only while its generation is the `id` of the store's version: see `Generation`.
- * `clear` writes a new version. Losing the version to an eviction or a restart loses entries, but never revives any.
+ * `clear` removes the version. Losing it to an eviction or a restart also loses entries, but never revives any.
  *
  * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are
  * overwritten, expire, or are evicted. Every command also reads the version from its node.
@@ -16,7 +16,7 @@ import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import type { Backend, Entry, KeyResult, Read } from "../backend/Backend.js"
+import type { Backend, Entry, KeyResult, Read, Results } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
 import * as FailOpen from "../backend/FailOpen.js"
 import * as Outage from "../backend/Outage.js"
@@ -25,6 +25,8 @@ import * as Service from "../backend/Service.js"
 import * as SafeDecode from "../cache/codec/SafeDecode.js"
 import { expiryOf } from "../cache/entry/EntryFormat.js"
 import * as Fill from "../cache/flight/Fill.js"
+import * as Unsent from "../cache/flight/Unsent.js"
+import * as Invalidation from "../cache/removals/Invalidation.js"
 import * as Warnings from "../cache/Warnings.js"
 import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
@@ -39,7 +41,7 @@ import { illegal } from "../model/shown.js"
 import { ttlForServer } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Generation from "./Generation.js"
-import { loadTimeout, Refills } from "./Refills.js"
+import { Refills } from "./Refills.js"
 
 /**
  * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client
@@ -108,6 +110,9 @@ const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map((
  */
 const refusedMark = "refused"
 
+/** Such a mark stays for this many milliseconds. */
+const markLife = 60_000
+
 const notTaken = "the cluster did not store the value, which may be larger than maxRequestBytes"
 
 /**
@@ -116,9 +121,12 @@ const notTaken = "the cluster did not store the value, which may be larger than 
  * stay: if the two differ, the key is left without a value.
  */
 export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled = false } = {}): Namespace => {
-  const { context, failsOpen } = Service.backendOf(db)
+  const client = Service.backendOf(db)
+  const { context, failsOpen } = client
+  const unsent = Unsent.of(context)
+  const source = { store: space.generation, isSentOnce: !isRefilled }
   // The namespace fails open by itself, because it has to tell an outage from a miss or from a value that is too large.
-  const backend: Backend = FailOpen.strict(Service.backendOf(db))
+  const backend: Backend = FailOpen.strict(client)
   // A fiber that has ended can run nothing, so its fences are given back by a fiber of their own.
   const refills = isRefilled ? new Refills((unused) => Effect.runFork(Fill.release(backend, unused))) : undefined
   const orElse = <A, B, E>(
@@ -132,6 +140,22 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
           (error) => Effect.as(Outage.record(context, error), answer)
         )
       : self
+
+  /** Runs a command on keys by the rules of all invalidations. */
+  const invalidating = <A>(keys: ReadonlyArray<string>, isOwed: boolean, send: (via: Backend) => Results<A>) =>
+    Invalidation.run({ ...source, backend: client, kind: "entries", keys }, { isOwed }, (via) =>
+      send(FailOpen.strict(via))
+    )
+
+  const remove = (key: string) => Effect.asVoid(Batch.only(invalidating([key], true, (via) => via.delete([key]))))
+
+  /**
+   * Sends a `clear` that waits for its retry, which would otherwise end the values that are set now. Behind a wrapper,
+   * it may be another tenant's.
+   */
+  const catchUp = Effect.suspend(() =>
+    unsent.has(space.generation) && client.wrapper === undefined ? remove(space.generation) : Effect.void
+  )
 
   /** Takes fences for the keys that a fiber has missed, since it may load them now. */
   const beginRefills = Effect.fnUntraced(function* (
@@ -149,14 +173,14 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       return { key, origin: read.right.origin, fence: read.right._tag === "Miss" ? read.right.fence : undefined }
     })
     const fenced = yield* Fill.withFences(backend, targets, true)
-    const foundAt = Fibers.now(Fibers.clockOf(fiber))
-    for (const target of fenced) refills.begin(fiber, target.key, { ...target, generation: generation ?? "", foundAt })
+    for (const target of fenced) refills.begin(fiber, target.key, { ...target, generation: generation ?? "" })
   })
 
   const getMany: Namespace["getMany"] = (keys) => {
     const entryKeys = keys.map(space.entry)
     const get = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
       const all = [space.generation, ...entryKeys]
+      const hidden = unsent.among(all)
       const results = Batch.zip(all, yield* backend.getMany(all, { expiryOf }))
       const [outage, ...others] = failsOpen ? [...results.values()].filter(Outage.isOutageResult) : []
       if (outage !== undefined) yield* Outage.record(context, outage.left, others.length + 1)
@@ -170,8 +194,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       const missing: Array<readonly [string, KeyResult<Read>]> = []
       for (const key of entryKeys) {
         const read = yield* found(key)
+        const isHidden = hidden?.has(key) === true || hidden?.has(space.generation) === true
         const value =
-          read._tag === "Miss" || generation === undefined ? Option.none() : valueOf(read.value, generation, now)
+          read._tag === "Miss" || generation === undefined || isHidden
+            ? Option.none()
+            : valueOf(read.value, generation, now)
         values.push(value)
         if (Option.isNone(value)) missing.push([key, results.get(key) ?? absent])
       }
@@ -179,7 +206,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       return values
     })
     const nothing = keys.map(() => Option.none())
-    return orElse(nothing, Effect.zipRight(Generation.catchUp(backend, space.generation), Fibers.withCaller(get)))
+    return orElse(nothing, Effect.zipRight(catchUp, Fibers.withCaller(get)))
   }
 
   /** The server's entries that have the same values as these writes, by key. One that cannot be read is left out. */
@@ -211,7 +238,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       .map(({ key, value }) => ({
         key,
         value: { generation: refusedMark, value, expiresAt: 0 },
-        ttl: ttlForServer(loadTimeout)
+        ttl: ttlForServer(markLife)
       }))
     const marked = Batch.zip(keysOf(marks), yield* backend.put(marks))
     // The same value gets the shorter TTL. If that is refused too, a later write has replaced it.
@@ -228,21 +255,21 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
   /** Writes entries. Each key is dealt with before the first error is reported, since the others' servers may be up. */
   const write = (entries: ReadonlyArray<Given>) => {
     const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
-      yield* Generation.catchUp(backend, space.generation)
+      yield* catchUp
       const now = yield* Clock.currentTimeMillis
-      const setAt = Fibers.now(Fibers.clockOf(fiber))
       const all = Array.from(new Map(entries.map((entry) => [entry[0], entry])).values(), ([name, value, ttl]) => {
         const key = space.entry(name)
-        return { name, key, value, ttl, flaw: Losses.unstorable(value), refill: refills?.end(fiber, key, setAt) }
+        return { name, key, value, ttl, flaw: Losses.unstorable(value), refill: refills?.end(fiber, key) }
       })
       const writes = all.filter(({ flaw }) => flaw === undefined)
       const given = writes.filter(({ refill }) => refill === undefined)
       const generation = given.length === 0 ? "" : yield* Generation.readOrMake(backend, space.generation)
       const loaded = writes.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation, now)))
       const targets = writes.flatMap(({ refill }) => refill ?? [])
+      const put = (via: Backend) => via.put(given.map((one) => entryOf(one, generation, now)))
       const answers = new Map([
         ...(yield* Fill.resume(backend, targets, "replace", (fill) => fill.store(loaded))),
-        ...Batch.zip(keysOf(given), yield* backend.put(given.map((one) => entryOf(one, generation, now))))
+        ...Batch.zip(keysOf(given), yield* invalidating(keysOf(given), false, put))
       ])
       const answerOf = ({ key }: Write) =>
         Either.getOrUndefined(answers.get(key) ?? Either.right("NOT_STORED" as const))
@@ -286,13 +313,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     setMany: (entries) =>
       Effect.flatMap(write(entries), (unstored) => Effect.forEach(unstored, log, { discard: true })),
     remove: (key) =>
-      ending(
-        (refills, fiber) => refills.end(fiber, space.entry(key), 0),
-        orElse(undefined, Effect.asVoid(Batch.only(backend.delete([space.entry(key)]))))
-      ),
-    clear: ending(
-      (refills, fiber) => refills.endAll(fiber),
-      orElse(undefined, Generation.replace(backend, space.generation))
-    )
+      ending((refills, fiber) => refills.end(fiber, space.entry(key)), orElse(undefined, remove(space.entry(key)))),
+    clear: ending((refills, fiber) => refills.endAll(fiber), orElse(undefined, remove(space.generation)))
   }
 }

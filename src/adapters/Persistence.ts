@@ -35,7 +35,7 @@ export interface PersistenceOptions {
  * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during
  * a `clear` is lost with the other values.
  *
- * What a fiber sets within a minute after it found no value may have been loaded, as by `PersistedCache`, or be new. If
+ * What a fiber sets after it found no value may have been loaded, as by `PersistedCache`, or be new. If
  * another process has written something else since, either may be the older one, and the key is left without a value.
  *
  * @category constructors

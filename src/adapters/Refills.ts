@@ -9,12 +9,7 @@ import type { Target } from "../cache/flight/Fill.js"
 export interface Refill extends Target {
   /** The value belongs to the namespace's generation at the time of the miss. */
   readonly generation: string
-  /** The miss was at this time of the monotonic clock. */
-  readonly foundAt: number
 }
-
-/** A load may take this many milliseconds. After that, a value counts as an ordinary write of the program's. */
-export const loadTimeout = 60_000
 
 type Owner = Fiber.RuntimeFiber<unknown, unknown>
 
@@ -37,11 +32,11 @@ export class Refills {
   }
 
   /** What the fiber has found, if it loads the key. The key counts as written after that. */
-  end(fiber: Owner, key: string, now: number): Refill | undefined {
+  end(fiber: Owner, key: string): Refill | undefined {
     const own = this.open.get(fiber)
     const refill = own?.get(key)
     own?.delete(key)
-    return refill !== undefined && now < refill.foundAt + loadTimeout ? refill : undefined
+    return refill
   }
 
   /** The fiber has cleared the namespace, or has ended. */

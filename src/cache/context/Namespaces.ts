@@ -19,6 +19,9 @@ export const ofReader = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace
 /** The namespace in which a reader of this one writes. */
 export const forWrites = (namespace: Namespace): Namespace => (namespace.writesOutside === true ? outside : namespace)
 
+/** Whether a caller outside any namespace has left its own on purpose. */
+export const isLeft = ({ fiber }: Namespace): boolean => fiber !== undefined
+
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Traversals.apart(
@@ -27,7 +30,7 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
     effect
   )
 
-/** Runs an effect for a tenant, in place of any that its caller has. */
+/** Runs an effect for a tenant or for nobody, in place of any tenant that its caller has. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
     const outer = local.of(fiber)

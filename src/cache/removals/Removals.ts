@@ -19,7 +19,12 @@ export interface Removal {
   readonly keys: ReadonlyArray<string>
   /** Names the store that was called. Commands of `GhostDB` itself have none. */
   readonly store?: string | undefined
+  /** True if it is not repeated once it is confirmed. A repeat could remove a newer value that lives only in the cache. */
+  readonly isSentOnce?: boolean | undefined
 }
+
+/** What a removal knows of the store that it comes from. */
+export type Source = Pick<Removal, "isSentOnce" | "store">
 
 /** The keys that the cache has not confirmed, and why. */
 export interface Failed {

@@ -10,7 +10,7 @@ import { illegal, shown } from "../../model/shown.js"
 import type { Encoded } from "../keys/KeyEncoding.js"
 import type { Written } from "../options/StoreOptions.js"
 import * as Internals from "./Internals.js"
-import type { StoreOf } from "./StoreOf.js"
+import type { Invalidating, StoreOf } from "./StoreOf.js"
 
 /**
  * A function with a cache in front: see `GhostDB.memoize`. `E` and `R` are those of the function, `G` the errors
@@ -41,6 +41,29 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    * })
    */
   (...args: P): Effect.Effect<A, E | G, Self | R>
+  /**
+   * Removes the result for these arguments after a write to your database: see {@link StoreOf.invalidating}.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * let title = "Welcome"
+   * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}: ${title}`), {
+   *   args: Schema.Tuple(Schema.String),
+   *   schema: Schema.String,
+   *   ttl: "1 hour"
+   * })
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* render("/home")) // /home: Welcome
+   *   yield* Effect.sync(() => (title = "Hello")).pipe(render.invalidating("/home"))
+   *   console.log(yield* render("/home")) // /home: Hello
+   * })
+   *
+   * @since 0.5.0
+   */
+  readonly invalidating: (...args: P) => Invalidating<Self>
   /**
    * Removes the result for these arguments.
    *
@@ -131,8 +154,8 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
     }
   }
   const taking =
-    <B, E2, R2>(use: (key: P, result: Effect.Effect<A, E, R>) => Effect.Effect<B, E2, R2>) =>
-    (...given: P): Effect.Effect<B, E2, R2> => {
+    <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
+    (...given: P): B => {
       // What `Effect.forEach` passes besides them, the index, is no argument.
       const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
       // The caller may change its objects as soon as this returns, and the function may change those that it gets.
@@ -146,6 +169,7 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
       store
     ),
     {
+      invalidating: taking((key) => store.invalidating(key)),
       delete: taking((key) => store.delete(key)),
       refresh: taking((key, result) => store.refresh(key, result)),
       bound: Effect.map(store.bound, (store) => make(store, f, arity, encode))

@@ -14,6 +14,7 @@ import * as Settings from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import type { Options, Parts } from "./Access.js"
 import * as Internals from "./Internals.js"
+import * as Operations from "./Operations.js"
 import { gets, loads } from "./ReadMethods.js"
 import type { StoreOf } from "./StoreOf.js"
 import { Views } from "./Views.js"
@@ -42,9 +43,11 @@ export const make = <Self, A, I, E, R, K>(
   const entries = Entries.make(schema, { format, isTransparent, name, settings }, clearable)
   const ofText = isTransparent ? StoreKeys.ofStrings : StoreKeys.asGiven
   const fix = key === undefined ? ofText<K>(prefix) : StoreKeys.make(prefix, key)
-  const hasSource = isTransparent && given.transactional !== false
-  const views = new Views(entries, fix, { rule: given.namespace, clearable, hasSource })
-  return methods({ tag, given, settings, views, reported: new Set() })
+  const views = new Views(entries, fix, { rule: given.namespace, clearable })
+  const isOnlyCopy = given.transactional === false
+  const source = { store: `${given.name} ${given.prefix}`, isSentOnce: isOnlyCopy }
+  const operations = Operations.make(source, isTransparent && !isOnlyCopy)
+  return methods({ tag, given, settings, views, operations, reported: new Set() })
 }
 
 /** The compiler asks for each method that a store declares. */

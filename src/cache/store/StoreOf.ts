@@ -64,6 +64,14 @@ export type Loader<K, A, E = never, R = never> =
     }
 
 /**
+ * Gives a write to your database its invalidation: see {@link StoreOf.invalidating}. It adds no error.
+ *
+ * @category models
+ * @since 0.5.0
+ */
+export type Invalidating<Self = never> = <A, E, R>(write: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R | Self>
+
+/**
  * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G`
  * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error of a wrong
  * one, whose key includes the store's prefix. `OE` is the error of a `get` in an outage.
@@ -155,7 +163,74 @@ export interface StoreOf<
     PutOptions<A, X, K>
   >
   /**
-   * Removes a key. `NOT_FOUND` if it had no entry.
+   * Removes a key after a write to your database, whether that succeeds, fails or is interrupted.
+   *
+   * - The write runs to its end, in a fiber of its own. An interruption, as by `Effect.timeout`, waits for it and for the
+   *   removal. So let the database limit a slow write, as by `statement_timeout`.
+   * - An outage of the cache is no error. The removal is logged, and retried in the background.
+   * - Several in one pipeline keep their order. In a tracked transaction they wait for its end.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const table = new Map([["tea", 3]])
+   * const priceOfTea = prices.getOrElse("tea", Effect.sync(() => table.get("tea") ?? 0))
+   *
+   * const program = Effect.gen(function* () {
+   *   console.log(yield* priceOfTea) // 3
+   *   yield* Effect.sync(() => table.set("tea", 4)).pipe(prices.invalidating("tea"))
+   *   console.log(yield* priceOfTea) // 4
+   * })
+   *
+   * @since 0.5.0
+   */
+  readonly invalidating: (key: K) => Invalidating<Self>
+  /**
+   * {@link StoreOf.invalidating} for many keys, which are removed in one operation.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const raiseAll = Effect.void // stands for your UPDATE
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.putMany([["tea", 3], ["milk", 2]])
+   *   yield* raiseAll.pipe(prices.invalidatingMany(["tea", "milk"]))
+   *   console.log(yield* prices.getSomes(["tea", "milk"])) // Map(0) {}
+   * })
+   *
+   * @since 0.5.0
+   */
+  readonly invalidatingMany: (keys: Iterable<K>) => Invalidating<Self>
+  /**
+   * {@link StoreOf.invalidating} for the entries that have one of the tags, in all stores, as `GhostDB.invalidatingTags`.
+   *
+   * @example
+   * import { Effect, Schema } from "effect"
+   * import { GhostDB } from "effect-ghostdb"
+   *
+   * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+   *
+   * const raiseDrinks = Effect.void // stands for your UPDATE
+   *
+   * const program = Effect.gen(function* () {
+   *   yield* prices.put("tea", 3, { tags: ["drinks"] })
+   *   yield* prices.put("bread", 2, { tags: ["food"] })
+   *   yield* raiseDrinks.pipe(prices.invalidatingTags(["drinks"]))
+   *   console.log(yield* prices.getSomes(["tea", "bread"])) // Map(1) { 'bread' => 2 }
+   * })
+   *
+   * @since 0.5.0
+   */
+  readonly invalidatingTags: (tags: Iterable<string>) => Invalidating<Self>
+  /**
+   * Removes a key. `NOT_FOUND` if it had no entry. After a write to your database, use {@link StoreOf.invalidating}.
    *
    * @example
    * import { Effect, Schema } from "effect"

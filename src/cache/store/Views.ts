@@ -7,7 +7,6 @@ import * as Entries from "../entry/Entries.js"
 import type { Fixed } from "../keys/StoreKeys.js"
 import * as Settings from "../options/Settings.js"
 import type { NamespaceRule } from "../options/StoreOptions.js"
-import * as Operations from "./Operations.js"
 
 /** The part of a view that reads need. */
 export interface Keyed<A, R, K> {
@@ -22,8 +21,6 @@ export interface ViewsToRead<A, R, K> extends Pick<Views<A, R, K>, "isAmbiguous"
 }
 
 export interface View<A, R, K> extends Keyed<A, R, K> {
-  /** These apply outside transactions. */
-  readonly operations: Operations.Operations
   /** `clear` replaces the version under this key. A store that cannot be cleared has none. */
   readonly clearKey: string | undefined
 }
@@ -32,8 +29,6 @@ interface Options {
   readonly rule: NamespaceRule | undefined
   /** See `Entries.make`. */
   readonly clearable: ReadonlyArray<string>
-  /** See `Operations.make`. */
-  readonly hasSource: boolean
 }
 
 /** A store keeps the views of this many tenants. Making one again takes microseconds. */
@@ -81,7 +76,7 @@ export class Views<A, R, K> {
   }
 
   #make(owner: Owners.Owner): View<A, R, K> {
-    const { clearable, hasSource } = this.options
+    const { clearable } = this.options
     const isTenant = Owners.isTenant(owner)
     const entries = {
       ...this.entries,
@@ -97,11 +92,6 @@ export class Views<A, R, K> {
       return { key: Owners.keyOf(owner, key), id }
     }
     const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
-    return {
-      entries,
-      operations: Operations.make(hasSource),
-      fix: isTenant ? fixOfTenant : this.fix,
-      clearKey
-    }
+    return { entries, fix: isTenant ? fixOfTenant : this.fix, clearKey }
   }
 }

@@ -11,6 +11,7 @@ import { heal, pass, refuse } from "../../support/logged.js"
 import { sqlClient } from "../../support/privateMembers.js"
 import { recorder } from "../../support/recorder.js"
 import {
+  afterWrite,
   byKey,
   byTag,
   invalidators,
@@ -22,13 +23,13 @@ import {
   type Way
 } from "./invalidators.js"
 import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start } from "./scenes.js"
-import { table, without } from "./table.js"
+import { namesOf, table, without } from "./table.js"
 
 const rule = table(invalidators, oneNode)
 
 const names = storeOf()
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", inheritTags: false })
-const ofFunctions = ["delete of memoize", "refresh of memoize"] as const
+const ofFunctions = ["delete of memoize", "refresh of memoize", "invalidating of memoize"] as const
 
 /** The longest pause before a retry passes. */
 const retry = pass(300)
@@ -67,16 +68,15 @@ describe("without trouble", () => {
       }).pipe(behindNearCache)
   )
 
-  for (const [time, millis, ways] of [
-    ["a moment", 10, []],
-    ["three minutes", 180_000, ofPersistedCache]
+  for (const [time, millis] of [
+    ["a moment", 10],
+    ["three minutes", 180_000]
   ] as const) {
     rule(
       `another process's load that takes ${time} does not undo it`,
       {
         ways: [...ofStores, ...plain, ...ofPersistedCache],
-        gives: "ended",
-        failing: [{ ways, gives: "old", because: "the adapter discards its fence after a minute" }]
+        gives: "ended"
       },
       (way) =>
         Effect.gen(function* () {
@@ -92,22 +92,18 @@ describe("without trouble", () => {
 type Trouble = <A, E, R>(call: Effect.Effect<A, E, R>) => Effect.Effect<unknown, E, R | GhostDB | TestCluster>
 
 /** The two rules for an invalidation that has not reached the server. */
-const madeUpFor = (trouble: Trouble, unhidden: typeof ofAdapters) => {
+const madeUpFor = (trouble: Trouble, ways = namesOf(invalidators)) => {
   const except = [{ ways: plain, gives: "old", because: "plain commands are not retried" }]
-  const lost = { ways: ofAdapters, gives: "old", because: "adapters bypass the retry queue" }
 
-  rule(
-    "the caller's process stops serving the entry at once",
-    { gives: "ended", except, failing: [{ ...lost, ways: unhidden }] },
-    (way) =>
-      Effect.gen(function* () {
-        const { fill, invalidate, state } = way()
-        yield* Effect.all([fill, state, trouble(invalidate)])
-        return yield* state
-      }).pipe(behindNearCache)
+  rule("the caller's process stops serving the entry at once", { ways, gives: "ended", except }, (way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way()
+      yield* Effect.all([fill, state, trouble(invalidate)])
+      return yield* state
+    }).pipe(behindNearCache)
   )
 
-  rule("it is sent again", { gives: "ended", except, failing: [lost] }, (way) =>
+  rule("it is sent again", { ways, gives: "ended", except }, (way) =>
     Effect.gen(function* () {
       const { fill, invalidate, state } = way()
       yield* Effect.all([fill, trouble(invalidate), retry])
@@ -117,18 +113,21 @@ const madeUpFor = (trouble: Trouble, unhidden: typeof ofAdapters) => {
 }
 
 describe("outages", () => {
-  rule("the caller gets an error, unless it fails open", { gives: { fails: true, failsIfOpen: false } }, (way) =>
-    Effect.gen(function* () {
-      const { fill, invalidate } = way()
-      yield* Effect.all([fill, inject("reset")])
-      const [usual, open] = [yield* Effect.exit(invalidate), yield* Effect.exit(GhostDB.failOpen(invalidate))]
-      return { fails: Exit.isFailure(usual), failsIfOpen: Exit.isFailure(open) }
-    })
+  const never = { ways: afterWrite, gives: { fails: false, failsIfOpen: false }, because: "the row has changed" }
+  rule(
+    "the caller gets an error, unless it fails open",
+    { gives: { fails: true, failsIfOpen: false }, except: [never] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate } = way()
+        yield* Effect.all([fill, inject("reset")])
+        const [usual, open] = [yield* Effect.exit(invalidate), yield* Effect.exit(GhostDB.failOpen(invalidate))]
+        return { fails: Exit.isFailure(usual), failsIfOpen: Exit.isFailure(open) }
+      })
   )
 
-  const removes = without(ofAdapters, "clear of Persistence", "clear of KeyValueStore")
-  madeUpFor(inOutage, removes)
-  describe("with failOpen", () => madeUpFor((call) => inOutage(GhostDB.failOpen(call)), removes))
+  madeUpFor(inOutage)
+  describe("with failOpen", () => madeUpFor((call) => inOutage(GhostDB.failOpen(call))))
 
   rule(
     "after retries that fail and one that succeeds, the entry is cached again",
@@ -164,14 +163,25 @@ describe("outages", () => {
   rule(
     "retries keep the order of the calls",
     {
-      ways: ofStores,
-      gives: "ended",
-      failing: [{ ways: ofStores, gives: "old", because: "all keys are retried at once, and before the tags" }]
+      ways: [...ofStores, ...ofAdapters],
+      gives: "ended"
     },
     pageAfterRetries((calls) => calls)
   )
 
   rule("so do those of a transaction", { ways: ofStores, gives: "ended" }, pageAfterRetries(Transactions.around))
+
+  rule(
+    "a call that succeeds before the retry of its fiber's earlier one is repeated",
+    { ways: [...ofStores, ...ofAdapters], gives: ["old", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        const page = elsewhere(pages.getOrElse("1", state))
+        yield* Effect.all([fill, inOutage(invalidate), pages.delete("1")])
+        return [yield* page, yield* Effect.zipRight(retry, page)]
+      })
+  )
 })
 
 describe("a second write before the retry has ended", () => {
@@ -259,12 +269,14 @@ describe("a second write before the retry has ended", () => {
 })
 
 describe("interruptions", () => {
-  madeUpFor(interrupted, ofAdapters)
+  // An interruption waits for `invalidating`, which `invalidating.test.ts` shows.
+  const ways = without(ofStores, ...afterWrite)
+  madeUpFor(interrupted, [...ways, ...plain, ...ofAdapters])
 
   rule(
     "both hold if it is interrupted in its first request, which may be a read",
     {
-      ways: ofStores,
+      ways,
       gives: ["ended", "ended"],
       except: [
         { ways: ["refresh", "refresh of memoize"], gives: ["old", "old"], because: "its effect has not run yet" }
@@ -281,11 +293,8 @@ describe("interruptions", () => {
   rule(
     "a process that shuts down during the call still sends it",
     {
-      ways: [...ofStores, ...ofAdapters],
-      gives: "ended",
-      failing: [
-        { ways: [...ofStores, ...ofAdapters], gives: "old", because: "a client that closes makes no last attempt" }
-      ]
+      ways: [...ways, ...ofAdapters],
+      gives: "ended"
     },
     (way) =>
       Effect.gen(function* () {
@@ -348,7 +357,10 @@ describe("transactions", () => {
 
   rule(
     "with transactional: false, it is sent at once",
-    { ways: without(ofStores, "GhostDB.expireTags"), gives: "ended" },
+    {
+      ways: without(ofStores, "GhostDB.expireTags", "GhostDB.invalidatingTags", "invalidatingTags, bound"),
+      gives: "ended"
+    },
     (way) => {
       const { fill, invalidate, state } = way({ transactional: false })
       return Effect.zipRight(fill, Transactions.around(Effect.zipRight(invalidate, state)))
@@ -412,8 +424,7 @@ describe("tenants", () => {
     "a warning tells a tenant who misses an entry that was cached outside its namespace",
     {
       ways: byKey,
-      gives: true,
-      failing: [{ ways: byKey, gives: false, because: "only calls outside a namespace are checked" }]
+      gives: true
     },
     (way) =>
       Effect.gen(function* () {

@@ -87,6 +87,24 @@ const waysByTag = {
   "expireAll with keepStale": ofStore((store) => store.expireAll(keepStale), freshValue)
 }
 
+const write = Effect.yieldNow()
+
+const waysAfterWriteByKey = {
+  invalidating: ofStore((store) => write.pipe(store.invalidating("1"))),
+  invalidatingMany: ofStore((store) => write.pipe(store.invalidatingMany(["0", "1"]))),
+  "invalidating of memoize": ofFunction((nameOf) => write.pipe(nameOf.invalidating("1")))
+}
+
+const waysAfterWriteByTag = {
+  "GhostDB.invalidatingTags": ofStore(() => write.pipe(GhostDB.invalidatingTags(["user:0", "user:1"]))),
+  "invalidatingTags, bound": ofStore(() =>
+    Effect.flatMap(GhostDB.invalidatingTags.bound, (invalidatingTags) => write.pipe(invalidatingTags(["user:1"])))
+  ),
+  "invalidatingTags of a bound store": ofStore((store) =>
+    Effect.flatMap(store.bound, (bound) => write.pipe(bound.invalidatingTags(["user:1"])))
+  )
+}
+
 const plainWays = {
   "GhostDB.delete": ofStore(() => GhostDB.delete("name:1")),
   "GhostDB.deleteMany": ofStore(() => orFail(GhostDB.deleteMany(["name:0", "name:1"]))),
@@ -126,9 +144,13 @@ const waysOfAdapters = {
   "clear of KeyValueStore": ofKeyValueStore((store) => store.clear)
 }
 
-export const invalidators = { ...waysByKey, ...waysByTag, ...plainWays, ...waysOfAdapters }
+const waysAfterWrite = { ...waysAfterWriteByKey, ...waysAfterWriteByTag }
 
-export const [byKey, byTag] = [namesOf(waysByKey), namesOf(waysByTag)]
+export const invalidators = { ...waysByKey, ...waysByTag, ...waysAfterWrite, ...plainWays, ...waysOfAdapters }
+
+export const afterWrite = namesOf(waysAfterWrite)
+export const byKey = namesOf({ ...waysByKey, ...waysAfterWriteByKey })
+export const byTag = namesOf({ ...waysByTag, ...waysAfterWriteByTag })
 export const ofStores = [...byKey, ...byTag]
 export const [plain, ofAdapters] = [namesOf(plainWays), namesOf(waysOfAdapters)]
 export const ofPersistedCache = ["remove of Persistence", "clear of Persistence"] as const

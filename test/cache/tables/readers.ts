@@ -123,7 +123,8 @@ export const memoized = (options: Options) => {
   return {
     call: (key: string, load: Call<string>) => Effect.provideService(nameOf(key), Query, { load }),
     refresh: (key: string, load: Call<string>) => Effect.provideService(nameOf.refresh(key), Query, { load }),
-    delete: nameOf.delete
+    delete: nameOf.delete,
+    invalidating: nameOf.invalidating
   }
 }
 

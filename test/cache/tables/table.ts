@@ -16,8 +16,6 @@ interface Row<Name> {
   readonly gives: unknown
   /** These cells differ by design. */
   readonly except?: ReadonlyArray<Deviation<Name>>
-  /** These cells show a fault. Each must give exactly its wrong result, so it turns red when the fault is mended. */
-  readonly failing?: ReadonlyArray<Deviation<Name>>
 }
 
 export const namesOf = <Name extends string>(ways: Readonly<Record<Name, unknown>>) => Object.keys(ways) as Array<Name>
@@ -27,13 +25,13 @@ export const without = <Name>(names: ReadonlyArray<Name>, ...others: ReadonlyArr
 
 /**
  * Returns the function that adds a row. The layer is built anew for each cell. A row is one test, because a test clock
- * costs more than most cells do, and each of its faults is another test, whose title begins with "FAILING".
+ * costs more than most cells do.
  */
 export const table =
   <Name extends string, Way, R, E>(columns: Readonly<Record<Name, Way>>, layer: Layer.Layer<R, E>) =>
   (
     rule: string,
-    { except = [], failing = [], gives, ways = namesOf(columns) }: Row<Name>,
+    { except = [], gives, ways = namesOf(columns) }: Row<Name>,
     program: (way: Way) => Effect.Effect<unknown, unknown, R | Scope.Scope>
   ) => {
     const about = (name: Name) => (deviation: Deviation<Name>) => deviation.ways.includes(name)
@@ -46,17 +44,8 @@ export const table =
         Effect.catchAllCause((cause) => Effect.succeed(Cause.pretty(cause)))
       )
 
-    for (const fault of [undefined, ...failing]) {
-      const names = ways.filter((name) => failing.find(about(name)) === fault)
-      if (names.length === 0) continue
-      const cells = <A>(of: (name: Name) => A) => Object.fromEntries(names.map((name) => [name, of(name)]))
-      it.effect(fault ? `FAILING: ${rule}; but ${fault.because} (${names.join(", ")})` : rule, () =>
-        Effect.map(Effect.all(cells(resultOf)), (results) => {
-          if (fault === undefined) return expect(results).toEqual(cells(rightFor))
-          for (const name of names)
-            expect(results[name], `${name} follows the rule: take it out of "failing"`).not.toEqual(rightFor(name))
-          expect(results).toEqual(cells(() => fault.gives))
-        })
-      )
-    }
+    const cells = <A>(of: (name: Name) => A) => Object.fromEntries(ways.map((name) => [name, of(name)]))
+    it.effect(rule, () =>
+      Effect.map(Effect.all(cells(resultOf)), (results) => expect(results).toEqual(cells(rightFor)))
+    )
   }

@@ -26,7 +26,7 @@ export interface PersistenceOptions {
  *   succeeds, so that a loaded value reaches its caller.
  * - An outage is a `PersistenceError`. If the client fails open, it counts as a miss instead, and a `set` is dropped.
  *   `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
- * - What a fiber sets within a minute after it found no value may have been loaded, or be new. If another process has
+ * - What a fiber sets after it found no value may have been loaded, or be new. If another process has
  *   written something else since, either may be the older one, and the key is left without a value.
  */
 export const make = ({

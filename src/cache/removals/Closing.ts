@@ -1,0 +1,51 @@
+/** Lets a client that closes wait for its invalidations, for a limited time. */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Fibers from "../../runtime/Fibers.js"
+
+/** Something that a closing client waits for. */
+export interface Hold {
+  /** A `"write"` is the user's own, and an invalidation will follow it. A `"removal"` is being sent. */
+  readonly kind: "write" | "removal"
+  /** Whether a fiber is part of the write. If that one closes the client, the write cannot end meanwhile. */
+  readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+}
+
+/** Closing waits so many milliseconds for each kind, first for the writes. */
+const patience = { write: 5000, removal: 1000 }
+
+export class Holds {
+  readonly #open = new Set<Hold>()
+  #onRelease = () => {}
+
+  /** Keeps the client open until the returned function is called. */
+  add(hold: Hold): () => void {
+    this.#open.add(hold)
+    return () => {
+      this.#open.delete(hold)
+      this.#onRelease()
+    }
+  }
+
+  /** Waits until no hold of a kind is left, or its time is up. */
+  await(kind: Hold["kind"]): Effect.Effect<void> {
+    return Fibers.withCaller((closer) => {
+      const isFree = () => {
+        for (const hold of this.#open) if (hold.kind === kind && hold.includes?.(closer) !== true) return false
+        return true
+      }
+      if (isFree()) return Effect.void
+      return Fibers.async<void>((resume) => {
+        const end = () => {
+          clearTimeout(timer)
+          this.#onRelease = () => {}
+          resume(Effect.void)
+        }
+        // This timer is not the Clock's, because a test's clock stands still while its scope closes.
+        const timer = setTimeout(end, patience[kind])
+        this.#onRelease = () => isFree() && end()
+        this.#onRelease()
+      })
+    })
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * One invalidation, from its start to its answer. Every way to invalidate goes through here, so all have the same rules:
+ *
+ * - What fails is retried, and hidden from this client's stores until then.
+ * - What fails while an earlier removal waits is sent once more after that one, so retries keep their order.
+ * - So is what succeeds while an earlier removal of the same fiber waits. Other fibers' calls are taken to be unrelated.
+ * - A confirmed write cancels the retry of its key.
+ * - A client that closes waits for the call.
+ */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type { Backend } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import * as Callers from "../../runtime/Callers.js"
+import * as SingleFlight from "../flight/SingleFlight.js"
+import * as Unsent from "../flight/Unsent.js"
+import type { Removal } from "./Removals.js"
+import type { Retries } from "./Retries.js"
+import * as RetryQueue from "./RetryQueue.js"
+
+type Caller = Fiber.RuntimeFiber<unknown, unknown>
+
+/** What is left to a retry queue is numbered, and this is the last number. */
+let count = 0
+
+/** Where a fiber's last failed removal waits. */
+interface Mark {
+  readonly queue: RetryQueue.RetryQueue
+  readonly retries: Retries
+  readonly number: number
+}
+
+const marks = /* @__PURE__ */ new WeakMap<Caller, Mark>()
+
+const markOf = (fiber: Caller): Mark | undefined => {
+  const mark = marks.get(fiber)
+  return mark?.retries.isPending(mark.number) === true ? mark : undefined
+}
+
+/** Lets the later removals of one fiber count as coming after those of another, which has worked for it. */
+export const follow = (fiber: Caller, earlier: Caller): void => {
+  const mark = markOf(earlier)
+  if (mark !== undefined) marks.set(fiber, mark)
+}
+
+/** What has become of the keys of a call. */
+export interface Outcome {
+  /** These have a new value. */
+  readonly stored: ReadonlyArray<string>
+  /** These have no entry any more, or a new version if they are tags. */
+  readonly removed: ReadonlyArray<string>
+  /** These are to be retried. */
+  readonly failed: ReadonlyArray<string>
+  /** True if the old values are still served afterwards, so that the call does not make up for an earlier removal. */
+  readonly keepsStale?: boolean | undefined
+}
+
+export class Sending {
+  readonly #queue: RetryQueue.RetryQueue
+  readonly #unsent: Unsent.Unsent
+  readonly #release: () => void
+  readonly #began: { readonly count: number; readonly unsent: number }
+  /** An earlier removal of the same fiber waits there. */
+  readonly #behind: Mark | undefined
+  readonly #followsOthers: boolean
+
+  /** With `isWrapped`, a retry gets the caller's services, from which a wrapper may take a tenant's name. */
+  constructor(
+    private readonly removal: Removal,
+    private readonly caller: Caller,
+    private readonly isWrapped = removal.backend.wrapper !== undefined
+  ) {
+    const { context } = removal.backend
+    this.#queue = RetryQueue.of(context)
+    this.#unsent = Unsent.of(context)
+    this.#release = this.#queue.hold({ kind: "removal" })
+    this.#began = { count, unsent: this.#unsent.count }
+    // A second call for the same keys has no order to keep.
+    const hasOthers = (retries: Retries | undefined) =>
+      retries !== undefined &&
+      (!retries.repeats.isEmpty || retries.size > (this.#unsent.among(removal.keys)?.size ?? 0))
+    const mark = markOf(caller)
+    this.#behind = hasOthers(mark?.retries) ? mark : undefined
+    this.#followsOthers = !this.#queue.isIdle && hasOthers(this.#queue.find(this.#callers))
+  }
+
+  /** Ends the call. The `later` removals are to be repeated after its retry. The effect must not be interrupted. */
+  end({ failed, keepsStale, removed, stored }: Outcome, later: ReadonlyArray<Removal> = []): Effect.Effect<void> {
+    const { backend } = this.removal
+    if (keepsStale !== true && (this.#unsent.size > 0 || !this.#queue.isIdle)) {
+      const place = this.#place
+      for (const key of [...stored, ...removed]) this.#unsent.overwritten(key, place, this.#began.unsent)
+      this.#queue.find(this.#callers)?.repeats.spare(backend, stored, this.#began.count)
+    }
+    const repeated = this.#behind !== undefined ? [...removed, ...failed] : this.#followsOthers ? failed : []
+    if ((failed.length === 0 && repeated.length === 0) || !ClientContext.willClose(backend.context)) {
+      return Effect.sync(this.#release)
+    }
+    return Effect.gen(this, function* () {
+      const own = yield* this.#retry(failed)
+      yield* this.#repeat({ ...this.removal, keys: repeated }, this.#behind ?? own)
+      for (const removal of later) yield* this.#repeat(removal, this.#behind ?? own)
+      this.#release()
+    })
+  }
+
+  /** Names the group of callers that can share a fiber for their retries. */
+  get #callers(): string {
+    return this.isWrapped ? Callers.ofFiber(this.caller) : ""
+  }
+
+  /** Names the group of callers for whom equal keys mean the same entry. There are several behind a wrapper. */
+  get #place(): string {
+    const { backend } = this.removal
+    return backend.wrapper === undefined ? "" : `${Callers.nameOf(backend)} ${this.#callers}`
+  }
+
+  #retry(keys: ReadonlyArray<string>): Effect.Effect<Mark | undefined> {
+    if (keys.length === 0) return Effect.succeed(undefined)
+    // The call may have ended before its write, so later callers could still join a load of the old value.
+    SingleFlight.of(this.removal.backend.context).beforeWrite(keys)
+    const offered = this.#queue.offer(this.#callers, keys, (retries) => {
+      marks.set(this.caller, { queue: this.#queue, retries, number: ++count })
+      return retries.add({ ...this.removal, keys }, this.#place, count)
+    })
+    return Effect.map(offered, () => markOf(this.caller))
+  }
+
+  /** Has a removal sent once more, after what waits at the mark. */
+  #repeat(removal: Removal, mark: Mark | undefined): Effect.Effect<void> {
+    const { backend, isSentOnce, keys } = removal
+    if (mark === undefined || isSentOnce === true || keys.length === 0) return Effect.void
+    const fits = this.#fits(backend, mark)
+    const queue = fits ? mark.queue : RetryQueue.of(backend.context)
+    return queue.offer(fits ? mark.retries.callers : this.#callers, keys, (retries) => {
+      if (!fits && retries !== mark.retries) retries.waitFor(mark.retries, mark.number)
+      // If a repeat alone could cause further ones, a fiber that keeps writing would never get out of them.
+      if (retries.size > 0) marks.set(this.caller, { queue, retries, number: count + 1 })
+      return retries.repeats.add(removal, ++count) ? [] : keys
+    })
+  }
+
+  /** Whether the fiber that retries at the mark still runs, and has the services that a back end may need. */
+  #fits(backend: Backend, { queue, retries }: Mark): boolean {
+    const { callers } = retries
+    return queue.find(callers) === retries && (backend.wrapper === undefined || callers === this.#callers)
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Notices a tenant's write that misses an entry of its key from outside any namespace. A session is such an entry if it
+ * is read before its tenant is known, and it would survive the logout.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Backend } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import * as ReadTimeout from "../../backend/ReadTimeout.js"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import * as Warnings from "../Warnings.js"
+
+/** The stores that a client has used outside any namespace, by name, and whether the warning has been logged. */
+const storesOf = /* @__PURE__ */ ClientContext.slot(() => new Map<string, boolean>())
+
+/** A program may make a store for each of its users. */
+const mostStores = 1000
+
+/** A call is checked by its first keys, and waits at most so many milliseconds for that. */
+const [mostKeys, readTimeout] = [100, 500]
+
+export const noteUse = (context: ClientContext.ClientContext, store: string): void => {
+  const stores = storesOf(context)
+  if (!stores.has(store) && stores.size < mostStores) stores.set(store, false)
+}
+
+/** Whether a tenant's writes to a store have to be checked. That costs a request, so it ends with the warning. */
+export const isSuspect = ({ context }: Backend, store: string): boolean => storesOf(context).get(store) === false
+
+/** Warns if one of these keys of a tenant has an entry outside any namespace too. */
+export const check = (backend: Backend, store: string, keys: ReadonlyArray<string>): Effect.Effect<void> => {
+  const outside = keys.slice(0, mostKeys).map((key) => ReservedKeys.outOfNamespace(String(key)).text)
+  return Effect.flatMap(ReadTimeout.within(backend, readTimeout).getMany(outside, { strict: true }), (reads) => {
+    if (!reads.some((read) => Either.isRight(read) && read.right._tag === "Hit")) return Effect.void
+    storesOf(backend.context).set(store, true)
+    return Warnings.missedOutside(backend.context, store)
+  })
+}

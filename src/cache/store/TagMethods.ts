@@ -1,0 +1,51 @@
+/** Invalidations by tags, which stores and `GhostDB` itself have alike. */
+import type * as Effect from "effect/Effect"
+import type { CommandError } from "../../backend/Backend.js"
+import * as Batch from "../../backend/Batch.js"
+import * as Service from "../../backend/Service.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
+import * as Namespaces from "../context/Namespaces.js"
+import * as Owners from "../context/Owners.js"
+import type { Caller } from "../lookup/Caller.js"
+import { keepsStale } from "../options/checkOptions.js"
+import type { ExpireOptions } from "../options/StoreOptions.js"
+import * as Invalidating from "../removals/Invalidating.js"
+import type { Operations } from "./Operations.js"
+import * as Rule from "./TransactionRule.js"
+import * as Writes from "./Writes.js"
+
+/** Finds the client and the caller of a call. */
+export type Enter<Self> = <B, F, S>(
+  f: (service: GhostDBService, caller: Caller) => Effect.Effect<B, F, S>
+) => Effect.Effect<B, F, S | Self>
+
+/** The keys of the tag versions that a call means, by the owner that its caller works for. */
+type KeysOf = (owner: Owners.Owner) => ReadonlyArray<string>
+
+const versionsOf = (given: Iterable<string>): KeysOf => {
+  const tags = Batch.repeatable(given)
+  return (owner) => Owners.expired(owner, Writes.distinctTags(tags))
+}
+
+/** These need no namespace, since a caller outside any reaches all tenants. */
+export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.Options) => {
+  const ownerOf = (caller: Caller) => Namespaces.forWrites(caller.namespace).owner
+  const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>
+    enter((service, caller) => {
+      const { expire } = Rule.operationsFor(caller, usual, options)
+      return expire(Service.backendOf(service), keysOf(ownerOf(caller)), keepsStale(given))
+    })
+  return {
+    expireVersions,
+    expireTags: (tags: Iterable<string>, given?: ExpireOptions) => expireVersions(versionsOf(tags), given),
+    invalidatingTags: (tags: Iterable<string>) => {
+      const keysOf = versionsOf(tags)
+      return <A, E, R>(write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self> =>
+        enter((service, caller) => {
+          const [backend, keys] = [Service.backendOf(service), keysOf(ownerOf(caller))]
+          const { afterWrite } = Rule.operationsFor(caller, usual, options)
+          return Invalidating.run(backend.context, write, () => afterWrite(backend, "tags", keys))
+        })
+    }
+  }
+}

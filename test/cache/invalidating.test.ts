@@ -1,0 +1,254 @@
+/** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
+import { AsyncLocalStorage } from "node:async_hooks"
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Fiber, Metric, Option, Schema, Scope } from "effect"
+import { ClientMetrics, GhostDB, GhostDBTest, TestCluster, Transactions } from "effect-ghostdb"
+import { settle } from "../support/cache.js"
+import { inProcess } from "../support/clusters.js"
+import { heal, pass, refuse, test } from "../support/logged.js"
+import { elsewhere, inA, inB, start } from "./tables/scenes.js"
+
+const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
+const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", tags: ["pages"] })
+
+/** A database that carries out a write when it is told to, whatever has become of the write's caller. */
+const database = () => {
+  let row = "old"
+  let answer = () => {}
+  const name = names.getOrElse(
+    "1",
+    Effect.sync(() => row)
+  )
+  return {
+    name,
+    page: pages.getOrElse("1", name),
+    save: Effect.promise(() => new Promise<void>((resolve) => (answer = resolve))),
+    saveAtOnce: Effect.sync(() => (row = "new")),
+    commit: Effect.zipRight(
+      Effect.sync(() => {
+        row = "new"
+        answer()
+      }),
+      settle
+    )
+  }
+}
+
+describe("the invalidation follows the write", () => {
+  for (const [how, end] of Object.entries<Effect.Effect<string, string>>({
+    succeeds: Effect.succeed("result"),
+    fails: Effect.fail("no answer"),
+    dies: Effect.die("defect")
+  })) {
+    test(`if it ${how}, and its caller gets just that`, () =>
+      Effect.gen(function* () {
+        const { name, saveAtOnce } = database()
+        yield* name
+        const exit = yield* Effect.exit(Effect.zipRight(saveAtOnce, end).pipe(names.invalidating("1")))
+        expect(String(exit)).toBe(String(yield* Effect.exit(end)))
+        expect(yield* elsewhere(name)).toBe("new")
+      }))
+  }
+
+  type Form = (save: Effect.Effect<void>) => Effect.Effect<unknown, unknown, GhostDB>
+  for (const [what, form] of Object.entries<Form>({
+    "a write": names.invalidating("1"),
+    "a write with forks": (save) => Effect.all([save, Effect.void], { concurrency: 2 }).pipe(names.invalidating("1")),
+    "a write with a limit of its own": (save) => save.pipe(Effect.timeout("1 hour"), names.invalidating("1")),
+    "a write in a transaction": (save) => save.pipe(names.invalidating("1"), Transactions.around)
+  })) {
+    test(`if the caller of ${what} is interrupted, and does not overtake it`, (logged) =>
+      Effect.gen(function* () {
+        const { commit, name, save } = database()
+        yield* name
+        const interrupting = yield* start(Fiber.interrupt(yield* start(form(save))))
+        yield* pass(9000)
+        expect([yield* elsewhere(name), logged("ten seconds").length]).toEqual(["old", 0])
+        yield* pass(2000)
+        expect(logged("ten seconds")).toHaveLength(1)
+        yield* Effect.all([commit, Fiber.join(interrupting)])
+        expect(yield* elsewhere(name)).toBe("new")
+      }))
+  }
+
+  test("a timeout around it fails only when both have ended", () =>
+    Effect.gen(function* () {
+      const { commit, name, save } = database()
+      yield* name
+      const read = Effect.orElse(
+        Effect.as(Effect.timeout(save.pipe(names.invalidating("1")), 100), "in time"),
+        () => name
+      )
+      const fiber = yield* start(read)
+      yield* Effect.all([pass(1000), commit])
+      expect(yield* Fiber.join(fiber)).toBe("new")
+    }))
+
+  test("a timeout inside it ends the write, and is logged", (logged) =>
+    Effect.gen(function* () {
+      const fiber = yield* start(Effect.isFailure(database().save.pipe(Effect.timeout(100), names.invalidating("1"))))
+      yield* pass(100)
+      expect([yield* Fiber.join(fiber), logged("statement_timeout").length]).toEqual([true, 1])
+    }))
+})
+
+test("in an outage, each removal is queued, logged and counted, and they keep their order", (logged) =>
+  Effect.gen(function* () {
+    const { page, saveAtOnce } = database()
+    const pending = Effect.map(Metric.value(ClientMetrics.pendingRemovals), ({ count }) => count)
+    const before = yield* Effect.zipLeft(pending, Effect.all([page, refuse("delete")]))
+    const write: Effect.Effect<string, never, GhostDB> = saveAtOnce.pipe(
+      names.invalidating("1"),
+      GhostDB.invalidatingTags(["pages"])
+    )
+    expect(yield* write).toBe("new")
+    expect([(yield* pending) - before, logged("is being retried").length]).toEqual([1, 1])
+    // The tag has expired, so another process builds the page again, from the old name.
+    expect(yield* elsewhere(Effect.all([pages.get("1"), page]))).toEqual([Option.none(), "old"])
+    yield* Effect.all([heal, pass(300)])
+    expect([yield* elsewhere(page), yield* pending]).toEqual(["new", before])
+  }))
+
+describe("a client that closes", () => {
+  const opened = Effect.gen(function* () {
+    const scope = yield* Scope.make()
+    const client = yield* Scope.extend((yield* TestCluster).client(), scope)
+    return { there: inProcess(client), close: Scope.close(scope, Exit.void) }
+  })
+
+  type Form = (save: Effect.Effect<void>) => Effect.Effect<unknown, unknown, GhostDB>
+  for (const [what, form] of Object.entries<Form>({
+    "a write": names.invalidating("1"),
+    "a transaction": (save) => Transactions.around(Effect.zipRight(names.delete("1"), save))
+  })) {
+    test(`waits for ${what} and its invalidation`, (logged) =>
+      Effect.gen(function* () {
+        const [{ commit, name, save }, { close, there }] = [database(), yield* opened]
+        yield* Effect.all([name, start(there(form(save)))])
+        const closing = yield* start(close)
+        yield* Effect.all([commit, Fiber.join(closing)])
+        expect([yield* name, logged("are lost")]).toEqual(["new", []])
+      }))
+  }
+
+  test("sends what waits for a retry, in its order", (logged) =>
+    Effect.gen(function* () {
+      const [{ page, saveAtOnce }, { close, there }] = [database(), yield* opened]
+      yield* Effect.all([page, refuse("delete")])
+      yield* there(saveAtOnce.pipe(names.invalidating("1"), pages.invalidatingTags(["pages"])))
+      yield* Effect.all([page, heal, close])
+      expect([yield* page, logged("are lost")]).toEqual(["new", []])
+    }))
+
+  test("gives up on a silent server, and names what is lost", (logged) =>
+    Effect.gen(function* () {
+      const [{ inject, nodes }, { close, there }] = [yield* TestCluster, yield* opened]
+      for (const node of nodes) yield* inject(node, "hang")
+      yield* Effect.all([Fiber.interrupt(yield* start(there(names.delete("1")))), close])
+      expect(logged("are lost")).toEqual([expect.stringContaining("name:1")])
+    }))
+})
+
+describe("the repeat of a removal", () => {
+  const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour", transactional: false })
+  const failedBefore = Effect.all([refuse("delete"), Effect.exit(names.delete("1")), heal])
+
+  test("leaves a value alone that the client has put since", () =>
+    Effect.gen(function* () {
+      yield* Effect.all([failedBefore, pages.delete("1"), pages.put("1", "new"), pass(300)])
+      expect(yield* pages.get("1")).toEqual(Option.some("new"))
+    }))
+
+  test("is not sent for values that live only in the cache, nor for the calls of another fiber", () =>
+    Effect.gen(function* () {
+      yield* Effect.all([failedBefore, sessions.delete("1"), start(pages.delete("1"))])
+      yield* Effect.all([elsewhere(Effect.all([sessions.put("1", "new"), pages.put("1", "new")])), pass(300)])
+      expect(yield* Effect.all([sessions.get("1"), pages.get("1")])).toEqual([Option.some("new"), Option.some("new")])
+    }))
+
+  test("ends with the outage, though its fiber keeps writing", () =>
+    Effect.gen(function* () {
+      yield* failedBefore
+      for (let count = 0; count < 5; count++) yield* Effect.all([pages.delete(`${count}`), pass(20)])
+      yield* Effect.all([pages.delete("last"), elsewhere(pages.put("last", "new")), pass(300)])
+      expect(yield* pages.get("last")).toEqual(Option.some("new"))
+    }))
+
+  test("follows a failed call of another fiber if it has failed too", () =>
+    Effect.gen(function* () {
+      const { page, saveAtOnce } = database()
+      yield* Effect.all([page, saveAtOnce, refuse("put", "delete")])
+      yield* Effect.all([
+        start(names.delete("1")),
+        start(GhostDB.expireTags(["pages"])),
+        heal,
+        refuse("delete"),
+        pass(300)
+      ])
+      expect(yield* elsewhere(page)).toBe("old")
+      yield* Effect.all([heal, pass(300)])
+      expect(yield* elsewhere(page)).toBe("new")
+    }))
+})
+
+describe("a mistake in the call", () => {
+  const options = { ttl: "1 hour", key: Schema.Struct({ id: Schema.Number }), prefix: "row:" } as const
+
+  test("is a defect before the write", () =>
+    Effect.gen(function* () {
+      const { name, saveAtOnce } = database()
+      const forms = [
+        GhostDB.store("row", Schema.String, { ttl: "1 hour", namespace: "required" }).invalidating("1"),
+        names.invalidatingMany(undefined as never),
+        GhostDB.invalidatingTags(undefined as never)
+      ]
+      for (const form of forms) expect(String(yield* Effect.exit(form(saveAtOnce)))).toContain("IllegalArgument")
+      expect(yield* name).toBe("old")
+      expect(
+        String(yield* Effect.exit(names.invalidating("1")<void, never, never>(Promise.resolve() as never)))
+      ).toContain("takes the effect")
+    }))
+
+  test("but a key that can have no entry is only logged", (logged) =>
+    Effect.gen(function* () {
+      const written = Effect.succeed("written").pipe(
+        GhostDB.store("row", Schema.String, options).invalidating({} as never),
+        GhostDB.forSchema(Schema.String, { prefix: "plain:" }).invalidating(7 as never)
+      )
+      expect([yield* written, logged("does not fit").length]).toEqual(["written", 2])
+    }))
+})
+
+describe("outside any namespace", () => {
+  const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour", namespace: "optional" })
+  const session = (row: string) => sessions.getOrElse("token", Effect.succeed(row))
+
+  test("a tenant ends a session that was read before the tenant was known", (logged) =>
+    Effect.gen(function* () {
+      yield* Effect.all([session("valid"), inA(sessions.delete("other"))])
+      yield* inA(Effect.void.pipe(sessions.invalidating("token"), GhostDB.withoutNamespace))
+      expect([yield* session("ended"), logged("namespace")]).toEqual(["ended", []])
+    }))
+
+  test("a tenant expires a tag for all, and is not warned", (logged) =>
+    Effect.gen(function* () {
+      const page = (row: string) => pages.getOrElse("1", Effect.succeed(row))
+      yield* inB(page("old"))
+      yield* inA(GhostDB.withoutNamespace(Effect.all([page("old"), pages.delete("2"), GhostDB.expireTags(["pages"])])))
+      expect([yield* inB(page("new")), logged("namespace")]).toEqual(["new", []])
+    }))
+})
+
+it("a write keeps the AsyncLocalStorage of its caller", async () => {
+  const storage = new AsyncLocalStorage<number>()
+  const db = await Effect.runPromise(
+    Effect.provide(
+      Effect.map(GhostDB, (db) => db),
+      GhostDBTest
+    )
+  )
+  const write = inProcess(db)(
+    Effect.sync(() => storage.getStore()).pipe(names.invalidatingMany([]), GhostDB.invalidatingTags([]))
+  )
+  expect(await Promise.all([1, 2, 3].map((id) => storage.run(id, () => Effect.runPromise(write))))).toEqual([1, 2, 3])
+})
