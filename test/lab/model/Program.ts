@@ -179,9 +179,15 @@ export interface Transaction {
   readonly actions: ReadonlyArray<Action>
   /** How long the commit takes after the actions. */
   readonly takes?: number
+  /** It is one write with an `invalidating` for each action, if they all are removals and the client has that form. */
+  readonly isPipeline?: true
   /** It fails in the end. */
   readonly rollsBack?: true
 }
+
+/** Whether `invalidating` can do what an action does. */
+export const isRemoval = (action: Action): action is Write | Expire =>
+  ["delete", "deleteMany", "expire", "expireTags"].includes(action.do)
 
 /** Of several nodes, `node` says which. Without it, all are meant. */
 export type Trouble = { readonly at: number; readonly node?: number } & (

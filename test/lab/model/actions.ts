@@ -5,6 +5,8 @@ import * as Audits from "./audits.js"
 import * as H from "./History.js"
 import {
   type Action,
+  type Expire,
+  isRemoval,
   listedTag,
   lookingWays,
   maxRequestBytesOf,
@@ -379,6 +381,60 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
   })
 }
 
+/** Whether an action has the form of an `invalidating`, and is sent when the others of its pipeline are. */
+const fitsPipeline = (scene: Scene, action: Action): action is Write | Expire => {
+  if (!isRemoval(action)) return false
+  if (action.do === "expireTags") return true
+  const { options, owner } = scene.entryOf(action.store, action.key, scene.namespace)
+  return (
+    (options.namespace !== "required" || owner !== undefined) && (!scene.postponed || options.transactional !== false)
+  )
+}
+
+/** A write changes its rows when it ends, even if its caller has given up or it reports a failure. */
+const pipeline = (
+  scene: Scene,
+  { rollsBack, takes = 1 }: Transaction,
+  removals: ReadonlyArray<Write | Expire>
+): Act => {
+  const postponed = scene.postponed ?? []
+  const steps = removals.map((action) => {
+    if (action.do === "expireTags") {
+      const { tags } = action
+      return {
+        name: tags.join(", "),
+        targets: tags.map((tag) => ({ tag })),
+        add: scene.code.GhostDB.invalidatingTags(tags)
+      }
+    }
+    const keys = keysOf(action.do, action)
+    const targets = keys.map((key) => ({ entry: scene.entryOf(action.store, key, scene.namespace) }))
+    return {
+      name: targets.map(({ entry }) => entry.name).join(", "),
+      targets,
+      add: scene.stores[action.store]!.invalidating(keys)
+    }
+  })
+  const commit = Effect.sync(() => {
+    scene.say("writes")
+    for (const { name, targets } of steps) {
+      const { changes, end } = begin({ ...scene, postponed }, `invalidating ${name}`, targets, false, true)
+      for (const change of changes) change.isInSource = scene.postponed === undefined
+      end(true, true)
+    }
+  })
+  const overtaken = Effect.sync(() =>
+    scene.history.breaches.push({ rule: "R22, an interrupted write", detail: "the database may still carry it out" })
+  )
+  const waited = Effect.onInterrupt(Effect.sleep(takes), () => overtaken)
+  const written = Effect.all([waited, commit, rollsBack ? Effect.fail("no answer") : Effect.void])
+  const whole = steps.reduce<Effect.Effect<unknown, string, GhostDB>>((write, { add }) => add(write), written)
+  return call(scene, `a write, invalidating ${steps.map(({ name }) => name).join("; ")}`, Effect.ignore(whole), () => {
+    if (scene.postponed === undefined) for (const change of postponed) change.ended = scene.moment()
+    return "done"
+  })
+}
+
 /** R17: outside any namespace, a call with a key of a store that demands one is a defect. */
 const unlessRefused = (
   scene: Scene,
@@ -400,8 +456,11 @@ const unlessRefused = (
 const act = (scene: Scene, action: Action): Act => {
   const { GhostDB } = scene.code
   switch (action.do) {
-    case "transaction":
-      return transaction(scene, action)
+    case "transaction": {
+      const removals = action.actions.filter((one) => fitsPipeline(scene, one))
+      const isPipeline = action.isPipeline && "invalidatingTags" in GhostDB && removals.length === action.actions.length
+      return isPipeline ? pipeline(scene, action, removals) : transaction(scene, action)
+    }
     case "flush":
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {

@@ -1,6 +1,6 @@
 /** The stores of a program, and each way to read and write them, by the package's public functions. */
 import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } from "effect"
-import type { GhostDB } from "effect-ghostdb"
+import type { GhostDB, Invalidating } from "effect-ghostdb"
 import { fromEither } from "../../../src/model/fromEither.js"
 import type { Caller, Report } from "./History.js"
 import { effective, listedTag, prefixOf, type Read, type StorePlan, tagOfKey, type Write } from "./Program.js"
@@ -107,6 +107,7 @@ export interface Store {
     load: Load,
     onReport?: (report: Report) => void
   ) => Call<ReadonlyArray<Thing>>
+  readonly invalidating: (keys: ReadonlyArray<number>) => Invalidating<GhostDB>
   /** Gives the answers for the keys. */
   readonly write: (write: Write, things: ReadonlyArray<Thing>) => Call<ReadonlyArray<unknown>>
 }
@@ -212,5 +213,8 @@ export const make = (code: Code, at: number, given: StorePlan, { client }: Calle
     }
   }
 
-  return { plain: store, wayOf, read, write }
+  const invalidating: Store["invalidating"] = (keys) =>
+    keys.length === 1 ? store.invalidating(keyOf(keys[0]!)) : store.invalidatingMany(keys.map(keyOf))
+
+  return { plain: store, wayOf, read, write, invalidating }
 }

@@ -5,6 +5,7 @@
 import {
   type Action,
   effective,
+  isRemoval,
   listedTag,
   loadingWays,
   lookingWays,
@@ -100,6 +101,10 @@ const actionsOf = (random: Draw) => {
             [2, 1, 0]
           ]).map(write)
         : [write(pick(stores))]
+    if (all.every(isRemoval) && chance(0.3))
+      return [
+        { do: "transaction", isPipeline: true, actions: all, takes: pick([1, 30]), ...flag(random, 0.2, "rollsBack") }
+      ]
     if (!chance(2 * transacts)) return all
     const body: ReadonlyArray<Action> = chance(0.3) ? [{ do: "transaction", actions: all }] : all
     const actions = [...body, ...(chance(0.4) ? [read(pick(stores))] : [])]

@@ -5,6 +5,7 @@
 import {
   type Action,
   effective,
+  isRemoval,
   listedTag,
   lookingWays,
   type Program,
@@ -285,6 +286,55 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     return at + 500
   }
 
+  /** The caller of a slow write gives up, or the write fails, and the old row is read again before it has changed. */
+  const slowWrite: Race = (at, a, b) => {
+    const write: Action = {
+      do: "transaction",
+      isPipeline: true,
+      actions: removals(),
+      takes: 200,
+      ...flag(random, 0.2, "rollsBack")
+    }
+    const actions: ReadonlyArray<Action> = chance(0.2) ? [{ do: "transaction", actions: [write], takes: 50 }] : [write]
+    add(
+      at,
+      b,
+      actions,
+      maybe(random, 0.7, () => ({ givesUpAfter: pick([50, 150, 200.5]) }))
+    )
+    add(at + 100, pick([a, a, b]), [subject.read(pick([1, 1, 200]))])
+    return at + 500
+  }
+
+  /**
+   * The invalidations of a part and of the entry meet an outage, which may end between them or concern one node. Another
+   * client builds the entry again and again around their retries.
+   */
+  const orderedRetries: Race = (at, a, b) => {
+    add(at, b, [subject.read(1)])
+    const lasts = pick([500, 3000])
+    troubles.push({ at: at + 200, is: "restart", lasts, ...anyNode() })
+    const changes = removals()
+    const pause: Read = { do: "refresh", store: 2, key: 1, takes: lasts, gives: "failure" }
+    add(
+      at + 210,
+      a,
+      weighted<ReadonlyArray<Action>>([
+        [2, changes],
+        [2, [...changes.slice(0, 1), pause, ...changes.slice(1)]],
+        [1, [{ do: "transaction", isPipeline: true, actions: changes }]]
+      ])
+    )
+    for (let after = 20; after < 1200; after += between(40, 160)) add(at + 200 + lasts + after, b, [subject.read(1)])
+    return at + 400 + lasts + recoveryTime + 1000
+  }
+
+  const removals = () =>
+    invalidateFully().map(
+      (action): Action =>
+        "key" in action && !isRemoval(action) ? { do: "delete", store: action.store, key: 0 } : action
+    )
+
   const invalidateFully = () => subject.invalidate().map((action) => withKeepStale(action, false))
 
   /**
@@ -371,6 +421,8 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],
       [3, slowReplies],
       [1.5, openTransaction],
+      [2.5, slowWrite],
+      [subject.parts === undefined ? 0 : subject.endsByTag ? 0.5 : 10, orderedRetries],
       [1.5, troubledLoad],
       [1, outage],
       [1.5, failedInvalidation],

@@ -139,6 +139,20 @@ export class Timeline {
     return this.lastsUntil(by, {}, ended, ended + retryPause + this.margin(by, ended))
   }
 
+  /** By when a change has been sent once more, after the retries that were waiting before it (R15). */
+  repeatedBy(by: Caller, change: Change): number {
+    const retried = this.retriedBy(by, change)
+    return retried + this.margin(by, retried)
+  }
+
+  /** Whether a change may have failed, and so waits for a retry. */
+  mayWait(change: Change): boolean {
+    const { began, by, ended, isDone } = change
+    return (
+      by !== undefined && this.isRetried(change) && !(isDone && this.isCalm(by, this.placeOf(change), began, ended))
+    )
+  }
+
   /** L21: whether a client may hide an entry in that time, because the same key of its wrapper's other tenant waits. */
   hidesForOtherTenant({ client, tenant }: Caller, entry: Entry, from: number, until: number): boolean {
     return this.history.changes.some((change) => {
@@ -157,7 +171,8 @@ export class Timeline {
     const { began, by, ended } = change
     if (by === undefined) return ended
     // L21: a retry ends what has been stored meanwhile.
-    const retry = this.isRetried(change) && !change.isDone ? this.retriedBy(by, change) : ended
+    const isBehind = change.after.some((one) => this.mayWait(one) && this.repeatedBy(by, one) > began)
+    const retry = isBehind || (this.isRetried(change) && !change.isDone) ? this.repeatedBy(by, change) : ended
     return this.history.disturbances.reduce(
       (reach, trouble) =>
         this.mayRepair(trouble, by, began, reach) ? Math.max(reach, this.calmAfter(trouble.until)) : reach,

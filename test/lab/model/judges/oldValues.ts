@@ -1,5 +1,6 @@
 /** The judge of the first guarantee, R1 to R7, and of R15, R17, R19 and R21: which values a read may get. */
 import type { Caller, Change, Read, Value } from "../History.js"
+import { tagOfStore } from "../Program.js"
 import { type Finding, shown } from "./Finding.js"
 import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.js"
 
@@ -84,6 +85,30 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   )
 }
 
+/**
+ * R15: by when a change has ended an outer value, although an earlier call of its fiber for an inner one had to be retried.
+ * V4: that needs a removal that may be repeated. A write that stores a value takes its place.
+ */
+const repeatedBy = (time: Timeline, change: Change, value: Value): number => {
+  const { by, entry } = change
+  const isSure = (one: Change) =>
+    time.isRetried(one) &&
+    !one.keepsStale &&
+    one.value === undefined &&
+    rollbacksOf(time, one).length === 0 &&
+    Number.isFinite(holdsFrom(time, one, value.by))
+  if (by === undefined || time.isReleased(by) || !names(change, value) || !isSure(change)) return Infinity
+  const isWritten = time.history.changes.some((one) => one.value?.entry === value.entry && one.ended > change.began)
+  const mayBeApart = time.history.disturbances.some(({ isPartition, rollsBackAt }) => isPartition || rollsBackAt)
+  const ofStore = time.history.program.stores.some(
+    (store, at) => change.tag === tagOfStore(at) && store.transactional === false
+  )
+  if (isWritten || mayBeApart || ofStore || entry?.options.transactional === false) return Infinity
+  const parts = value.reads.flatMap(({ got }) => (got.length === 1 ? got : []))
+  const isMadeOfOld = change.after.some((one) => isSure(one) && parts.some((part) => ends(time, one, part)))
+  return isMadeOfOld ? time.repeatedBy(by, change) : Infinity
+}
+
 /** From when on a read must know of a change. */
 export const dueFor = (time: Timeline, change: Change, read: Read, value: Value): number => {
   const { by } = read
@@ -141,6 +166,8 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   for (const change of time.history.changes) {
     const due = dueFor(time, change, read, value)
     if (began <= due) continue
+    if (began > time.heardBy(read.by, repeatedBy(time, change, value)))
+      return ["R15, retries out of order", `${change.name} came after the invalidation of its part`]
     // V6: `keepStale` keeps the value for `staleFor`. R6: all who wait for a later load get what it makes of that value.
     const keptUntil = change.keepsStale ? Math.max(due + staleFor, value.madeAt > change.began ? value.ended : 0) : due
     if (began > keptUntil && isEnded(change))
