@@ -101,8 +101,7 @@ const race = (file: string) =>
     })
     const write = Effect.gen(function* () {
       yield* Deferred.await(hasRead)
-      inDatabase = 120
-      yield* prices.delete("AMZN")
+      yield* Effect.sync(() => (inDatabase = 120)).pipe(prices.invalidating("AMZN"))
       yield* say("B", `changes the price to ${inDatabase}, and deletes the entry`)
       yield* Deferred.succeed(hasWritten, undefined)
     }).pipe(Effect.provide(GhostDBLive(file)))
