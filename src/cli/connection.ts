@@ -19,6 +19,7 @@ import { GhostDB } from "../GhostDB.js"
 import { defaults, type GhostDBOptions, resolve, resolveOrDie } from "../model/GhostDBConfig.js"
 import * as NodeList from "../model/NodeList.js"
 import type { Topology } from "../model/Topology.js"
+import { checkName } from "../operator/checkName.js"
 import { compareRing } from "../operator/compareRing.js"
 import * as Monitor from "../operator/Monitor.js"
 import * as Probe from "../operator/Probe.js"
@@ -221,6 +222,17 @@ export const withProbe = <A, E, R>(
       return yield* use(probe, watched, compare)
     })
   ).pipe(orUnusable)
+
+/** Gives a function that says what is wrong with a node's name. Its connections stay, so it sees when a name moves. */
+export const nameCheck = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const settings = yield* resolveOrDie(yield* connectionSettings(connection))
+  const limit = Duration.toMillis(connection.timeout)
+  const connections = yield* SocketTransport.connect({
+    ...settings,
+    attemptTimeout: Math.min(limit / 4, defaults.attemptTimeout)
+  })
+  return (node: string) => Effect.map(Effect.timeoutOption(checkName(connections, node), limit), Option.getOrUndefined)
+})
 
 /** Runs an effect with a monitor of the cluster. The timeout applies to each request to a node. */
 export const withMonitor = <A, E, R>(

@@ -59,7 +59,7 @@ export interface ClientOptions extends GhostDBConfig.GhostDBOptions {
  * @since 0.1.0
  */
 export const make = (options: ClientOptions): Effect.Effect<GhostDBService, NodesFileError, Transport | Scope.Scope> =>
-  makeAs({ claims: true, onDifference: RingWarnings.ofOthers }, options)
+  makeAs({ claims: true, onDifference: RingWarnings.ofOthers, onNamesakes: RingWarnings.ofNamesakes }, options)
 
 /**
  * {@link make} with a role in the comparison of rings. The `ghostdb` command has another one than programs.

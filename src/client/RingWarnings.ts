@@ -1,5 +1,6 @@
 /** What a client's log says when the client places keys differently from others. */
 import * as Effect from "effect/Effect"
+import * as Namesakes from "../cluster/Namesakes.js"
 import * as NodeList from "../model/NodeList.js"
 import { perOwner } from "../model/perProcess.js"
 import * as RingId from "../model/RingId.js"
@@ -32,4 +33,11 @@ export const ofOthers = (node: string, own: string, others: string): Effect.Effe
     Effect.logWarning(
       `GhostDB has another ring than other clients of its nodes: ${RingId.difference(own, others)}. They miss each other's writes and deletes: give all the same nodes file, and set replicas there`
     ).pipe(Effect.annotateLogs({ node }))
+  )
+
+/** Warns that the name of a node leads to others too. */
+export const ofNamesakes = (node: string, mistake: string): Effect.Effect<void> =>
+  once(
+    `${node} ${mistake}`,
+    Effect.annotateLogs(Effect.logWarning(`GhostDB: the name ${node} ${mistake}. ${Namesakes.advice}`), { node })
   )

@@ -243,7 +243,8 @@ export class Connection {
     const since = tick.now - tick.paused - attemptTimeout
     if (!this.isReady) {
       if (this.progressAt <= since) {
-        this.fail({ reason: "ConnectTimeout", detail: `no connection in ${attemptTimeout} ms` })
+        const missing = this.dialing.isResolving ? "no answer from the name servers" : "no connection"
+        this.fail({ reason: "ConnectTimeout", detail: `${missing} in ${attemptTimeout} ms` })
       } else this.dialing.proceed()
       return Infinity
     }

@@ -1,10 +1,21 @@
 import type * as Net from "node:net"
 import { failureOfSystemError } from "./SystemError.js"
 
+/** Who has asked for the addresses of a host. */
+export interface AddressUser {
+  /** Whether it still waits for them, or uses one. */
+  readonly isWaiting: () => boolean
+  /** Gets the present addresses, if earlier ones have stood in for a slow lookup. */
+  readonly onCorrection: (addresses: ReadonlyArray<string>) => void
+}
+
 /** How to connect to a node. */
 export interface Dialer {
   /** Finds the addresses of the node's host, the preferred one first; calls back at once if it is an IP address. */
-  readonly resolve: (callback: (error: Error | null, addresses: ReadonlyArray<string>) => void) => void
+  readonly resolve: (
+    callback: (error: Error | null, addresses: ReadonlyArray<string>) => void,
+    user: AddressUser
+  ) => void
   readonly connect: (address: string, onread: Net.OnReadOpts) => Net.Socket
   readonly readyEvent: "connect" | "secureConnect"
   /** Milliseconds. */
@@ -22,7 +33,11 @@ const headStart = 250
  * Node.js would drop each address but the last after 250 ms.
  */
 export class Dialing {
+  /** Whether the host's addresses are still unknown. */
+  isResolving = true
   private readonly sockets = new Set<Net.Socket>()
+  /** The address of each socket that was made. */
+  private readonly dialled = new Map<Net.Socket, string>()
   private addresses: ReadonlyArray<string> = []
   private tried = 0
   private triedAt = 0
@@ -36,11 +51,21 @@ export class Dialing {
     /** Called once no address is left. The error is undefined if the node closed the connection. */
     private readonly onError: (error: Error | undefined) => void
   ) {
-    dialer.resolve((error, addresses) => {
+    const onAnswer = (error: Error | null, addresses: ReadonlyArray<string>) => {
       if (this.ended) return
+      this.isResolving = false
       this.addresses = addresses
       if (error !== null) this.fail(error)
       else this.tryNext()
+    }
+    dialer.resolve(onAnswer, {
+      isWaiting: () => !this.ended || [...this.dialled.keys()].some(({ destroyed }) => !destroyed),
+      onCorrection: (addresses) => {
+        for (const [socket, address] of this.dialled) if (!addresses.includes(address)) socket.destroy()
+        if (this.ended) return
+        const tried = [...this.dialled.values()]
+        this.addresses = [...tried, ...addresses.filter((address) => !tried.includes(address))]
+      }
     })
   }
 
@@ -66,6 +91,7 @@ export class Dialing {
     const socket = this.dialer.connect(address, this.onread)
     let error: Error | undefined
     this.sockets.add(socket)
+    this.dialled.set(socket, address)
     socket.once(this.dialer.readyEvent, () => {
       if (!this.sockets.delete(socket)) return
       this.cancel()

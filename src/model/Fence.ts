@@ -23,6 +23,9 @@ export const stillHolds = "holds"
 /** A gateway answers a ping with this text, because it has a fence for each key and none for all. */
 export const byKey = "by key"
 
+/** Tells the node that has made a fence from all others, and from itself before a restart. All gateways give the same. */
+export const issuerOf = (text: string | undefined): string | undefined => text?.split("-")[1] ?? text
+
 /**
  * A node that has no version of a tag says in its fence whether it may have lost one. It knows of all writes `since`
  * that time, in milliseconds since 1970, and it changes the `epoch` whenever it may have lost a version. Other servers

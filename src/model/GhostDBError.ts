@@ -100,6 +100,7 @@ export const isAboutTls = (detail: string): boolean => /CERT|SSL|TLS|ISSUER|SIGN
 /** What to do if all nodes failed in this way. */
 const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undefined => {
   if (node.startsWith("redis:")) return undefined
+  if (detail.includes("name servers")) return "check the node's name, and the name servers of this machine"
   if (reason === "Unreachable" && isAboutTls(detail)) {
     return "see the options `protocol` and `tls`: both sides must speak HTTPS, and the client must trust the certificate"
   }

@@ -7,6 +7,8 @@ export interface Role {
   readonly claims: boolean
   /** Gets the ids of both rings whenever a node shows that they differ. */
   readonly onDifference: (node: string, own: string, others: string) => Effect.Effect<void>
+  /** Is told when a name leads to several nodes, which a ring's id does not show. Without it, no name is checked. */
+  readonly onNamesakes?: (node: string, mistake: string) => Effect.Effect<void>
 }
 
 /** What a client tells a node. */

@@ -38,6 +38,8 @@ export interface Greeting {
   readonly fence: string | undefined
   /** The id of its clients' ring, if it was asked and compares rings. It is empty while the node knows none. */
   readonly ring: string | undefined
+  /** Whether a client has lately found another node behind this one's name, if it was asked. */
+  readonly hasNamesake?: true
 }
 
 /**
@@ -51,7 +53,7 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   decode: (reply) => {
     if (reply.status !== 200) return notOk(reply)
     const parsed = parse(reply.body)
-    const { Fence, Gobj, Replaces, Ring } = isRecord(parsed) ? parsed : {}
+    const { Fence, Gobj, Namesake, Replaces, Ring } = isRecord(parsed) ? parsed : {}
     const replaces = Replaces === true
     const isV1 = reply.body === "" || (replaces && Gobj === undefined)
     const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
@@ -61,7 +63,8 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
           dialect,
           replaces,
           fence: typeof Fence === "string" ? Fence : undefined,
-          ring: isIdOrEmpty(Ring) ? Ring : undefined
+          ring: isIdOrEmpty(Ring) ? Ring : undefined,
+          ...(Namesake === true ? { hasNamesake: true as const } : {})
         })
   }
 }
@@ -70,6 +73,12 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
 export const greetWith = (claim: Claim): typeof greet => ({
   ...greet,
   encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
+})
+
+/** A handshake that also asks whether the node has a namesake, or tells it so. */
+export const greetAbout = (Namesake: boolean): typeof greet => ({
+  ...greet,
+  encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })
 })
 
 /** A ping that asks for nothing but the dialect. */

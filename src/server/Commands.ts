@@ -8,6 +8,7 @@ import type { Handoff } from "./handoff/Handoff.js"
 import { fallbackPrefix, type Place } from "./handoff/Terms.js"
 import { count, countRequestOf, malformedCount } from "./node/Count.js"
 import * as Keyspace from "./node/Keyspace.js"
+import { NamesakeReport } from "./node/NamesakeReport.js"
 import type { NodeMetrics } from "./node/NodeMetrics.js"
 import type { RecentWrites } from "./node/RecentWrites.js"
 import { membersOf, messageOf, refusal, replyWith } from "./node/Requests.js"
@@ -59,6 +60,7 @@ const redirect = (to: Redirect): Answer => replyWith({ Returned: encodeRedirect(
 export const make = (parts: NodeParts): Commands => {
   const { dialect, entries, handoff, isImitation, kept, membership, metrics, ring, wire, writes } = parts
   const { fences } = membership
+  const namesake = new NamesakeReport()
 
   const onKey =
     (needsValue: boolean, run: OnKey) =>
@@ -177,7 +179,8 @@ export const make = (parts: NodeParts): Commands => {
     // This package's clients ask what the node can do, by members that others do not send.
     ping: (body, now) => {
       if (isImitation || problemOf(body) !== undefined || document.member(0, names.replaces) === 0) return wire.pong
-      return wire.replacing(ownMembers().fence === undefined ? undefined : fences.next(), ring?.answer(now))
+      const fence = ownMembers().fence === undefined ? undefined : fences.next()
+      return wire.replacing(fence, ring?.answer(now), namesake.answer(now))
     },
     ring: (body, now) => {
       const Ring = problemOf(body) === undefined ? ring?.answer(now) : undefined

@@ -32,11 +32,13 @@ import * as Fibers from "../runtime/Fibers.js"
 import * as Registry from "../runtime/Registry.js"
 import * as Telemetry from "../telemetry/Telemetry.js"
 import * as Certificates from "./Certificates.js"
+import { lookUp } from "./Lookups.js"
 import {
   type Connections,
   type EarlierRequest,
   type Exchange,
   type Exchanges,
+  type Names,
   Transport,
   type TransportSettings
 } from "./Transport.js"
@@ -71,21 +73,27 @@ export const connect = Effect.fnUntraced(function* (
     })
   )
 
+  const surroundings = { registry, secureContext, now, paused, onConnect }
+
   const poolOf = (node: string): ConnectionPool => {
     let pool = pools.get(node)
     if (pool === undefined) {
+      const resolve = resolverOf(parseAddress(node, settings.port).host)
       pool = makePool(node, settings, {
-        registry,
-        secureContext,
-        now,
-        paused,
-        onConnect,
+        ...surroundings,
+        resolve,
         onDisconnect: (isIdle) => onDisconnect(node, isIdle)
       })
       pools.set(node, pool)
     }
     return pool
   }
+
+  const release = (node: string) =>
+    Effect.sync(() => {
+      pools.get(node)?.close()
+      pools.delete(node)
+    })
 
   const send = <A, E>(
     node: string,
@@ -103,9 +111,27 @@ export const connect = Effect.fnUntraced(function* (
       endBy(deadline)
     })
 
+  const post: Connections["post"] = (node, command, body, deadline = Infinity, { urgent = false } = {}) =>
+    Fibers.withCaller((_, caller) => send(node, command, posted(body), deadline, urgent, caller))
+
+  let visits = 0
+  const names: Names = {
+    addressesOf: (node) => addressesOf(parseAddress(node, settings.port).host),
+    postAt:
+      (address) =>
+      (node, ...request) =>
+        Effect.suspend(() => {
+          // No node has a blank in its address.
+          const visit = `${node} ${visits++}`
+          const resolve = resolverOf(address)
+          pools.set(visit, makePool(node, settings, { ...surroundings, resolve, onDisconnect: () => {} }))
+          return Effect.ensuring(post(visit, ...request), release(visit))
+        })
+  }
+
   const connections: Connections = {
-    post: (node, command, body, deadline = Infinity, { urgent = false } = {}) =>
-      Fibers.withCaller((_, caller) => send(node, command, posted(body), deadline, urgent, caller)),
+    post,
+    names,
     exchange: (node, command, exchange, deadline, caller) => send(node, command, exchange, deadline, false, caller),
     postMany: (node, command, exchanges, deadline) =>
       Effect.sync(() => {
@@ -124,11 +150,7 @@ export const connect = Effect.fnUntraced(function* (
     handlesEarlier: true,
     replyCount: (node) => pools.get(node)?.replyCount ?? 0,
     interrupt: (node) => Effect.sync(() => pools.get(node)?.interrupt()),
-    release: (node) =>
-      Effect.sync(() => {
-        pools.get(node)?.close()
-        pools.delete(node)
-      })
+    release
   }
   return connections
 })
@@ -296,42 +318,54 @@ const closeIdle = (
 }
 
 /** What the pools of a transport share, and callbacks for when a connection is made or lost. */
-interface Surroundings extends Pick<HttpEndpoint, "now" | "paused" | "onDisconnect"> {
+interface Surroundings extends Pick<HttpEndpoint, "now" | "paused" | "onDisconnect" | "resolve"> {
   readonly registry: Registry.Registry
   readonly secureContext: Tls.SecureContext | undefined
   readonly onConnect: () => void
 }
 
-/** Finds the addresses of a host, those of both families in turns: one of the two may lead nowhere. */
+/** The addresses of both families in turns: one of the two may lead nowhere. */
+const inTurns = (found: ReadonlyArray<Dns.LookupAddress>): ReadonlyArray<string> => {
+  const isFirst = ({ family }: Dns.LookupAddress) => family === found[0]?.family
+  const firsts = found.filter(isFirst)
+  const others = found.filter((address) => !isFirst(address))
+  const turns = firsts.flatMap((address, at) => [address, ...others.slice(at, at + 1)])
+  return [...turns, ...others.slice(firsts.length)].map(({ address }) => address)
+}
+
 const resolverOf = (host: string): HttpEndpoint["resolve"] => {
   if (Net.isIP(host) !== 0) return (callback) => callback(null, [host])
   // What `net.connect` asks for: no addresses of a family that this machine does not use.
   const hints = process.platform === "win32" ? 0 : Dns.ADDRCONFIG
-  return (callback) =>
-    Dns.lookup(host, { all: true, hints }, (error, found = []) => {
-      const isFirst = ({ family }: Dns.LookupAddress) => family === found[0]?.family
-      const firsts = found.filter(isFirst)
-      const others = found.filter((address) => !isFirst(address))
-      const turns = firsts.flatMap((address, at) => [address, ...others.slice(at, at + 1)])
-      callback(
-        error,
-        [...turns, ...others.slice(firsts.length)].map(({ address }) => address)
-      )
-    })
+  return (callback, user) => lookUp(host, { hints }, (error, found) => callback(error, inTurns(found)), user)
 }
+
+const addressesOf = (host: string): ReturnType<Names["addressesOf"]> =>
+  Fibers.async((resume) => {
+    if (Net.isIP(host) !== 0) return resume(Effect.succeed(undefined))
+    let isWaiting = true
+    const onAnswer = (_: unknown, addresses: ReadonlyArray<string>) => {
+      isWaiting = false
+      resume(Effect.succeed(addresses))
+    }
+    resolverOf(host)(onAnswer, { isWaiting: () => isWaiting, onCorrection: () => {} })
+    return Effect.sync(() => {
+      isWaiting = false
+    })
+  })
 
 const makePool = (
   node: string,
   settings: TransportSettings,
-  { now, onConnect, onDisconnect, paused, registry, secureContext }: Surroundings
+  { now, onConnect, onDisconnect, paused, registry, resolve, secureContext }: Surroundings
 ): ConnectionPool => {
   const { host, port } = parseAddress(node, settings.port)
-  // Server name indication does not allow IP addresses.
-  const servername = settings.tls.servername ?? (Net.isIP(host) === 0 ? host : undefined)
+  // Server name indication allows neither an IP address nor a final dot.
+  const servername = settings.tls.servername ?? (Net.isIP(host) === 0 ? host.replace(/\.$/, "") : undefined)
   const headers = Object.entries(settings.headers).map(([name, value]) => `${name}: ${Redacted.value(value)}\r\n`)
   return new ConnectionPool(
     {
-      resolve: resolverOf(host),
+      resolve,
       connect: (address, onread) => {
         onConnect()
         const to = { host: address, port, onread }

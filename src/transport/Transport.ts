@@ -90,6 +90,18 @@ export interface Exchanges {
 }
 
 /**
+ * What a transport that dials by itself knows of host names.
+ *
+ * @internal
+ */
+export interface Names {
+  /** The present addresses of a node's name; none if it is not found, and undefined if the node has an IP address. */
+  readonly addressesOf: (node: string) => Effect.Effect<ReadonlyArray<string> | undefined>
+  /** Posts on a new connection to one of them. Its failure says nothing about the node. */
+  readonly postAt: (address: string) => Connections["post"]
+}
+
+/**
  * The connections of one client to its nodes, made when they are first needed.
  *
  * @category models
@@ -158,6 +170,8 @@ export interface Connections {
    * Absent in a transport that cannot count them: successful commands then show that a node answers.
    */
   readonly replyCount?: ((node: string) => number) | undefined
+  /** @internal */
+  readonly names?: Names | undefined
   /** @internal True while all nodes answer without any delay, as those in this process do, so that reads need no timer. */
   readonly answersAtOnce?: (() => boolean) | undefined
   /**

@@ -5,7 +5,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "@effec
 import { Data, Effect, Exit, Redacted, Scope } from "effect"
 import type * as Redis from "effect-ghostdb/Redis"
 import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
-import { lookupFor } from "../../src/redis/connection/Lookups.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { call, freePort, type Group, masters, moveSlot, type Server, sentinelOf, start } from "./servers.js"
@@ -255,16 +254,4 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       expect((yield* Effect.flip(write)).message).toMatch(/has no (other )?database/)
     })
   )
-})
-
-it("a lookup that has no answer after a second is repeated once", ({ onTestFinished }) => {
-  onTestFinished(() => void vi.restoreAllMocks())
-  const lookup = vi.spyOn(dns, "lookup").mockImplementation(() => {})
-  const start = performance.now()
-  const calls = [0, 100, 1000, 2000].map((millis) => {
-    vi.spyOn(performance, "now").mockReturnValue(start + millis)
-    lookupFor(() => true)("lost.localhost", {}, () => {})
-    return lookup.mock.calls.length
-  })
-  expect(calls).toEqual([1, 1, 2, 2])
 })

@@ -63,3 +63,6 @@ export const folderOf = (major: number): string => {
   if (found === undefined) throw new Error(`ioredis ${major} is not installed`)
   return join(root, found)
 }
+
+/** A copy of the package for each major version of `ioredis`. */
+export const loadBoth = Effect.forEach([5, 6], (major) => loadWith(folderOf(major)))

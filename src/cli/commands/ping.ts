@@ -7,9 +7,10 @@ import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { Fault } from "../../model/GhostDBError.js"
+import { advice } from "../../operator/checkName.js"
 import * as Monitor from "../../operator/Monitor.js"
 import type * as Probe from "../../operator/Probe.js"
-import { allAnswered, type ConnectionOptions, withMonitor, withProbe } from "../connection.js"
+import { allAnswered, type ConnectionOptions, nameCheck, withMonitor, withProbe } from "../connection.js"
 import { NoAnswer } from "../exit.js"
 import { faultText } from "../terminal/faults.js"
 import {
@@ -20,6 +21,7 @@ import {
   milliseconds,
   outputPaint,
   print,
+  printNote,
   printTable,
   table,
   toJson,
@@ -30,18 +32,35 @@ import { Standard } from "../terminal/Standard.js"
 interface PingAnswer {
   readonly node: string
   readonly answer: Either.Either<Probe.Pong, Fault>
+  /** What is wrong with the node's name. */
+  readonly mistake: string | undefined
 }
 
-const answerJson = ({ answer, node }: PingAnswer) =>
+const mistakeCell = (mistake: string): Cell => ({ text: `answers, but its name ${mistake}`, style: "red" })
+
+const warningOf = (mistake: string | undefined) => (mistake === undefined ? {} : { warning: `its name ${mistake}` })
+
+const answerJson = ({ answer, mistake, node }: PingAnswer) =>
   Either.match(answer, {
     onLeft: ({ detail, reason }) => ({ node, answers: false, reason, detail }),
-    onRight: ({ dialect, millis }) => ({ node, answers: true, dialect, millis: Math.round(millis * 1000) / 1000 })
+    onRight: ({ dialect, millis }) => ({
+      node,
+      answers: true,
+      dialect,
+      millis: Math.round(millis * 1000) / 1000,
+      ...warningOf(mistake)
+    })
   })
 
-const answerRow = ({ answer, node }: PingAnswer): ReadonlyArray<Cell> =>
+const answerRow = ({ answer, mistake, node }: PingAnswer): ReadonlyArray<Cell> =>
   Either.match(answer, {
     onLeft: (fault) => [node, "", "", { text: faultText(fault), style: "red" }],
-    onRight: ({ dialect, millis }) => [node, dialect, milliseconds(millis), { text: "answers", style: "green" }]
+    onRight: ({ dialect, millis }) => [
+      node,
+      dialect,
+      milliseconds(millis),
+      mistake === undefined ? { text: "answers", style: "green" } : mistakeCell(mistake)
+    ]
   })
 
 /** Fails if some nodes have not answered, or all have refused the request. */
@@ -67,9 +86,21 @@ export const ping = (options: {
 const once = ({ connection, json }: { readonly connection: ConnectionOptions; readonly json: boolean }) =>
   withProbe(connection, (probe, { nodes }) =>
     Effect.gen(function* () {
-      const answers = yield* Effect.forEach(
+      const check = yield* nameCheck(connection)
+      const pinged = yield* Effect.forEach(
         nodes,
-        (node) => Effect.map(Effect.either(probe.ping(node)), (answer): PingAnswer => ({ node, answer })),
+        (node) => Effect.map(Effect.either(probe.ping(node)), (answer) => ({ node, answer })),
+        { concurrency: "unbounded" }
+      )
+      // The names are checked afterwards, so that the times are those of the pings alone.
+      const answers = yield* Effect.forEach(
+        pinged,
+        ({ answer, node }): Effect.Effect<PingAnswer> =>
+          Effect.map(Either.isRight(answer) ? check(node) : Effect.succeed(undefined), (mistake) => ({
+            node,
+            answer,
+            mistake
+          })),
         { concurrency: "unbounded" }
       )
       yield* json
@@ -78,8 +109,11 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
             [{ title: "NODE" }, { title: "DIALECT" }, { title: "TIME", align: "right" }, { title: "PING" }],
             answers.map(answerRow)
           )
+      const misnamed = answers.flatMap(({ mistake, node }) => (mistake === undefined ? [] : [node]))
+      if (misnamed.length > 0)
+        yield* printNote(`ghostdb: several nodes share the name ${misnamed.join(", ")}. ${advice}`)
       yield* complete(answers)
-    })
+    }).pipe(Effect.scoped)
   )
 
 const columns: ReadonlyArray<Column> = [
@@ -94,7 +128,7 @@ const summaryOf = (view: Monitor.NodeView) => ({
   last: view.roundTrips.at(-1)?.millis ?? Number.NaN
 })
 
-const summaryRow = (view: Monitor.NodeView): ReadonlyArray<Cell> => {
+const summaryRow = (view: Monitor.NodeView, mistake: string | undefined): ReadonlyArray<Cell> => {
   const { last, median, min, p99 } = summaryOf(view)
   return [
     view.node,
@@ -103,7 +137,7 @@ const summaryRow = (view: Monitor.NodeView): ReadonlyArray<Cell> => {
     view.lost === 0 ? "0" : { text: count(view.lost), style: "red" },
     ...[last, min, median, p99].map(milliseconds),
     Option.match(view.failure, {
-      onNone: (): Cell => "",
+      onNone: (): Cell => (mistake === undefined ? "" : mistakeCell(mistake)),
       onSome: (fault) => ({ text: faultText(fault), style: "red" })
     })
   ]
@@ -111,7 +145,10 @@ const summaryRow = (view: Monitor.NodeView): ReadonlyArray<Cell> => {
 
 const known = (millis: number) => (Number.isNaN(millis) ? null : Math.round(millis * 1000) / 1000)
 
-const summaryJson = (at: number, { nodes }: Monitor.MonitorState) => ({
+/** What is wrong with the name of each node. */
+type Mistakes = ReadonlyMap<string, string | undefined>
+
+const summaryJson = (at: number, { nodes }: Monitor.MonitorState, mistakes: Mistakes) => ({
   time: new Date(at).toISOString(),
   nodes: [...nodes.values()].map((view) => {
     const { last, median, min, p99 } = summaryOf(view)
@@ -125,7 +162,8 @@ const summaryJson = (at: number, { nodes }: Monitor.MonitorState) => ({
       minMillis: known(min),
       medianMillis: known(median),
       p99Millis: known(p99),
-      reason: Option.getOrNull(Option.map(view.failure, ({ reason }) => reason))
+      reason: Option.getOrNull(Option.map(view.failure, ({ reason }) => reason)),
+      ...warningOf(mistakes.get(view.node))
     }
   })
 })
@@ -146,12 +184,21 @@ const watch = ({
       const paint = yield* outputPaint
       const draws = output.isTTY === true && !json
       let drawn = 0
+      let mistakes: Mistakes = new Map()
+      const check = yield* nameCheck(connection)
+      const checkNames = Effect.gen(function* () {
+        const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status === "live")
+        const entryOf = ({ node }: Monitor.NodeView) => Effect.map(check(node), (mistake) => [node, mistake] as const)
+        mistakes = new Map(yield* Effect.forEach(live, entryOf, { concurrency: "unbounded" }))
+      })
       const show = Effect.gen(function* () {
         const state = yield* monitor.state
-        if (json) return yield* print(toJson(summaryJson(yield* Clock.currentTimeMillis, state)))
-        const lines = table(columns, [...state.nodes.values()].map(summaryRow), paint).map((line) =>
-          inCharset(line, env)
-        )
+        if (json) return yield* print(toJson(summaryJson(yield* Clock.currentTimeMillis, state, mistakes)))
+        const lines = table(
+          columns,
+          [...state.nodes.values()].map((view) => summaryRow(view, mistakes.get(view.node))),
+          paint
+        ).map((line) => inCharset(line, env))
         const up = draws && drawn > 0 ? `\u001b[${drawn}A\u001b[J` : ""
         drawn = lines.length
         yield* write(output, `${up}${lines.join("\n")}\n`)
@@ -160,6 +207,7 @@ const watch = ({
         [...nodes.values()].every(({ status }) => status !== "unknown")
       )
       yield* Stream.runHead(pinged)
+      yield* Effect.forkScoped(Effect.forever(Effect.zipRight(checkNames, Effect.sleep("5 seconds"))))
       yield* Effect.forever(Effect.zipRight(show, Effect.sleep(interval))).pipe(Effect.onInterrupt(() => show))
-    })
+    }).pipe(Effect.scoped)
   )

@@ -1,6 +1,7 @@
 /** The way of a key's commands in a Cluster: to the master of its slot, and on to where that redirects them. */
 import type { Fault } from "../../model/GhostDBError.js"
-import type { Address } from "../discovery/Directory.js"
+import { unknownHost } from "../discovery/Layout.js"
+import type { Address } from "../discovery/Source.js"
 import type { OnReply } from "./Connection.js"
 import { Redirection } from "./Faults.js"
 import { mget } from "./Gets.js"
@@ -37,6 +38,8 @@ const sentBack: Fault = {
 
 const unsettled: Fault = { reason: "BadReply", detail: "MOVED: the servers do not agree on who has the key's slot" }
 
+const unnamed: Fault = { reason: "BadReply", detail: "MOVED: the key's server lacks a cluster-announce-hostname" }
+
 /** A slot has moved to a master that discovery has yet to name. */
 const undiscovered = (cause: Fault | undefined): Fault =>
   cause === undefined
@@ -49,6 +52,7 @@ const ignore = () => {}
 export interface Redirections {
   readonly moved: (slot: number, announced: Address) => Server | undefined
   readonly importing: (announced: Address) => Server
+  readonly refresh: () => void
   readonly discoveryFault: Fault | undefined
 }
 
@@ -74,6 +78,10 @@ export class ClusterRoute implements Route {
         this.server = server
         if (!(fault instanceof Redirection)) return onReply(fault, reply)
         const { host, isForGood, port, slot } = fault.target
+        if (host === unknownHost) {
+          this.servers.refresh()
+          return onReply(unnamed, undefined)
+        }
         const address = { host: host || (server.address?.host ?? ""), port }
         const next = isForGood ? this.servers.moved(slot, address) : this.servers.importing(address)
         const visited = [...before, server]

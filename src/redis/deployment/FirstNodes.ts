@@ -1,9 +1,10 @@
 /** The first nodes of a program's Cluster client, read and looked up as `ioredis` does that. */
-import type { SrvRecord } from "node:dns"
+import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
+import * as Lookups from "../../transport/Lookups.js"
 import { firstNodesOf } from "../connection/IoredisInternals.js"
-import { type Address, nameOf } from "../discovery/Directory.js"
+import { type Address, nameOf } from "../discovery/Source.js"
 
 interface FirstNode {
   readonly address: Address
@@ -36,6 +37,22 @@ const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => vo
     ask((error, answer) => (error || answer === undefined ? reject(error) : resolve(answer)))
   )
 
+/** The default of `ioredis`, which it has read when it was loaded. */
+const systemLookup: unknown = dns.lookup
+
+/** The system's lookups take turns with those of all other connections. */
+const addressOf = (name: string, dnsLookup: NonNullable<ClusterOptions["dnsLookup"]>): Promise<string> =>
+  answerOf((onAnswer) => {
+    if (dnsLookup !== systemLookup && dnsLookup !== dns.lookup) return dnsLookup(name, onAnswer)
+    let isWaiting = true
+    const onFound: Lookups.OnAnswer = (error, [first]) => {
+      isWaiting = false
+      onAnswer(error, first?.address)
+    }
+    // The address serves one question, so it needs no correction.
+    Lookups.lookUp(name, {}, onFound, { isWaiting: () => isWaiting, onCorrection: () => {} })
+  })
+
 const lookUp = async ({ dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions, address: Address): Promise<Address> => {
   if (isIP(address.host) !== 0 || dnsLookup === undefined) return address
   const records =
@@ -46,7 +63,7 @@ const lookUp = async ({ dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions, 
   // Of the records with the same priority, any may be the one that answers.
   for (const { name, port } of records.toSorted((a, b) => a.priority - b.priority || Math.random() - 0.5)) {
     try {
-      return { host: await answerOf<string>((onAnswer) => dnsLookup(name, onAnswer)), port }
+      return { host: await addressOf(name, dnsLookup), port }
     } catch (error) {
       failure = error
     }

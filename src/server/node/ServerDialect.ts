@@ -116,7 +116,7 @@ export interface ServerDialect {
    * The answer to a ping that asks whether a `put` replaces the old entry: yes. It has a fence and the ring in
    * use if the ping asks for them.
    */
-  readonly replacing: (fence: string | undefined, ring?: string) => NodeReply
+  readonly replacing: (fence: string | undefined, ring?: string, hasNamesake?: true) => NodeReply
   readonly notLeader: NodeReply
   readonly nodeSize: (size: number) => NodeReply
   readonly leader: (address: string) => NodeReply
@@ -134,8 +134,8 @@ export const textType = "text/plain; charset=utf-8"
 export const ok = (body: string): NodeReply => ({ status: 200, contentType: jsonType, body })
 
 /** The members that {@link ServerDialect.replacing} has in all dialects. */
-export const greetingMembers = (Fence: string | undefined, Ring: string | undefined): string =>
-  JSON.stringify({ Replaces: true, Ring, Fence }).slice(1, -1)
+export const greetingMembers = (Fence: string | undefined, Ring: string | undefined, Namesake?: true): string =>
+  JSON.stringify({ Replaces: true, Ring, Namesake, Fence }).slice(1, -1)
 
 /** A request with an unusable body. */
 export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "null", ttl: 0, problem })

@@ -92,7 +92,7 @@ export const makeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean): Server
     flushed: message(1, "FLUSH"),
     notFlushed: message(0, "ERR_FLUSH"),
     pong,
-    replacing: (fence, ring) => withMember(pong, greetingMembers(fence, ring)),
+    replacing: (...members) => withMember(pong, greetingMembers(...members)),
     notLeader: message(500, "Error commiting to raft cluster"),
     nodeSize: (size) => value(String(size)),
     leader: (address) => message(200, address),

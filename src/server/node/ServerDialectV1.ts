@@ -86,7 +86,7 @@ export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
     flushed: message("FLUSH"),
     notFlushed: message("ERR_FLUSH"),
     pong: { status: 200, contentType: undefined, body: "" },
-    replacing: (fence, ring) => ok(`{${greetingMembers(fence, ring)}}\n`),
+    replacing: (...members) => ok(`{${greetingMembers(...members)}}\n`),
     notLeader: notFound,
     nodeSize: () => notFound,
     leader: () => notFound,

@@ -1,0 +1,75 @@
+/** What one node says of its Cluster, in `CLUSTER SLOTS` and `CLUSTER NODES`. */
+import { type Address, type Master, nameOf } from "./Source.js"
+
+/** The host of a node that should be known by a name, and has none. */
+export const unknownHost = "?"
+
+export interface Member {
+  /** The node's ID. A proxy may give none, and the address then stands for it. */
+  readonly node: string
+  readonly address: Address
+}
+
+export interface Layout {
+  readonly informant: Address
+  /** The informant's ID, if it has told. */
+  readonly self: string | undefined
+  /** The masters, once for each range of their slots, and in the order of those. */
+  readonly masters: ReadonlyArray<Master & Member>
+  /** The masters and their replicas. */
+  readonly members: ReadonlyArray<Member>
+  /** The IDs of all nodes that the informant knows, also of those that have failed or have no slots. */
+  readonly knows: ReadonlySet<string>
+  /** The highest epoch of a master, which each failover raises. It is undefined without `CLUSTER NODES`. */
+  readonly epoch: number | undefined
+  /** The same text for layouts with the same masters, addresses and slots. */
+  readonly text: string
+}
+
+type Endpoint = readonly [host: string | null, port: number, id?: string, others?: ReadonlyArray<string>]
+
+/** An element of the reply to `CLUSTER SLOTS`. */
+type Range = readonly [first: number, last: number, master: Endpoint, ...replicas: ReadonlyArray<Endpoint>]
+
+export interface Context {
+  readonly informant: Address
+  /** The ID of the node that was last known to be at the informant's address. */
+  readonly expected: string | undefined
+  readonly translate: (announced: Address) => Address
+}
+
+/** Reads both replies. `nodes` is empty if it was refused. A reply of another shape throws. */
+export const read = (slots: unknown, nodes: string, { expected, informant, translate }: Context): Layout => {
+  const lines = nodes.split("\n").map((line) => line.split(" "))
+  const epochs = new Map(lines.flatMap(([id = "", , , , , , epoch]) => (epoch ? [[id, Number(epoch)]] : [])))
+  const [self] = lines.find(([, , flags]) => flags?.includes("myself")) ?? []
+  const memberOf = ([announced, port, id, others = []]: Endpoint): ReadonlyArray<Member> => {
+    // A node that has restarted at another address goes on naming its old one. Only the others learn the new one.
+    if (id !== undefined && id === self && id === expected) return [{ node: id, address: informant }]
+    const ip = Array.isArray(others) && others.includes("ip") ? others[others.indexOf("ip") + 1] : undefined
+    const host = announced === unknownHost ? ip : announced
+    // A node has the port 0 once another one has answered at its address.
+    if (host === undefined || Number(port) === 0) return []
+    // A node that does not know its address announces none, and is where it was reached.
+    const address = translate({ host: host || informant.host, port: Number(port) })
+    return [{ node: id ?? nameOf(address), address }]
+  }
+  const ranges = (slots as ReadonlyArray<Range>).toSorted(([a], [b]) => a - b)
+  const masters = ranges.flatMap(([first, last, master]) =>
+    memberOf(master).map(({ address, node }): Master & Member => {
+      const listedAs = epochs.has(node) ? node : undefined
+      return { name: nameOf(address), address, node, listedAs, id: `${nameOf(address)} ${node}`, slots: [first, last] }
+    })
+  )
+  const listed = ranges.flatMap(([, , ...endpoints]) => endpoints.flatMap(memberOf))
+  const members = [...new Map(listed.map((member) => [member.node, member])).values()]
+  return {
+    informant,
+    self,
+    masters,
+    members,
+    knows: new Set([...epochs.keys(), ...members.map(({ node }) => node)]),
+    epoch: epochs.size === 0 ? undefined : masters.reduce((most, { node }) => Math.max(most, epochs.get(node) ?? 0), 0),
+    text: masters.map(({ id, slots }) => `${id} ${slots}`).join()
+  }
+}

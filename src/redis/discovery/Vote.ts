@@ -1,0 +1,48 @@
+/** Which of several nodes' layouts is believed. Nodes are compared by their IDs, since addresses change hands. */
+import type { Layout } from "./Layout.js"
+
+/** The first of the items with the highest score. */
+const best = <A>(items: ReadonlyArray<A>, score: (item: A) => number): A | undefined => {
+  const scores = items.map(score)
+  return items[scores.indexOf(Math.max(...scores))]
+}
+
+/** The share of a layout's masters that another informant knows. */
+const shareKnown = ({ masters }: Layout, { knows }: Layout): number => {
+  const nodes = [...new Set(masters.map(({ node }) => node))]
+  return nodes.filter((node) => knows.has(node)).length / nodes.length
+}
+
+/** Whether an answer is about the same Cluster. A node that was moved to another one knows only itself. */
+export const isKin = (present: Layout, answer: Layout): boolean => shareKnown(present, answer) > 1 / 2
+
+/** Whether it may be: most masters have been removed since, or replicas have taken the places of all. */
+export const mayBeKin = (present: Layout, answer: Layout): boolean =>
+  shareKnown(present, answer) > 0 || shareKnown(answer, present) === 1
+
+/** Of answers about several Clusters, the first one about the Cluster that most of them belong to. */
+export const commonest = (answers: ReadonlyArray<Layout>): Layout | undefined =>
+  best(answers, (one) => answers.filter((other) => isKin(one, other)).length)
+
+/** The answer that most share, or the present layout at a tie. */
+const byMajority = (answers: ReadonlyArray<Layout>, present: Layout): Layout | undefined =>
+  best(answers, ({ text }) => answers.filter((other) => other.text === text).length + (text === present.text ? 0.5 : 0))
+
+/**
+ * The layout to follow; undefined if all answers are about other Clusters. The latest failover wins, as it does among the
+ * nodes themselves, so that a majority which has not heard of it yet does not lead back to the old master.
+ */
+export const winner = (answers: ReadonlyArray<Layout>, present: Layout): Layout | undefined => {
+  const kin = answers.filter((answer) => isKin(present, answer))
+  // Epochs of different Clusters cannot be compared.
+  if (kin.length === 0)
+    return byMajority(
+      answers.filter((answer) => mayBeKin(present, answer)),
+      present
+    )
+  const latest = Math.max(...kin.map(({ epoch = 0 }) => epoch))
+  return byMajority(
+    kin.filter(({ epoch = latest }) => epoch === latest),
+    present
+  )
+}

@@ -1,0 +1,47 @@
+/**
+ * Foresees whether the system would find a name at once. `dns.Resolver` asks the name servers without a thread, but
+ * knows neither the hosts file nor the search list, so both are read here. Its addresses are never used: the system
+ * may have other sources.
+ */
+import dns from "node:dns"
+import { readFile } from "node:fs/promises"
+
+/** The name servers must answer within this many milliseconds. */
+const maxWait = 500
+
+/** The words of each line of a file of the system. Windows has no such files. */
+const linesOf = async (path: string): Promise<ReadonlyArray<ReadonlyArray<string>>> => {
+  const text = await readFile(path, "utf8").catch(() => "")
+  return text.split("\n").map((line) => line.replace(/#.*/, "").trim().toLowerCase().split(/\s+/))
+}
+
+/** The names that the system asks for, in its order, as `resolv.conf(5)` defines it. */
+const spellingsOf = async (name: string): Promise<ReadonlyArray<string>> => {
+  if (name.endsWith(".")) return [name]
+  const lines = await linesOf("/etc/resolv.conf")
+  const [, ...domains] = lines.findLast(([word]) => word === "search" || word === "domain") ?? []
+  const [, dots = "1"] = /\bndots:(\d+)/.exec(lines.join()) ?? []
+  const searched = domains.map((domain) => `${name}.${domain}`)
+  return name.split(".").length > Number(dots) ? [name, ...searched] : [...searched, name]
+}
+
+const isDenial = (error: NodeJS.ErrnoException): boolean => error.code === dns.NOTFOUND || error.code === dns.NODATA
+
+/** Whether the hosts file has the name, or the name servers answer each question on the way to an address of it. */
+export const knowAtOnce = async (name: string): Promise<boolean> => {
+  if ((await linesOf("/etc/hosts")).some((words) => words.includes(name.toLowerCase(), 1))) return true
+  const spellings = await spellingsOf(name)
+  const resolver = new dns.promises.Resolver({ tries: 1 })
+  resolver.setServers(dns.getServers())
+  const timer = setTimeout(() => resolver.cancel(), maxWait)
+  try {
+    for (const spelling of spellings) {
+      const answers = await Promise.allSettled([resolver.resolve4(spelling), resolver.resolve6(spelling)])
+      if (answers.some((answer) => answer.status === "rejected" && !isDenial(answer.reason))) return false
+      if (answers.some(({ status }) => status === "fulfilled")) return true
+    }
+    return false
+  } finally {
+    clearTimeout(timer)
+  }
+}

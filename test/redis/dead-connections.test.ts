@@ -1,0 +1,114 @@
+/** A NAT or a firewall has forgotten a connection to a healthy server. Each test has a process on each `ioredis`. */
+import * as Net from "node:net"
+import { beforeAll, describe, expect, it } from "@effect/vitest"
+import { Effect, Fiber, Option } from "effect"
+import { listening } from "../support/listening.js"
+import { pem } from "../support/tls.js"
+import { tlsLines } from "./certificates.js"
+import { type Copy, loadBoth } from "./copies.js"
+import { isInstalled } from "./programs.js"
+import { call, freePort, masters, poll, sentinelOf, start, until, urlOf } from "./servers.js"
+import { eventually, processOf } from "./troubles.js"
+
+/** A command that waits for its deadline fails the test. */
+const timeouts = { attemptTimeout: "1 second", deadline: "1 hour" } as const
+
+/** A way to a server. `forget` makes it hold back all that comes on its present connections, even their end. */
+const natTo = Effect.fnUntraced(function* (target: number) {
+  const tunnels: Array<{ down: Net.Socket; up: Net.Socket; held?: Array<Buffer>; error?: unknown }> = []
+  const server = Net.createServer((down) => {
+    const tunnel: (typeof tunnels)[number] = { down, up: Net.connect(target, "127.0.0.1") }
+    const { up } = tunnel
+    tunnels.push(tunnel)
+    down.on("data", (bytes) => tunnel.held?.push(bytes) ?? up.write(bytes))
+    down.on("error", (error) => Object.assign(tunnel, { error })).on("close", () => tunnel.held ?? up.destroy())
+    up.on("data", (bytes) => tunnel.held ?? down.write(bytes))
+    up.on("error", () => {}).on("close", () => tunnel.held ?? down.destroy())
+  })
+  const close = () => tunnels.forEach(({ down, up }) => void [down.destroy(), up.destroy()])
+  const forget = Effect.sync(() =>
+    tunnels.filter(({ down }) => !down.destroyed).map((tunnel) => Object.assign(tunnel, { held: tunnel.held ?? [] }))
+  )
+  return { forget, port: yield* listening(server, "127.0.0.1", close), tunnels }
+})
+
+describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, () => {
+  let copies: ReadonlyArray<Copy>
+  beforeAll(async () => {
+    copies = await Effect.runPromise(Effect.scoped(loadBoth))
+  })
+  const onBoth = <E, R>(test: (copy: Copy) => Effect.Effect<unknown, E, R>) =>
+    Effect.suspend(() => Effect.forEach(copies, test, { concurrency: 2, discard: true }))
+
+  for (const scheme of ["redis", "rediss"]) {
+    it.scopedLive(`to ${scheme}:// is replaced within a command, and what it still holds never arrives`, () =>
+      onBoth(
+        Effect.fnUntraced(function* ({ Redis }) {
+          const secure = yield* freePort
+          const flags = [...tlsLines, `tls-port ${secure}`].flatMap((line) => `--${line}`.split(" "))
+          const server = yield* start(yield* freePort, ...flags)
+          const nat = yield* natTo(scheme === "rediss" ? secure : server.port)
+          const url = `${scheme}://127.0.0.1:${nat.port}`
+          const { db, logged } = yield* processOf({ url, tls: { ca: pem("ca.crt") }, ...timeouts }, Redis)
+          yield* eventually(db.get("k"))
+          const [old] = yield* nat.forget
+          expect(yield* db.put("k", "old")).toBe("STORED")
+          yield* nat.forget
+          expect(yield* db.delete("k")).toBe("REMOVED")
+          // The reset keeps the system from sending the put again, and the server has dropped a proxy's connection.
+          yield* poll(Effect.void, () => old!.down.destroyed && old!.up.destroyed)
+          expect(old!.error).toMatchObject({ code: "ECONNRESET" })
+          expect([yield* db.get("k"), logged("does not answer")]).toEqual([Option.none(), []])
+        })
+      )
+    )
+  }
+
+  it.scopedLive("to a master of a Cluster is replaced within a command", () =>
+    onBoth(
+      Effect.fnUntraced(function* ({ Redis }) {
+        const server = (yield* masters([16_383])).servers[0]!
+        const nat = yield* natTo(server.port)
+        yield* call(server, "config", "SET", "cluster-announce-port", nat.port)
+        yield* until(server, ["cluster", "SLOTS"], new RegExp(`,${nat.port},`))
+        const { db } = yield* processOf({ url: urlOf(nat), cluster: true, ...timeouts }, Redis)
+        yield* eventually(db.put("k", 1))
+        yield* nat.forget
+        expect(yield* db.delete("k")).toBe("REMOVED")
+      })
+    )
+  )
+
+  it.scopedLive("is not mistaken for a busy server, which gets no command twice", () =>
+    onBoth(
+      Effect.fnUntraced(function* ({ Redis }) {
+        const server = yield* start(yield* freePort)
+        const nat = yield* natTo(server.port)
+        const { db } = yield* processOf({ url: urlOf(nat), ...timeouts }, Redis)
+        yield* eventually(db.get("k"))
+        const before = nat.tunnels.length
+        server.child.kill("SIGSTOP")
+        const added = yield* Effect.fork(db.add("k", 1))
+        yield* poll(Effect.void, () => nat.tunnels.length > before)
+        server.child.kill("SIGCONT")
+        expect(yield* Fiber.join(added)).toBe("STORED")
+        yield* poll(Effect.void, () => nat.tunnels[before]!.down.destroyed)
+        expect(nat.tunnels[before - 1]!.down.destroyed).toBe(false)
+      })
+    )
+  )
+
+  it.scopedLive("to a Sentinel is subscribed again", () =>
+    onBoth(
+      Effect.fnUntraced(function* ({ Redis }) {
+        const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
+        const nat = yield* natTo(sentinel.port)
+        yield* processOf({ url: urlOf(nat), sentinel: "main", ...timeouts, deadline: "5 seconds" }, Redis)
+        yield* until(sentinel, ["client", "LIST"], / sub=2 /)
+        yield* nat.forget
+        // The Sentinel still has the first subscriber.
+        yield* until(sentinel, ["client", "LIST"], /( sub=2 .*){2}/s)
+      })
+    )
+  )
+})
