@@ -135,9 +135,12 @@ interface Shard {
   replica: Server
 }
 
-/** Three masters with a replica each. The others go on when a shard is away. */
-export const threeShards: Effect.Effect<Troubled, unknown, Scope.Scope> = Effect.gen(function* () {
-  const settings = ["--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no"]
+/** Three masters with a replica each. The others go on when a shard is away. With `host`, they are known by that name. */
+export const threeShards = Effect.fnUntraced(function* (
+  host?: string
+): Effect.fn.Return<Troubled, unknown, Scope.Scope> {
+  const naming = host ? ["--cluster-announce-hostname", host, "--cluster-preferred-endpoint-type", "hostname"] : []
+  const settings = ["--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no", ...naming]
   const { options, servers } = yield* Servers.cluster(timeout, ...settings)
   const shards: Array<Shard> = []
   for (const replica of servers.slice(3)) {
@@ -237,5 +240,6 @@ export const threeShards: Effect.Effect<Troubled, unknown, Scope.Scope> = Effect
     ...(hasAtomicMoves ? [{ name: "atomic", run: reshard(migrateAtOnce, second, first) }] : []),
     fill(masters, all)
   ]
-  return { options, episodes }
+  const url = host ? servers.map(({ port }) => `redis://${host}:${port}`) : options.url
+  return { options: { ...options, url }, episodes }
 })

@@ -230,8 +230,9 @@ export const places: Readonly<Record<string, readonly [about: string, start: Sta
   sentinel: ["a Redis group under Sentinel whose masters are killed", group(Servers.sentinel)],
   shards: [
     "three shards through failovers, restarts, a minute's outage, moved slots and eviction",
-    troubled(Groups.threeShards)
+    troubled(Groups.threeShards())
   ],
+  named: ["the same, where the options and the nodes use a host name", troubled(Groups.threeShards("localhost"))],
   sentinels: ["a group under three Sentinels through failovers, restarts and eviction", troubled(Groups.underSentinel)],
   near: ["near caches on Redis, whose channel is cut every 3 seconds", redis({ isNear: true })],
   "near-kill": ["near caches on nodes that are killed", nearNodes],
