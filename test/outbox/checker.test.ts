@@ -68,6 +68,22 @@ describe.skipIf(!Postgres.isInstalled)("with rules and no delete", () => {
   }
 })
 
+describe.skipIf(!Postgres.isInstalled)("with a declared table", () => {
+  for (const cache of ["nodes", "redis"] as const) {
+    const test = it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)
+    test(`no read is wrong through deploys, on ${cache}`, () =>
+      Effect.gen(function* () {
+        const verdict = yield* runUntil("deploy", cache, true, ({ deploys, hits }) => deploys >= 2 && hits >= 100)
+        expect(verdict).toMatchObject({ wrong: 0, late: 0 })
+      }))
+
+    test(`no old row outlives its note in outages, on ${cache}`, () =>
+      Effect.gen(function* () {
+        expect(yield* runUntil("unawaited", cache, true, hasMetAnOutage)).toMatchObject({ lost: 0, uncommitted: 0 })
+      }))
+  }
+})
+
 it("the checker's judge grants no grace to a read that began after the note was gone", () => {
   const [first, second] = ["a", "b"].map((token, version) => ({ id: 0, version, token }))
   const reads = [150, 250].map((began) => ({ kind: "read", began, row: first! }) as const)

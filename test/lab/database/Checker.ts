@@ -38,9 +38,22 @@ const schemaOf = (rows: number) => [
   "create table checker_rows (id int primary key, version int, token text)",
   "create table checker_commits (id int, version int, token text)",
   `create function checker_list() returns trigger language plpgsql as
-    'begin insert into checker_commits values (new.*); return null; end'`,
+    'begin insert into checker_commits values (new.id, new.version, new.token); return null; end'`,
   "create trigger list after insert or update on checker_rows for each row execute function checker_list()",
   `insert into checker_rows select id, 0, 'first ' || id from generate_series(0, ${rows - 1}) id`
+]
+
+/** For a declared table: a second column to narrow by, and a parent whose new token cascades into a row. */
+const cascades = [
+  "create table checker_parents as select id, token from checker_rows",
+  "alter table checker_parents add primary key (id), add unique (token)",
+  "alter table checker_rows add alias int, add parent text references checker_parents (token) on update cascade",
+  "alter table checker_rows disable trigger list",
+  "update checker_rows set alias = id, parent = token",
+  "alter table checker_rows enable trigger list",
+  `create function checker_follow() returns trigger language plpgsql as
+    'begin new.version := old.version + 1; new.token := new.parent; return new; end'`,
+  "create trigger follow before update of parent on checker_rows for each row execute function checker_follow()"
 ]
 
 const caches = {
@@ -71,7 +84,7 @@ const watchNotes = (sql: SqlClient.SqlClient, note: (event: Event) => void) => {
   const seen = new Map<number, string>()
   return Effect.gen(function* () {
     const rows = yield* sql<Row>`select * from checker_rows where id not in
-      (select (jsonb_path_query(data, 'lax $.id') #>> '{}')::int from ghostdb.ghostdb_outbox)`
+      (select (jsonb_path_query(data, 'lax $.*') #>> '{}')::int from ghostdb.ghostdb_outbox)`
     for (const { id, token } of rows) {
       if (seen.get(id) !== token) note({ kind: "drained", at: now(), token })
       seen.set(id, token)
@@ -91,7 +104,7 @@ export const start = (settings: Settings) =>
     )
     const isAudited = settings.audit !== undefined
     const rows = rowsOf(mode) + (isAudited ? quietRows : 0)
-    for (const statement of schemaOf(rows)) yield* sql.unsafe(statement)
+    for (const statement of [...schemaOf(rows), ...(mode.columns ? cascades : [])]) yield* sql.unsafe(statement)
     const hasOutbox = (mode.grace !== undefined || mode.hasRulesOnly === true) && settings.hasOutbox !== false
     if (hasOutbox) yield* sql.unsafe(Outbox.migration(rulesOf(GhostDB.forSchema(Row, { key: Schema.Number }), mode)))
     const replicaUrl =
@@ -115,6 +128,7 @@ export const start = (settings: Settings) =>
           cache,
           isTracked: settings.isTracked,
           hasOutbox,
+          columns: mode.columns,
           audit: settings.audit,
           pace: settings.pace ?? 1,
           replicaUrl

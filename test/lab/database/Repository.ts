@@ -5,7 +5,7 @@ import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
-import { type Event, Row } from "./events.js"
+import { type Columns, type Event, Row } from "./events.js"
 
 export interface Options {
   /** Whether entries have tags, and half of the reads use `getOrElseMany`. */
@@ -16,37 +16,45 @@ export interface Options {
   readonly hasRulesOnly?: boolean
   /** Whether readers get each row through a page, which is made of the row's entry and has a rule of its own. */
   readonly hasPages?: boolean
+  /** If the service declares its table in place of any rule or tag, the columns that it declares. */
+  readonly columns?: Columns | undefined
   /** Whether the stores are those of `GhostDB.store`, and audit every hit. */
   readonly isAudited?: boolean
 }
 
-const storeOf = (name: "row" | "page", { hasTags, isAudited, reloads }: Options) => {
+const storeOf = (name: "row" | "page", { columns, hasTags, isAudited, reloads }: Options) => {
   const options = {
     key: Schema.Number,
     transactional: true,
     ...(reloads ? ({ ttl: "100 millis", staleFor: "1 hour" } as const) : ({ ttl: "1 hour" } as const)),
     ...(hasTags && name === "row" && { tags: (_: Row, id: number) => [`row:${id}`] })
   }
-  return isAudited
-    ? GhostDB.store(name, Row, { ...options, audit: 1 })
+  return isAudited || columns
+    ? GhostDB.store(name, Row, { ...options, audit: isAudited ? 1 : 0 })
     : GhostDB.forSchema(Row, { ...options, prefix: `${name}:`, expiry: "exact" })
 }
 
 const ofTable = { table: "checker_rows", columns: { id: Schema.NumberFromString } }
 
+export const tableOf = (columns: Columns) =>
+  Outbox.table("checker_rows", Object.fromEntries(columns.map((column) => [column, "integer" as const])))
+
 /** The outbox's rules for the table. With `hasTags`, they reach the odd rows through their tags alone. */
-export const rulesOf = (store: Outbox.Target<number>, { hasPages, hasTags, ...others }: Options) => [
-  Outbox.rule({
-    ...ofTable,
-    name: "rows",
-    store,
-    keys: ({ id }) => (hasTags && id % 2 === 1 ? [] : [id]),
-    tags: ({ id }) => (hasTags && id % 2 === 1 ? [`row:${id}`] : [])
-  }),
-  ...(hasPages
-    ? [Outbox.rule({ ...ofTable, name: "pages", store: storeOf("page", others), keys: ({ id }) => [id] })]
-    : [])
-]
+export const rulesOf = (store: Outbox.Target<number>, { hasPages, hasTags, ...others }: Options) =>
+  others.columns
+    ? [tableOf(others.columns)]
+    : [
+        Outbox.rule({
+          ...ofTable,
+          name: "rows",
+          store,
+          keys: ({ id }) => (hasTags && id % 2 === 1 ? [] : [id]),
+          tags: ({ id }) => (hasTags && id % 2 === 1 ? [`row:${id}`] : [])
+        }),
+        ...(hasPages
+          ? [Outbox.rule({ ...ofTable, name: "pages", store: storeOf("page", others), keys: ({ id }) => [id] })]
+          : [])
+      ]
 
 /** `below` returns a seeded random integer below its argument. `pool` is Drizzle's. Loads read from `replica`, if there is one. */
 export const make = (
@@ -68,16 +76,19 @@ export const make = (
         sql<Row>`update checker_rows set version = version + 1, token = ${token} where id = ${id} returning *`,
         ([row]) => row!
       )
+    const { columns } = options
+    const table = columns && tableOf(columns)
     const load = (id: number) =>
       Effect.gen(function* () {
         yield* note({ kind: "load" })
+        if (table) yield* Outbox.reads(table.where({ [columns.at(-1)!]: id }))
         if (options.reloads) yield* pause(30)
         return yield* select(id, replica)
       })
     const loader = { rows: (ids: ReadonlyArray<number>) => Effect.forEach(ids, load), key: (row: Row) => row.id }
     const rowById = (id: number) =>
       Effect.suspend(() =>
-        options.hasTags && below(2) === 0
+        (options.hasTags || table) && below(2) === 0
           ? Effect.map(store.getOrElseMany([id], loader), (rows) => rows.get(id)!)
           : store.getOrElse(id, load(id))
       )

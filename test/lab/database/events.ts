@@ -9,6 +9,9 @@ export type Row = typeof Row.Type
 /** Begins the token of a write that is left without its invalidation. */
 export const forgotten = "forgotten "
 
+/** Both columns have a row's id. */
+export type Columns = ReadonlyArray<"id" | "alias">
+
 /** What a worker is started with, as JSON in its first argument. */
 export interface Assignment {
   readonly mode: string
@@ -19,6 +22,8 @@ export interface Assignment {
   readonly isTracked: boolean
   /** Whether the worker drains the outbox. */
   readonly hasOutbox: boolean
+  /** The columns that the worker declares, in a mode with a declared table. Its loads narrow by the last. */
+  readonly columns: Columns | undefined
   readonly audit: Audit | undefined
   /** The replica that loads read from, if the mode has one. */
   readonly replicaUrl: string | undefined
@@ -39,6 +44,8 @@ export type Event =
   /** The write with this token has committed, and the outbox has no note of its row any more. */
   | { readonly kind: "drained"; readonly at: number; readonly token: string }
   | { readonly kind: "load" }
+  /** A process with other columns has come and gone. */
+  | { readonly kind: "deploy" }
   /** A lookup has found a value, fresh or stale. */
   | { readonly kind: "hit" }
   /** So many more hits have been audited. */

@@ -21,6 +21,7 @@ export interface Verdict {
   readonly latest: number
   readonly hits: number
   readonly loads: number
+  readonly deploys: number
   readonly commits: number
   /** How often each failure or warning occurred. */
   readonly troubles: Readonly<Record<string, number>>
@@ -52,10 +53,22 @@ export const judge = (events: ReadonlyArray<Event>, committed: ReadonlyArray<Row
   const invalidated = new Map([...commits].filter(([token]) => !token.startsWith(forgotten)))
   const replacedAt = timesOfReplacement(events, invalidated, "ended")
   const drainedAt = timesOfReplacement(events, invalidated, "drained")
-  const counts = { reads: 0, uncommitted: 0, old: 0, inside: 0, lost: 0, late: 0, latest: 0, hits: 0, loads: 0 }
+  const counts = {
+    reads: 0,
+    uncommitted: 0,
+    old: 0,
+    inside: 0,
+    lost: 0,
+    late: 0,
+    latest: 0,
+    hits: 0,
+    loads: 0,
+    deploys: 0
+  }
   const troubles: Record<string, number> = {}
   for (const event of events) {
     if (event.kind === "load") counts.loads++
+    else if (event.kind === "deploy") counts.deploys++
     else if (event.kind === "hit") counts.hits++
     else if (event.kind === "trouble") troubles[event.what] = (troubles[event.what] ?? 0) + 1
     else if (event.kind === "inside") {

@@ -5,7 +5,7 @@ import { Effect, Option, type Scope } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type { Assignment, Event, Row } from "./events.js"
-import type { Options, Repository } from "./Repository.js"
+import { type Options, type Repository, tableOf } from "./Repository.js"
 
 /** What a writer does to one row. If it changes the row, it gives it this token. */
 export type Write = (id: number, token: string) => Effect.Effect<unknown, unknown>
@@ -134,11 +134,6 @@ const slowToDelete: Writer =
 
 const withoutCache: Writer = ({ update }) => update
 
-const single: Writer =
-  ({ update }) =>
-  (id, token) =>
-    Effect.zipRight(update(id, token), Effect.eventually(Outbox.awaitApplied))
-
 const byDrizzle: Writer =
   ({ orm }) =>
   (id, token) =>
@@ -147,6 +142,25 @@ const byDrizzle: Writer =
         tx.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
       )
     )
+
+const byCascade: Writer =
+  ({ sql }) =>
+  (id, token) =>
+    sql`update checker_parents set token = ${token} where id = ${id}`
+
+/** Writes on a pool that the package knows nothing of. */
+const byOtherProgram: Writer =
+  ({ orm }) =>
+  (id, token) =>
+    Effect.promise(() =>
+      orm.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
+    )
+
+const awaited =
+  (writer: Writer): Writer =>
+  (repository) =>
+  (id, token) =>
+    Effect.zipRight(writer(repository)(id, token), Effect.eventually(Outbox.awaitApplied))
 
 /**
  * Tells neither the cache nor the outbox. The transaction deletes its notes, which are the only uncommitted ones that it
@@ -176,6 +190,27 @@ const outages = ({ cutCache, isAudited }: Scene) =>
   Effect.forever(
     Effect.forEach(isAudited ? [2000, 2000, 20_000] : [2000], (pause) => Effect.delay(cutCache(500), pause))
   )
+
+/** Deploys other columns and rolls that back, again and again. The entries of a deploy outlive its process. */
+const deploys = ({ note, sql, startWorker }: Scene) =>
+  Effect.forever(
+    Effect.forEach([["alias"], ["id", "alias"]] as const, (columns) =>
+      Effect.gen(function* () {
+        yield* sql.unsafe(Outbox.migration([tableOf(columns)]))
+        yield* Effect.scoped(Effect.zipRight(startWorker({ columns }), Effect.sleep(2000)))
+        yield* sql.unsafe(Outbox.migration([tableOf(["id"])]))
+        note({ kind: "deploy" })
+      })
+    )
+  )
+
+/** No writer invalidates or waits by itself, but the one that stands for another program. */
+const declared = {
+  write: anyOf(plain, plain, byCascade, committed, inCaller, loadThenRollback, byDrizzle, awaited(byOtherProgram)),
+  columns: ["id"],
+  hasPages: true,
+  hasRulesOnly: true
+} as const
 
 /** The outbox is at most a second late, after the cache is back and the replica has the row. */
 const late = { rows: 500, grace: 1000 }
@@ -219,12 +254,17 @@ export const modes: Readonly<Record<string, Mode>> = {
   },
   pages: {
     about: "pages made of rows, with rules alone; writes by single statements, Drizzle and transactions",
-    write: anyOf(single, byDrizzle, committed),
+    write: anyOf(awaited(withoutCache), byDrizzle, committed),
     rows: 8,
     hasTags: true,
     hasPages: true,
     hasRulesOnly: true
   },
+  tables: {
+    ...declared,
+    about: "a declared table: single statements, cascades, transactions, Drizzle and another program"
+  },
+  deploy: { ...declared, about: "the same, while processes that declare other columns come and go", disturb: deploys },
   kill: { ...late, about: "writing processes are killed with SIGKILL", write: slowToDelete, disturb: kills },
   outage: {
     ...late,
@@ -236,6 +276,16 @@ export const modes: Readonly<Record<string, Mode>> = {
   },
   others: { ...late, about: "writers know of no cache, like other programs", write: withoutCache },
   replica: { ...late, about: "loads read from a replica that is 100 ms behind", write: plain, replicaLag: 100 },
+  unawaited: {
+    ...declared,
+    ...late,
+    about: "a declared table, with outages and with another program that does not wait",
+    rows: 100,
+    write: anyOf(plain, byCascade, committed, byOtherProgram),
+    disturb: outages,
+    failOpen: true,
+    grace: late.grace + 500
+  },
   troubles: {
     ...late,
     about: "kill, outage, others and replica together",

@@ -13,7 +13,7 @@ import { forgetting, modes, quietRows, rowsOf } from "./modes.js"
 import * as Repository from "./Repository.js"
 
 const assignment: Assignment = JSON.parse(process.argv[2]!)
-const mode = { ...modes[assignment.mode]!, isAudited: assignment.audit !== undefined }
+const mode = { ...modes[assignment.mode]!, columns: assignment.columns, isAudited: assignment.audit !== undefined }
 
 let state = assignment.seed
 const below = (limit: number) => {
@@ -53,7 +53,8 @@ const cache =
     : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts, ...onNodes }), SocketTransport.layer)
 
 const untracked = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
-const database = assignment.isTracked ? untracked.pipe(Transactions.track(SqlClient.SqlClient)) : untracked
+const track = Transactions.track(SqlClient.SqlClient, { singleWrites: mode.columns !== undefined })
+const database = assignment.isTracked ? track(untracked) : untracked
 
 const work = Effect.gen(function* () {
   const replicas = yield* Effect.forEach(assignment.replicaUrl === undefined ? [] : [assignment.replicaUrl], (url) =>
