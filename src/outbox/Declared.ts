@@ -51,7 +51,7 @@ export interface Rows {
   readonly _tag: "Rows"
   /** The table's name, quoted as in SQL. */
   readonly table: string
-  /** The tags of the rows, if the triggers tell the values of these columns. */
+  /** The tags of the rows, if the triggers tell the values of these columns, each named with its kind. */
   readonly tagsFor: (columns: ReadonlySet<string>) => ReadonlyArray<string>
 }
 
@@ -134,7 +134,10 @@ export const make = <C extends TableColumns>(table: string, given: C, options: T
         tags.push(...TableTags.recorded(tag, column, texts))
       }
       if (named.length === 0) return all
-      return { ...all, tagsFor: (told) => (named.every(([column]) => told.has(column)) ? tags : [tag]) }
+      return {
+        ...all,
+        tagsFor: (told) => (named.every(([column]) => told.has(Kinds.nameOf(column, kinds.get(column)))) ? tags : [tag])
+      }
     }
   }
 }

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import { quoted } from "../model/shown.js"
 import { apply, type Target } from "./Apply.js"
 import type { Installation } from "./Installation.js"
+import * as Kinds from "./Kinds.js"
 import * as Names from "./Names.js"
 import type { Rule } from "./Rule.js"
 import * as TableTags from "./TableTags.js"
@@ -27,7 +28,8 @@ const tablesOf = (rules: ReadonlyArray<Rule>, { broken, declared }: Installation
   const tables = new Map<string, ReadonlySet<string>>()
   for (const rule of rules.filter(({ name }) => !broken.includes(name))) {
     const id = Names.table(rule)
-    tables.set(id, new Set([...(tables.get(id) ?? []), ...(declared.get(rule.name)?.exact ?? [])]))
+    const exact = (declared.get(rule.name)?.exact ?? []).map((column) => Kinds.nameOf(column, rule.kinds?.get(column)))
+    tables.set(id, new Set([...(tables.get(id) ?? []), ...exact]))
   }
   return tables
 }

@@ -34,6 +34,9 @@ const types: { readonly [Name in Kind]: string } = {
 
 export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" && Object.hasOwn(types, kind)
 
+/** Names a column with its kind, since a reader's declaration may differ from the layer's. */
+export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
+
 /**
  * The text that a trigger gives for a value, or undefined if that is in doubt. PostgreSQL also finds the row 7 by
  * `"007"`, and a uuid without its dashes.

@@ -158,6 +158,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           missing: todos.where({ org: undefined }),
           nothing: todos.where({}),
           unknown: todos.where({ done: true } as never),
+          ofOtherKind: Outbox.table("todos", { owner: "text" }).where({ owner: uuid.toUpperCase() }),
+          notInLayer: Outbox.table("todos", { done: "text" }).where({ done: "true" }),
           many: todos.where({ id: Array.from({ length: 1001 }, (_, at) => -at) })
         }
         const always = Object.keys(doubtful).join(" ")
