@@ -197,6 +197,15 @@ export const storeNotStored = (store: string, reason: string): Metric.Metric.Cou
   Instrument.counter("ghostdb.client.store.not_stored", "Keys whose loads have left no entry", { store, reason })
 
 /**
+ * `ghostdb.client.store.failed_audits`: the entries that an audit could not check, because their loads have failed or hung.
+ *
+ * @category metrics
+ * @since 0.5.0
+ */
+export const storeFailedAudits = (store: string): Metric.Metric.Counter<number> =>
+  Instrument.counter("ghostdb.client.store.failed_audits", "Entries whose audits' loads have failed", { store })
+
+/**
  * `ghostdb.client.outages`: how often the cache was bypassed because no node served a command.
  *
  * @category metrics

@@ -116,7 +116,7 @@ test("an outdated entry is reported although loads of a missing row keep failing
 
 describe("there is no alarm", () => {
   const quiet = (title: string, body: Effect.Effect<unknown, unknown, GhostDB | TestCluster>) =>
-    test(title, (logged) => Effect.map(Effect.zipRight(body, grace), () => expect(logged("audit")).toEqual([])))
+    test(title, (logged) => Effect.map(Effect.zipRight(body, grace), () => expect(logged("GhostDB audit")).toEqual([])))
   const lagging = GhostDB.store("lagging", Schema.String, { ttl: "1 second", audit: false })
   const stamps = GhostDB.store("stamp", Schema.Number, { ttl: "10 seconds" })
   const stamp = Effect.map(stamps.getOrElse("1", Clock.currentTimeMillis), String)
@@ -224,6 +224,24 @@ describe("an audit does no harm", () => {
       expect(state.runs).toBe(1)
       yield* Effect.all([pass(100), reads])
       expect(state.runs).toBe(2)
+    }))
+
+  test("audits whose loads fail or hang are counted, and each store warns once", (logged) =>
+    Effect.gen(function* () {
+      const reads = Effect.all([
+        texts.getOrElse("1", Effect.fail("no such row")),
+        pages.getOrElse("1", Effect.never),
+        pass(60_000)
+      ])
+      yield* Effect.all([fill, pages.put("1", "a"), reads, reads])
+      expect(yield* GhostDB.storeStats).toMatchObject([
+        { store: "text", audited: 0, failedAudits: 2 },
+        { store: "page", audited: 0, failedAudits: 2 }
+      ])
+      expect(logged("has no result")).toEqual([
+        expect.stringMatching(/store "text".*no such row/s),
+        expect.stringMatching(/store "page".*not ended in time/s)
+      ])
     }))
 
   test("near hits are not audited while the cache is away", () =>

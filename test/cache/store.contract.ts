@@ -287,7 +287,15 @@ const contract = <E>(
         yield* Effect.all([users.expireTags("counted"), read("b")])
         const counts = { hits: 2, misses: 4, loads: 4, reloads: 2, unchanged: 1, audited: 0, outdated: 0 }
         const missReasons = { absent: 1, expired: 2, invalidated: 1 }
-        const others = { loadMillis: 1000, savedMillis: 500, getHits: 0, getMisses: 0, missReasons, notStored: {} }
+        const others = {
+          loadMillis: 1000,
+          savedMillis: 500,
+          getHits: 0,
+          getMisses: 0,
+          missReasons,
+          notStored: {},
+          failedAudits: 0
+        }
         expect(yield* GhostDB.storeStats).toContainEqual({ store: own, ...counts, ...others })
         const metrics = Object.entries(ClientMetrics.store(own))
         const values = yield* Effect.forEach(metrics, ([name, one]) =>

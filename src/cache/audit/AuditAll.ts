@@ -1,88 +1,67 @@
-/** Audits in tests. Each hit is checked before its caller gets it, and an outdated entry is a defect. */
-import type * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
+/** The two halves of audits in tests: `auditAll` around a test, and `audited` around the layer of a client. */
 import * as Effect from "effect/Effect"
-import * as Clocks from "../../runtime/Clocks.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import type { ClientContext } from "../../backend/ClientContext.js"
+import { warnOnce } from "../../backend/WarningLog.js"
 import * as Auditing from "../context/Auditing.js"
-import { storedAtOf } from "../entry/EntryFormat.js"
-import * as Alarm from "./Alarm.js"
-import * as Round from "./Round.js"
-import type { Suspect } from "./Suspect.js"
-
-/** The effect dies with the first finding however it ends, because a server or a fork inside it may swallow a defect. */
-export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => {
-    const findings: Array<Error> = []
-    const audited = Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load }))
-    return Effect.flatMap(
-      Effect.exit(audited),
-      (exit): Effect.Effect<A, E> => (findings.length > 0 ? Effect.die(findings[0]) : exit)
-    )
-  })
-
-/** A load's sleeps on a test clock take real time. They are shortened beyond this many milliseconds. */
-const briefSleep = 100
+import * as Leftovers from "./Leftovers.js"
+import * as Tests from "./Tests.js"
 
 /**
- * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp from
- * outside Effect. The last one sleeps longer, since the difference may come from a timeout that has cut a real query short.
+ * Runs a test, whose context may have a client. It dies with its findings however it ends, because a server or a fork
+ * may swallow a defect.
  */
-const laterRounds = [
-  { pause: 2, fullSleep: briefSleep },
-  { pause: 1100, fullSleep: 5000 }
-]
-
-/** An entry that does not record its time counts as this many milliseconds old, which changes a time stamp in seconds. */
-const defaultAge = 1001
-
-/** Adds the outdated entries among the hits to the findings. */
-export const check = <A, E, R>(
-  subject: Round.Subject<A, E, R>,
-  hits: ReadonlyArray<Suspect>,
-  findings: Array<Error>,
-  visited: Set<string>
-): Effect.Effect<void, never, R> =>
-  Effect.gen(function* () {
-    const round = (suspects: ReadonlyArray<Suspect>, clock: Clock.Clock, reloadsNewer: boolean) => {
-      const load: typeof subject.load = (keys) => Effect.withClock(subject.load(keys), clock)
-      return Round.run({ ...subject, load }, suspects, { findings, reloadsNewer, visited, onFailure: () => true })
-    }
-    const present = forLoads(subject.clock, 0, briefSleep)
-    let suspects = yield* round(hits, present, false)
-    suspects = yield* Effect.withClock(Round.afterOutboxes(subject, suspects), present)
-    for (const { fullSleep, pause } of laterRounds) {
-      if (suspects.length === 0) return
-      yield* Clocks.real().sleep(Duration.millis(pause))
-      // A test's clock stands still, so only a load at the time of the entry shows which parts are time stamps.
-      const past = forLoads(subject.clock, ageOfOldest(subject, suspects), fullSleep)
-      suspects = yield* round(suspects, past, true)
-    }
-    for (const report of yield* Alarm.raise(subject, suspects)) findings.push(new Error(report))
-  }).pipe(Fibers.interruptible)
-
-const ageOfOldest = <A, E, R>(
-  { clock, settings }: Round.Subject<A, E, R>,
-  suspects: ReadonlyArray<Suspect>
-): number => {
-  const madeAt = ({ entry }: Suspect) =>
-    Number.isFinite(entry.loadedAt) ? entry.loadedAt : storedAtOf(entry, settings.longest)
-  const earliest = suspects.reduce((time, suspect) => Math.min(time, madeAt(suspect)), Infinity)
-  return Number.isFinite(earliest) ? clock.unsafeCurrentTimeMillis() - earliest : defaultAge
-}
-
-/** The clock of an audit's loads. Its wall time is `shift` milliseconds behind. */
-const forLoads = (clock: Clock.Clock, shift: number, fullSleep: number): Clock.Clock =>
-  Clocks.derive(
-    clock,
-    () => clock.unsafeCurrentTimeMillis() - shift,
-    (duration) =>
-      // A test does not move its clock for a hit, so a load that sleeps on it would never end.
-      "adjust" in clock
-        ? Clocks.real().sleep(Duration.millis(shortened(Duration.toMillis(duration), fullSleep)))
-        : clock.sleep(duration)
+export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext | undefined): Effect.Effect<A, E, R> =>
+  Effect.acquireUseRelease(
+    Effect.map(Auditing.local.get, (outer) => Tests.begin(outer, client)),
+    (test) =>
+      Effect.gen(function* () {
+        const { findings } = test
+        for (const one of Tests.clientsOf(test)) yield* Leftovers.beforeTest(test, one)
+        const exit = yield* Effect.exit(Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load })))
+        test.isEnding = true
+        // A test that has failed may have stopped between a write and its invalidation.
+        if (Exit.isSuccess(exit)) for (const one of Tests.clientsOf(test)) yield* Leftovers.afterTest(test, one)
+        for (const context of test.missed) {
+          if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unaudited)
+        }
+        return yield* findings[0] === undefined ? exit : Effect.die(joined(findings[0], findings))
+      }),
+    (test) => Effect.sync(() => Tests.end(test))
   )
 
-/** Shortens a sleep so that an hour beyond `full` takes about a second. The longer of two sleeps still ends later. */
-const shortened = (millis: number, full: number): number =>
-  millis <= full ? millis : full + 100 * Math.log(millis / full)
+const unaudited =
+  "GhostDB auditAll: hits outside the test's own fibers were not audited, such as those of a server that tests share; wrap the cache's layer in GhostDB.audited"
+
+/** A defect tells of at most this many findings. */
+const shownFindings = 10
+
+const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
+  const reports = [...new Set(findings.map(({ message }) => message))]
+  return reports.length === 1 ? first : new Error(reports.slice(0, shownFindings).join("\n"))
+}
+
+/** Audits a client until the scope closes. */
+export const audit = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    Tests.of(yield* Auditing.local.get)?.clients.add(context)
+    if (Tests.auditedOf(context) !== undefined) return
+    yield* Effect.acquireRelease(
+      Effect.sync(() => Tests.switchOn(context)),
+      () => Effect.sync(() => Tests.switchOff(context))
+    )
+    yield* checkAtClose(context)
+  })
+
+/** A test that builds its own layers closes them before `auditAll` ends. So its entries are checked when this scope closes. */
+export const checkAtClose = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.addFinalizer((exit) =>
+    Effect.gen(function* () {
+      const client = Tests.auditedOf(context)
+      if (client === undefined) return
+      const own = Exit.isSuccess(exit) ? Tests.using(client).filter(({ clients }) => clients.has(context)) : []
+      for (const test of own) yield* Leftovers.afterTest(test, client)
+      client.reads.clear()
+    })
+  )

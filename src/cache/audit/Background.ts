@@ -1,4 +1,5 @@
 /** Audits in production. They run in the background, a few at a time, and give an invalidation time to arrive. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -113,8 +114,15 @@ class Audit<A, E, R> {
       do this.#keep(yield* this.#round())
       while (this.suspects.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
     })
-    const limited = Effect.map(Effect.exit(Effect.timeout(Effect.disconnect(rounds), backgroundLimit)), (exit) => {
-      if (exit._tag === "Failure") this.#keep([])
+    const giveUp = (cause: Cause.Cause<unknown> | undefined) => {
+      const left = this.suspects
+      this.#keep([])
+      if (cause !== undefined && Cause.isInterruptedOnly(cause)) return Effect.void
+      return Effect.forEach(left, () => Alarm.failed(subject, cause), { discard: true })
+    }
+    const limited = Effect.matchCauseEffect(Effect.timeoutOption(Effect.disconnect(rounds), backgroundLimit), {
+      onFailure: giveUp,
+      onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
     })
     audits.rounds++
     return ClientContext.fork(subject.backend.context, Fibers.stay(audits.inTurn(limited)), () => audits.rounds--)
@@ -127,23 +135,22 @@ class Audit<A, E, R> {
       const isLast = this.#due?.length === 0
       if (areLoadsFailing(subject) || (yield* hasDeadServer(subject))) return []
       const suspects = isLast ? yield* Round.afterOutboxes(subject, this.suspects) : this.suspects
-      const onFailure = (key: string) => this.#stopAfterFailure(key)
       const left = yield* Round.run(subject, suspects, {
         findings: undefined,
         reloadsNewer: isLast,
         visited,
-        onFailure
+        onFailure: (key, cause) => this.#stopAfterFailure(key, cause)
       })
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
       if (!isLast) return left
-      for (const report of yield* Alarm.raise(subject, left)) yield* Withheld.fromSpans(Effect.logWarning(report))
+      for (const report of yield* Alarm.raise(subject, left, true)) yield* Withheld.fromSpans(Effect.logWarning(report))
       return []
     })
   }
 
   /** In production, a load that fails says that the source is in trouble, and nothing about the entry. */
-  #stopAfterFailure(key: string): false {
+  #stopAfterFailure(key: string, cause: Cause.Cause<unknown>): Effect.Effect<false> {
     const {
       audits,
       subject: { backend, clock, entries }
@@ -151,7 +158,7 @@ class Audit<A, E, R> {
     const now = Fibers.now(clock)
     audits.storesStoppedUntil.set(StoreStats.of(backend.context, entries.name), now + pauses.afterFailedAudit)
     audits.keysStoppedUntil.set(key, now + pauses.ofFailedKey)
-    return false
+    return Effect.as(Alarm.failed(this.subject, cause), false)
   }
 
   /** Releases all other suspects, whose next hits may then start audits. */

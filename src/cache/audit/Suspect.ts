@@ -26,6 +26,14 @@ export interface Suspect {
   paths: ReadonlyArray<Compare.Path>
 }
 
+export const suspectOf = (found: Found, entry: StoredEntry): Suspect => ({
+  key: found.key,
+  found,
+  entry,
+  loads: [],
+  paths: []
+})
+
 type Store<A, E, R> = Pick<Call<A, E, R>, "entries" | "settings">
 
 /** Adds the result of a load, which is undefined for a key that was left out. It says whether the entry still differs. */

@@ -1,0 +1,118 @@
+/**
+ * Checks the entries that a test leaves behind on an audited client. Most tests of a write do not read again, so no hit
+ * would show that its invalidation is missing.
+ */
+import * as Arr from "effect/Array"
+import * as Cause from "effect/Cause"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import * as Runtime from "effect/Runtime"
+import * as AsyncContext from "../../runtime/AsyncContext.js"
+import * as Clocks from "../../runtime/Clocks.js"
+import type { Wanted } from "../load/Source.js"
+import * as Alarm from "./Alarm.js"
+import * as AtOnce from "./AtOnce.js"
+import * as Round from "./Round.js"
+import * as Tests from "./Tests.js"
+
+/** A test also checks this many entries of earlier tests. All of them would make the time of a suite quadratic. */
+const inherited = 50
+
+/** These limits are in milliseconds of real time: a test may end with a node that hangs, on a clock that stands still. */
+const limits = { lookup: 2000, loads: 10_000 }
+
+/** Remembers a call's load for its keys. It will run with the call's services, tenant and asynchronous context. */
+export const remember = <A, E, R>(
+  client: Tests.Audited,
+  test: Tests.Test | undefined,
+  subject: Round.Subject<A, E, R>,
+  keys: ReadonlyArray<Wanted>
+): Effect.Effect<void, never, R> =>
+  Effect.map(Effect.runtime<R>(), (runtime) => {
+    const inContext = AsyncContext.bind((start: () => unknown) => start())
+    const asCaller = <B>(effect: Effect.Effect<B, never, R>): Effect.Effect<B> =>
+      Effect.acquireUseRelease(
+        // `inContext` returns what the function does.
+        Effect.sync(() => inContext(() => Runtime.runFork(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
+        Fiber.join,
+        (fiber) => Fiber.interruptFork(fiber)
+      )
+    const read: Tests.Read = {
+      test,
+      check: (keys) => asCaller(outdated(subject, keys)),
+      confirm: (keys) => asCaller(confirmed(subject, keys))
+    }
+    for (const { key } of keys) client.reads.set(key, read)
+  })
+
+/** Gives undefined if the effect takes too long. */
+const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
+  Effect.raceFirst(Effect.disconnect(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
+
+const outdated = <A, E, R>(subject: Round.Subject<A, E, R>, keys: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const findings: Array<Error> = []
+    const entries = (yield* within(limits.lookup, Round.find(subject, keys))) ?? []
+    if (entries.length === 0) return findings
+    const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
+      isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
+    const check = AtOnce.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
+    if ((yield* within(limits.loads, Effect.as(check, true))) === undefined) yield* Alarm.failed(subject, undefined)
+    return findings
+  })
+
+/**
+ * Whether a load's failure speaks of the data, as "not found" does. The load runs after its caller, whose connection may be
+ * closed by then. That shows as a defect, as a driver's plain `Error`, or as an error that has one as its `cause`.
+ */
+const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
+  Option.exists(Cause.failureOption(cause), (error) => {
+    if (Predicate.hasProperty(error, "cause") && error.cause !== undefined) return false
+    return !(error instanceof Error) || Predicate.hasProperty(error, "_tag")
+  })
+
+const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, keys: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const entries = (yield* within(limits.lookup, Round.find(subject, keys))) ?? []
+    const differing = (yield* within(limits.lookup, AtOnce.differing(subject, entries))) ?? entries
+    return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
+  })
+
+/** Calls `f` once for each call, with its keys. */
+const byCall = <B>(
+  reads: ReadonlyArray<readonly [key: string, Tests.Read]>,
+  f: (read: Tests.Read, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>>
+): Effect.Effect<ReadonlyArray<B>> => {
+  const calls = new Map<Tests.Read, Array<string>>()
+  for (const [key, read] of reads) if (calls.get(read)?.push(key) === undefined) calls.set(read, [key])
+  return Effect.map(
+    Effect.forEach(calls, ([read, keys]) => f(read, keys), { concurrency: 16 }),
+    Arr.flatten
+  )
+}
+
+const isAlone = (test: Tests.Test, client: Tests.Audited) =>
+  Tests.using(client).every((other) => other === test || other.isEnding)
+
+/**
+ * Runs before a test, which answers only for the entries that were right at its start. The suite may have emptied its
+ * tables since the last one, or closed what the loads of that one have used.
+ */
+export const beforeTest = (test: Tests.Test, client: Tests.Audited): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    if (!isAlone(test, client)) return
+    const all = [...client.reads]
+    const right = new Set(yield* byCall(all.slice(-inherited), ({ confirm }, keys) => confirm(keys)))
+    for (const [key, read] of all) if (!right.has(key) && client.reads.get(key) === read) client.reads.delete(key)
+  })
+
+/** Adds the outdated entries to a test's findings. While other tests use the client, the last of them checks the rest. */
+export const afterTest = (test: Tests.Test, client: Tests.Audited): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    const isLast = isAlone(test, client)
+    const own = [...client.reads].filter(([, read]) => read.test === test || (isLast && !Tests.isRunning(read.test)))
+    test.findings.push(...(yield* byCall(own, ({ check }, keys) => check(keys))))
+  })

@@ -1,0 +1,114 @@
+/**
+ * The tests that run in `auditAll`, and the clients that are audited. A server that tests share runs in fibers of its
+ * own, and a test need not have that server's client in its context. So they find each other here.
+ */
+import * as Effect from "effect/Effect"
+import type { ClientContext } from "../../backend/ClientContext.js"
+import { perProcess } from "../../model/perProcess.js"
+import { Lru } from "../../runtime/Lru.js"
+import * as Withheld from "../../telemetry/Withheld.js"
+import type { Auditing } from "../context/Auditing.js"
+
+/** One run of `auditAll`. */
+export interface Test {
+  readonly findings: Array<Error>
+  readonly outer: Test | undefined
+  /** The clients that the test is known to use: that of its context, and those that its fibers have made or read. */
+  readonly clients: Set<ClientContext>
+  /** These clients have served hits that nobody has audited while the test ran. */
+  readonly missed: Set<ClientContext>
+  /** True once the test's own effect has ended. */
+  isEnding: boolean
+}
+
+/** A call whose load can run again after its caller has gone. */
+export interface Read {
+  /** The call was made by a fiber of this test. */
+  readonly test: Test | undefined
+  /** Gives the reports of the outdated entries among these keys. */
+  readonly check: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Error>>
+  /** Gives the keys whose entries are there, and equal to a fresh load. */
+  readonly confirm: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string>>
+}
+
+/** A client of `GhostDB.audited`. */
+export class Audited {
+  /** The last call that has read each key. */
+  readonly reads = new Lru<string, Read>(10_000)
+
+  constructor(readonly context: ClientContext) {}
+}
+
+/** All copies of the package share these. A fiber knows its test by the list of findings. */
+const { audited, running } = /* @__PURE__ */ perProcess("Auditing/1/tests", () => ({
+  audited: new Map<ClientContext, Audited>(),
+  running: new Map<Test["findings"], Test>()
+}))
+
+export const begin = (auditing: Auditing | undefined, client: ClientContext | undefined): Test => {
+  const clients = new Set(client && [client])
+  const test: Test = { findings: [], outer: of(auditing), clients, missed: new Set(), isEnding: false }
+  running.set(test.findings, test)
+  return test
+}
+
+export const end = (test: Test): void => void running.delete(test.findings)
+
+export const isRunning = (test: Test | undefined): boolean => test !== undefined && running.has(test.findings)
+
+/** Whether the process has a test or an audited client. Every read that loads asks this. */
+export const areAbout = (): boolean => running.size > 0 || audited.size > 0
+
+/** The test that a fiber belongs to. A server that was started in one test has none once that has ended. */
+export const of = (auditing: Auditing | undefined): Test | undefined =>
+  auditing?.findings && running.get(auditing.findings)
+
+export const switchOn = (context: ClientContext): void => void audited.set(context, new Audited(context))
+
+export const switchOff = (context: ClientContext): void => void audited.delete(context)
+
+export const auditedOf = (context: ClientContext): Audited | undefined => audited.get(context)
+
+/** Where `auditAll` is nested, only the inner one counts. */
+const innermost = (): ReadonlyArray<Test> => {
+  const all = [...running.values()]
+  return all.filter((test) => !all.some(({ outer }) => outer === test))
+}
+
+/** The audited clients of a test. If it is not known to use one, it may use any that no other test is known to use. */
+export const clientsOf = (test: Test): ReadonlyArray<Audited> => {
+  const all = [...audited.values()]
+  const known = all.filter(({ context }) => test.clients.has(context))
+  if (known.length > 0) return known
+  return all.filter(({ context }) => !innermost().some(({ clients }) => clients.has(context)))
+}
+
+/** The running tests that may be using a client. */
+export const using = (client: Audited): ReadonlyArray<Test> =>
+  innermost().filter((test) => clientsOf(test).includes(client))
+
+/** The tests that fail by a finding: that of the fiber, or else those of the client, or else all that run. */
+const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
+  const own = of(auditing)
+  if (own !== undefined) return [own]
+  const users = using(client)
+  return users.length > 0 ? users : innermost()
+}
+
+/** Gives findings to the tests that they concern. If none runs, they are logged, since a server may swallow the defect. */
+export const report = (
+  client: Audited,
+  auditing: Auditing | undefined,
+  found: ReadonlyArray<Error>
+): Effect.Effect<void> => {
+  if (found.length === 0) return Effect.void
+  const tests = concerned(client, auditing)
+  for (const { findings } of tests) findings.push(...found)
+  if (tests.length > 0) return Effect.void
+  return Effect.forEach(found, ({ message }) => Withheld.fromSpans(Effect.logError(message)), { discard: true })
+}
+
+/** A fiber outside all tests has got a hit from a client that is not audited. */
+export const miss = (context: ClientContext): void => {
+  for (const { missed } of running.values()) missed.add(context)
+}
