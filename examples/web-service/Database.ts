@@ -1,6 +1,7 @@
-/** The table of products, and the queries on it. Nothing here knows of the cache. */
+/** The table of products, and the queries on it. Each query that reads says which rows, and no write knows of the cache. */
 import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
+import * as Outbox from "effect-ghostdb/Outbox"
 
 /** The column's type has 32 bits, so other numbers are refused before they reach a query. */
 export const Id = Schema.Int.pipe(Schema.between(1, 2 ** 31 - 1))
@@ -13,6 +14,11 @@ export class Product extends Schema.Class<Product>("Product")({
 }) {}
 
 export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
+
+const products = Outbox.table("products", { id: "integer", category: "text" })
+
+/** Their triggers invalidate the readers of each changed row, also if another program writes, or a process dies. */
+export const tables = [products]
 
 const decode = Schema.decodeUnknown(Schema.Array(Product))
 
@@ -27,6 +33,7 @@ export class Database extends Effect.Service<Database>()("Database", {
       yield* sql`insert into products values
         (1, 'Sencha', 'tea', 9), (2, 'Assam', 'tea', 7), (3, 'Yirgacheffe', 'coffee', 12) on conflict do nothing`
     }).pipe(sql.withTransaction)
+    yield* sql.unsafe(Outbox.migration(tables))
 
     /** A query that fails is a defect, which the server answers with status 500. */
     const all = <E>(query: Effect.Effect<unknown, E>) => Effect.orDie(Effect.flatMap(query, decode))
@@ -37,9 +44,21 @@ export class Database extends Effect.Service<Database>()("Database", {
       })
 
     return {
-      findById: (id: number) => one(id, sql`select * from products where id = ${id}`),
-      findByIds: (ids: ReadonlyArray<number>) => all(sql`select * from products where id in ${sql.in(ids)}`),
-      findByCategory: (category: string) => all(sql`select * from products where category = ${category} order by id`),
+      findById: (id: number) =>
+        Effect.gen(function* () {
+          yield* Outbox.reads(products.where({ id }))
+          return yield* one(id, sql`select * from products where id = ${id}`)
+        }),
+      findByIds: (ids: ReadonlyArray<number>) =>
+        Effect.gen(function* () {
+          yield* Outbox.reads(products.where({ id: ids }))
+          return yield* all(sql`select * from products where id in ${sql.in(ids)}`)
+        }),
+      findByCategory: (category: string) =>
+        Effect.gen(function* () {
+          yield* Outbox.reads(products.where({ category }))
+          return yield* all(sql`select * from products where category = ${category} order by id`)
+        }),
       save: ({ category, id, name, price }: Product) =>
         all(sql`insert into products values (${id}, ${name}, ${category}, ${price}) on conflict (id)
           do update set name = excluded.name, category = excluded.category, price = excluded.price returning *`),

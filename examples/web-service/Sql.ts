@@ -6,9 +6,9 @@ import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
 import { Config, Effect, Layer, Option, Redacted } from "effect"
 import { Transactions } from "effect-ghostdb"
 
-/** With `track`, each `withTransaction` applies the outbox's rules when it has ended, and nothing of it is cached. */
+/** With `track`, each transaction and each single write has invalidated its readers when it returns. */
 const connect = (url: Redacted.Redacted, maxConnections: number) =>
-  PgClient.layer({ url, maxConnections }).pipe(Transactions.track(SqlClient.SqlClient))
+  PgClient.layer({ url, maxConnections }).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: true }))
 
 /** PGlite is PostgreSQL as WebAssembly. It keeps its tables in memory, and has one session. */
 export const Embedded = Layer.unwrapScoped(

@@ -10,16 +10,17 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect, Layer } from "effect"
 import { GhostDBLive, GhostDBTest } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import { Server } from "./Api.js"
-import { Database } from "./Database.js"
-import { Products, ProductsOutbox } from "./Products.js"
+import { Database, tables } from "./Database.js"
+import { Products } from "./Products.js"
 import * as Sql from "./Sql.js"
 
 const port = Number(process.env.PORT ?? 3000)
 
 Server.pipe(
   Layer.tap(() => Effect.log(`try: curl 127.0.0.1:${port}/products/1`)),
-  Layer.provide([Products.Default, ProductsOutbox]),
+  Layer.provide([Products.Default, Outbox.layer(tables)]),
   Layer.provide(Database.Default),
   Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),

@@ -5,14 +5,15 @@ import { SqlClient } from "@effect/sql"
 import { expect, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import { Server } from "./Api.js"
-import { Database } from "./Database.js"
-import { Products, ProductsOutbox } from "./Products.js"
+import { Database, tables } from "./Database.js"
+import { Products } from "./Products.js"
 import { Embedded } from "./Sql.js"
 
 /** Each test has a server and a cache of its own. */
 const Shop = Server.pipe(
-  Layer.provide([Products.Default, ProductsOutbox]),
+  Layer.provide([Products.Default, Outbox.layer(tables)]),
   Layer.provideMerge(Layer.merge(Database.Default, TestCluster.layer({ nodes: 2 }))),
   Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
 )
@@ -37,8 +38,9 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
     Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb cascade`]))
   )
   const unaudited = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
-  /** Each hit is compared with the database, so a missing rule or tag fails the test and names the entry. */
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => GhostDB.auditAll(unaudited(test))
+  /** A load that reads a table without saying so fails the test, and so does an entry that differs from the database. */
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) =>
+    Effect.ensuring(Effect.provide(GhostDB.auditAll(test), GhostDB.audited(Shop)), dropTables)
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
@@ -102,8 +104,10 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
       const sql = yield* SqlClient.SqlClient
       expect(yield* request("/products/3")).toMatchObject({ price: 12 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 12 }])
-      yield* sql`update products set price = 13 where id = 3`
-      while ((yield* sql`select id::text from ghostdb.ghostdb_outbox`).length > 0) yield* Effect.sleep("20 millis")
+      // No tracked client sees a statement on a reserved connection.
+      const write = "update products set price = 13 where id = 3"
+      yield* Effect.scoped(Effect.flatMap(sql.reserve, (other) => other.executeUnprepared(write, [], undefined)))
+      yield* Outbox.awaitApplied
       expect(yield* request("/products/3")).toMatchObject({ price: 13 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 13 }])
     }).pipe(inShop)

@@ -108,6 +108,12 @@ export interface Rule {
   readonly client: GhostDBService | undefined
   /** The entries for the JSON text of a note, or the reason why it has none. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
+  /**
+   * The name of the store whose keys the rule removes.
+   *
+   * @since 0.5.0
+   */
+  readonly store?: string | undefined
   /** Whether tenants use the rule's store, whose entries its keys do not reach. */
   readonly lacksNamespace?: (() => boolean) | undefined
   /**
@@ -197,6 +203,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     schema,
     columns: Object.keys(columns),
     client: internals?.client,
+    store: keys && internals?.entries.name.text,
     entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String }),
     lacksNamespace: () => unnamed?.expectsNamespace === true,
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)

@@ -66,6 +66,7 @@ describe("a server that tests share", () => {
     "beside its client": Layer.provideMerge(ServerLive, Audited),
     "that hides its client": Layer.provide(ServerLive, Audited),
     "with a near cache above the audited layer": Layer.provide(ServerLive, Layer.provide(near, Audited)),
+    "on a fresh client": Layer.provide(ServerLive, GhostDB.audited(Layer.fresh(GhostDBTest))),
     "inside the audited layer": GhostDB.audited(Layer.provideMerge(ServerLive, GhostDBTest))
   }
   for (const [what, layer] of Object.entries(layers)) {

@@ -23,6 +23,7 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
         test.isEnding = true
         // A test that has failed may have stopped between a write and its invalidation.
         if (Exit.isSuccess(exit)) for (const one of Tests.clientsOf(test)) yield* Leftovers.afterTest(test, one)
+        findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {
           if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unaudited)
         }

@@ -12,6 +12,8 @@ import type { Auditing } from "../context/Auditing.js"
 /** One run of `auditAll`. */
 export interface Test {
   readonly findings: Array<Error>
+  /** These give further findings when the test has ended. */
+  readonly verdicts: Array<() => ReadonlyArray<Error>>
   readonly outer: Test | undefined
   /** The clients that the test is known to use: that of its context, and those that its fibers have made or read. */
   readonly clients: Set<ClientContext>
@@ -35,6 +37,8 @@ export interface Read {
 export class Audited {
   /** The last call that has read each key. */
   readonly reads = new Lru<string, Read>(10_000)
+  /** The names of the stores whose keys the program has written or deleted itself. */
+  readonly written = new Set<string>()
 
   constructor(readonly context: ClientContext) {}
 }
@@ -47,7 +51,7 @@ const { audited, running } = /* @__PURE__ */ perProcess("Auditing/1/tests", () =
 
 export const begin = (auditing: Auditing | undefined, client: ClientContext | undefined): Test => {
   const clients = new Set(client && [client])
-  const test: Test = { findings: [], outer: of(auditing), clients, missed: new Set(), isEnding: false }
+  const test: Test = { findings: [], verdicts: [], outer: of(auditing), clients, missed: new Set(), isEnding: false }
   running.set(test.findings, test)
   return test
 }
@@ -88,7 +92,7 @@ export const using = (client: Audited): ReadonlyArray<Test> =>
   innermost().filter((test) => clientsOf(test).includes(client))
 
 /** The tests that fail by a finding: that of the fiber, or else those of the client, or else all that run. */
-const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
+export const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
   const own = of(auditing)
   if (own !== undefined) return [own]
   const users = using(client)

@@ -16,6 +16,12 @@ export interface AuditOptions<A> {
   readonly equivalence?: Equivalence.Equivalence<A> | undefined
   /** A difference must last this long, which is the time that an invalidation may take. Default 6 seconds. */
   readonly grace?: DurationLike | ShortText | undefined
+  /**
+   * With `false`, `GhostDB.audited` lets the store's loads read tables that they have not declared. Default `true`.
+   *
+   * @since 0.5.0
+   */
+  readonly tables?: boolean | undefined
 }
 
 export interface AuditSettings<A> {
@@ -25,6 +31,8 @@ export interface AuditSettings<A> {
   readonly grace: number
   /** True if the store is meant to lag until its TTL, so that not even a test audits it. */
   readonly mayLag: boolean
+  /** Stores of other copies of the package may lack this. */
+  readonly skipsTables?: boolean
 }
 
 /** An invalidation that succeeds takes at most a client's deadline, which is five seconds by default. */
@@ -34,17 +42,19 @@ const defaultGrace = 6000
 export const resolve = <A>(audit: number | false | AuditOptions<A> = 0): AuditSettings<A> => {
   const options: AuditOptions<A> =
     typeof audit === "object" && audit !== null ? audit : { share: audit === false ? 0 : audit }
-  const { equivalence, grace, share = 0, ...others } = options
+  const { equivalence, grace, share = 0, tables = true, ...others } = options
   if (typeof share !== "number" || !(share >= 0 && share <= 1))
     throw illegal(`audit is a share from 0 to 1, as 0.01, or false: not ${shown(share)}`)
   const [unknown] = Object.keys(others)
-  if (unknown !== undefined) throw illegal(`audit has share, equivalence and grace: not ${shown(unknown)}`)
+  if (unknown !== undefined) throw illegal(`audit has share, equivalence, grace and tables: not ${shown(unknown)}`)
+  if (typeof tables !== "boolean") throw illegal(`audit.tables is true or false, not ${shown(tables)}`)
   if (equivalence !== undefined && typeof equivalence !== "function")
     throw illegal(`audit.equivalence is a function of two values, not ${shown(equivalence)}`)
   return {
     share,
     equivalence,
     grace: grace === undefined ? defaultGrace : durationMillis("audit.grace", grace),
-    mayLag: audit === false
+    mayLag: audit === false,
+    skipsTables: !tables
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Removes each rule, each `dependsOn` and each store's tags from a copy of `examples/web-service` in turn, runs its tests,
+ * Removes each `Outbox.reads` from a copy of `examples/web-service` in turn, runs its tests,
  * and prints what `auditAll` reports: `npm run lab -- omissions`. Exits with 1 unless the whole service passes, and an
  * audit fails a test for each omission.
  */
@@ -10,28 +10,21 @@ import { fileURLToPath } from "node:url"
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 const service = join("examples", "web-service")
-const whole = readFileSync(join(root, service, "Products.ts"), "utf8")
+const whole = readFileSync(join(root, service, "Database.ts"), "utf8")
 
-/** The kinds of code that are removed, and what takes their place. */
-const kinds = [
-  [/Outbox\.rule\(\{.*?\n {2}\}\),?/gs, ""],
-  [/GhostDB\.dependsOn\(.*?\]\)/g, "Effect.void"],
-  [/^ {2}tags: .*/gm, ""]
-] as const
+const omissions = (whole.match(/yield\* Outbox\.reads\(.*/g) ?? []).map((code) => ({
+  code,
+  source: whole.replace(code, "")
+}))
+if (omissions.length === 0) throw new Error("the service has no Outbox.reads")
 
-const omissions = kinds.flatMap(([pattern, replacement]) => {
-  const found = whole.match(pattern)
-  if (found === null) throw new Error(`the service has nothing like ${pattern}`)
-  return found.map((code) => ({ code: code.replace(/\s+/g, " ").trim(), source: whole.replace(code, replacement) }))
-})
-
-/** Runs the service's tests with this source of `Products.ts`. */
+/** Runs the service's tests with this source of `Database.ts`. */
 const testWith = (source: string) => {
   mkdirSync(join(root, "build"), { recursive: true })
   const folder = mkdtempSync(join(root, "build", "omissions-"))
   try {
     cpSync(join(root, service), join(folder, service), { recursive: true })
-    writeFileSync(join(folder, service, "Products.ts"), source)
+    writeFileSync(join(folder, service, "Database.ts"), source)
     return spawnSync("npx", ["vitest", "run", "--dir", folder], { cwd: root, encoding: "utf8" })
   } finally {
     rmSync(folder, { recursive: true })

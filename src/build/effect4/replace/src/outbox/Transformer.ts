@@ -1,0 +1,16 @@
+/**
+ * Sees the statements of an effect, by the hook that Effect's SQL clients have for changing them. Replaced because that
+ * is a reference of the context here, which a batch takes from its first request.
+ */
+import * as Effect from "effect/Effect"
+import * as Statement from "effect/sql/Statement"
+import type { Database } from "../cache/audit/Undeclared.js"
+
+/** A transformer of the user's runs first. */
+export const observe: Database["observe"] = (effect, onStatement) =>
+  Effect.withFiber((fiber) => {
+    const outer = fiber.getRef(Statement.CurrentTransformer)
+    return Effect.provideService(effect, Statement.CurrentTransformer, (statement, ...rest) =>
+      Effect.tap(outer?.(statement, ...rest) ?? Effect.succeed(statement), (final) => onStatement(...final.compile()))
+    )
+  })

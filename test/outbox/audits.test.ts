@@ -1,0 +1,259 @@
+/** On an audited layer, PostgreSQL says which tables a load has read, and one that it has not declared fails the test. */
+import { SqlClient } from "@effect/sql"
+import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Exit, Layer, Request, RequestResolver, Schema } from "effect"
+import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import { defectOf } from "../support/exits.js"
+import * as Postgres from "../support/postgres.js"
+import { recorder } from "../support/recorder.js"
+import { inTransaction, isolated, noPolls, run, serverLayer, start, track, value } from "./support.js"
+
+const users = Outbox.table("users", { id: "integer" })
+const todos = Outbox.table("todos", { org_id: "integer" })
+const events = Outbox.table("events")
+const archive = Outbox.table("users", {}, { schema: "archive" })
+
+const options = { ttl: "1 hour" } as const
+const texts = GhostDB.store("text", Schema.String, options)
+const ruled = GhostDB.store("ruled", Schema.String, options)
+const rule = Outbox.rule({ name: "ruled", table: "users", store: ruled, keys: () => ["1"] })
+
+const schema = [
+  "create table todos (id int, org_id int, author int)",
+  "create table colours (name text)",
+  "create table visits (id int)",
+  "create table events (id int) partition by range (id)",
+  "create table early_events partition of events for values from (0) to (10)",
+  "create view authors as select users.* from users join todos on author = users.id",
+  "create materialized view frozen as select * from users",
+  "create function name_of(int) returns text language plpgsql as 'begin return (select name from users where id = $1); end'",
+  "create schema archive",
+  "create table archive.users (id int)",
+  "insert into users values (1, 'Ann')",
+  "insert into todos values (1, 7, 1)"
+]
+
+const switchOn = Effect.flatMap(GhostDB, (db) => Layer.build(GhostDB.audited(Layer.succeed(GhostDB, db))))
+
+const setUp = Effect.all([run(...schema), track, start([users, todos, events, archive, rule])])
+
+const query = (text: string, ...parameters: ReadonlyArray<string | number>) =>
+  Effect.flatMap(SqlClient.SqlClient, (sql) => Effect.map(sql.unsafe(text, [...parameters]), JSON.stringify))
+
+let keys = 0
+
+/** A miss whose load runs these steps. */
+const load = <E, R>(...steps: ReadonlyArray<Effect.Effect<unknown, E, R>>) =>
+  Effect.suspend(() =>
+    texts.getOrElse(
+      `key ${keys++}`,
+      Effect.as(
+        Effect.forEach(steps, (step) => step),
+        "value"
+      )
+    )
+  )
+
+const reportOf = <E, R>(test: Effect.Effect<unknown, E, R>) =>
+  Effect.map(Effect.exit(GhostDB.auditAll(test)), (exit) =>
+    Exit.isSuccess(exit) ? "" : defectOf(exit) || `it has failed without a report: ${exit}`
+  )
+
+/** The tables that the report of a test names. It leaves no entry behind, so that none of its loads runs again. */
+const missing = <E, R>(test: Effect.Effect<unknown, E, R>) =>
+  Effect.map(
+    reportOf(Effect.zipRight(test, GhostDB.flush)),
+    (report) => /reads the tables? (.*?) without/.exec(report)?.[1] ?? report
+  )
+
+const ofUsers = query("select name from users where id = $1", 1)
+const joined = query("select name from todos join users on users.id = author where org_id = $1", 7)
+const readsTodos = Outbox.reads(todos.where({ org_id: 7 }))
+
+describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
+  layer(serverLayer, { excludeTestServices: true, timeout: 60_000 })((it) => {
+    type Test = Parameters<ReturnType<typeof isolated>>[0]
+    // With one connection, a question that waited for the load's own would never be answered.
+    const test = (title: string, body: Test) =>
+      it.effect(title, () => isolated({ pool: { maxConnections: 1 } })(Effect.all([switchOn, setUp, body])))
+
+    test(
+      "a forgotten join, a lost declaration and a table that the outbox lacks are named, without a write or a hit",
+      Effect.gen(function* () {
+        expect(yield* missing(load(Outbox.reads(todos.where({ org_id: 7 }), users.all), joined))).toBe("")
+        expect(yield* reportOf(load(readsTodos, joined))).toContain('a load of the store "text" reads the table users')
+        expect(yield* missing(load(joined))).toBe("todos, users")
+        expect(yield* missing(load(readsTodos, query("select * from colours")))).toBe("colours")
+        expect(yield* missing(load(Outbox.reads(users.where({ id: [] })), ofUsers))).toBe("")
+      })
+    )
+
+    test(
+      "PostgreSQL finds the tables behind views, functions, policies, partitions and the search path",
+      Effect.gen(function* () {
+        const cases: Record<string, string> = {
+          "select * from authors": "users",
+          "with named as (select * from users) select * from named;": "users",
+          "select name_of(1)": "users",
+          "select * from users for update": "users",
+          "select * from frozen": "frozen",
+          "select * from events": "events",
+          "select * from archive.users": "archive.users",
+          "select 'users' as users -- from users": "",
+          "select count(*)::int from pg_class, information_schema.tables": "",
+          "insert into visits select 1": "",
+          "insert into visits select id from users": "users"
+        }
+        for (const [text, tables] of Object.entries(cases))
+          expect([text, yield* missing(load(readsTodos, query(text)))]).toEqual([text, tables])
+        expect(yield* value("select count(*) from visits")).toBe("2")
+
+        expect(yield* missing(load(Outbox.reads(events.all), query("select * from early_events")))).toBe("")
+        expect(yield* missing(load(query("select * from early_events")))).toBe("early_events")
+        const untyped = query("select * from users where $1::int is null or id = $1", 1)
+        expect(yield* missing(load(readsTodos, untyped))).toBe("users")
+
+        const archived = inTransaction(run("set local search_path = archive", "select * from users"))
+        expect(yield* missing(load(Outbox.reads(archive.all), archived))).toBe("")
+        expect(yield* missing(load(Outbox.reads(users.all), archived))).toBe("users")
+
+        yield* run(
+          "create role member",
+          "grant select on todos, users to member",
+          "alter table todos enable row level security",
+          "create policy own on todos using (author in (select id from users))"
+        )
+        const asMember = inTransaction(run("set local role member", "select * from todos"))
+        expect(yield* missing(load(readsTodos, query("select * from todos")))).toBe("")
+        expect(yield* missing(load(readsTodos, asMember))).toBe("users")
+      })
+    )
+
+    test(
+      "each way to load is checked, and answers only for its own statements",
+      Effect.gen(function* () {
+        const inner = load(Outbox.reads(users.all), ofUsers)
+        expect(yield* missing(load(inner))).toBe("")
+        expect(yield* missing(load(inner, ofUsers))).toBe("users")
+        expect(yield* missing(load(Outbox.reads(users.all), load(ofUsers)))).toBe("users")
+
+        const loader = (ids: ReadonlyArray<string>) => Effect.map(ofUsers, (row) => ids.map((id) => [id, row] as const))
+        expect(yield* missing(texts.getOrElseMany(["a", "b"], loader))).toBe("users")
+        expect(yield* missing(texts.getOrElseMany(["c", "d"], loader, { lock: true }))).toBe("users")
+        const memoized = GhostDB.memoize("f", () => ofUsers, {
+          ...options,
+          args: Schema.Tuple(),
+          schema: Schema.String
+        })
+        expect(yield* missing(memoized())).toBe("users")
+        expect(yield* missing(GhostDB.withNamespace(load(ofUsers), "acme"))).toBe("users")
+        expect(yield* missing(Effect.ignore(load(Effect.zipRight(ofUsers, Effect.fail("not found")))))).toBe("users")
+
+        interface Name extends Request.Request<string> {
+          readonly _tag: "Name"
+          readonly id: string
+        }
+        const sql = yield* SqlClient.SqlClient
+        const resolver = RequestResolver.makeBatched((requests: ReadonlyArray<Name>) =>
+          Effect.zipRight(
+            Effect.orDie(sql`select name from users`),
+            Effect.forEach(requests, (request) => Request.succeed(request, "Ann"), { discard: true })
+          )
+        )
+        const nameOf = (id: string) => Request.tagged<Name>("Name")({ id })
+        const inBatch = <E, R>(read: (id: string) => Effect.Effect<unknown, E, R>) =>
+          Effect.forEach(["x", "y"], read, { batching: true })
+        expect(yield* missing(inBatch((id) => load(Effect.request(nameOf(id), resolver))))).toBe("users")
+        const declaring = (id: string) => load(Outbox.reads(users.all), Effect.request(nameOf(id), resolver))
+        expect(yield* missing(inBatch(declaring))).toBe("")
+        const cached = yield* Resolver.cached(resolver, { store: texts, key: ({ id }) => id })
+        expect(yield* missing(inBatch((id) => Effect.request(nameOf(id), cached)))).toBe("users")
+      })
+    )
+
+    test(
+      "stores that are invalidated by hand raise no alarm",
+      Effect.gen(function* () {
+        const byHand = {
+          list: { tags: ["users"] },
+          key: { tags: (_: string, key: string) => [`user:${key}`] },
+          value: { tags: (value: string) => [value] },
+          clear: { clearable: true },
+          lagging: { audit: false },
+          exempt: { audit: { tables: false } }
+        } as const
+        for (const [name, own] of Object.entries(byHand)) {
+          const store = GhostDB.store(name, Schema.String, { ...options, ...own })
+          expect([name, yield* missing(store.getOrElse("1", ofUsers))]).toEqual([name, ""])
+        }
+        expect(yield* missing(load(GhostDB.dependsOn(["user:1"]), ofUsers))).toBe("")
+        expect(yield* missing(load(query("select * from colours")))).toBe("")
+        expect(yield* missing(ruled.getOrElse("1", ofUsers))).toBe("")
+        expect(yield* missing(GhostDB.forSchema(Schema.String, { ttl: 60 }).getOrElse("1", ofUsers))).toBe("")
+        const deleted = GhostDB.store("deleted", Schema.String, options)
+        expect(yield* missing(Effect.zipRight(deleted.getOrElse("1", ofUsers), deleted.delete("1")))).toBe("")
+        expect(yield* missing(deleted.getOrElse("2", ofUsers))).toBe("")
+      })
+    )
+
+    test(
+      "a wrong id shows by the entry that a write leaves behind",
+      Effect.gen(function* () {
+        const renaming = (id: number) =>
+          Effect.zipRight(
+            texts.getOrElse(`${id}`, Effect.zipRight(Outbox.reads(users.where({ id })), ofUsers)),
+            run("update users set name = name || '!'")
+          )
+        expect(yield* reportOf(renaming(1))).toBe("")
+        expect(yield* reportOf(renaming(2))).toContain('an outdated entry for the key "text:2"')
+      })
+    )
+
+    test(
+      "asking leaves no lock, warns of a query that it cannot repeat, and fails the read if no test runs",
+      Effect.gen(function* () {
+        expect(yield* missing(load(readsTodos, query("select pg_advisory_lock(1)::text")))).toBe("")
+        expect(yield* value("select pg_advisory_unlock(1)")).toBe("true")
+        expect(yield* value("select count(*) from pg_locks where locktype = 'advisory'")).toBe("0")
+
+        const { layer: logger, lines } = recorder()
+        const temporary = inTransaction(run("create temp table t (id int) on commit drop", "select * from t"))
+        expect(yield* missing(Effect.provide(load(readsTodos, temporary), logger))).toBe("")
+        expect(lines).toMatchObject([
+          {
+            text: expect.stringContaining("cannot tell"),
+            annotations: { reason: expect.stringContaining("not exist") }
+          }
+        ])
+
+        expect(defectOf(yield* Effect.exit(load(ofUsers)))).toContain("reads the table users")
+      })
+    )
+
+    it.effect("a test that builds its own layers is checked before they close, with its last write applied", () =>
+      Effect.gen(function* () {
+        yield* run(Outbox.migration([users]), "insert into users values (1, 'Ann')")
+        const App = Layer.provideMerge(Outbox.layer([users], noPolls), GhostDB.audited(GhostDBTest))
+        const renaming = (id: number) =>
+          Effect.provide(
+            Effect.zipRight(
+              texts.getOrElse("1", Effect.zipRight(Outbox.reads(users.where({ id })), ofUsers)),
+              run("update users set name = name || '!'")
+            ),
+            App
+          )
+        expect(yield* reportOf(renaming(1))).toBe("")
+        expect(yield* reportOf(renaming(2))).toContain("at the end of the test")
+        expect(yield* missing(Effect.provide(load(ofUsers), App))).toBe("users")
+      }).pipe(isolated())
+    )
+
+    it.effect("a client that is not audited raises no alarm", () =>
+      Effect.gen(function* () {
+        yield* setUp
+        expect(yield* missing(load(ofUsers))).toBe("")
+      }).pipe(isolated())
+    )
+  })
+})
