@@ -61,7 +61,8 @@ describe("the invalidation follows the write", () => {
       Effect.gen(function* () {
         const { commit, name, save } = database()
         yield* name
-        const interrupting = yield* start(Fiber.interrupt(yield* start(form(save))))
+        const caller = yield* start(form(save))
+        const interrupting = yield* start(Fiber.interrupt(caller))
         yield* pass(9000)
         expect([yield* elsewhere(name), logged("ten seconds").length]).toEqual(["old", 0])
         yield* pass(2000)
@@ -144,7 +145,8 @@ describe("a client that closes", () => {
     Effect.gen(function* () {
       const [{ inject, nodes }, { close, there }] = [yield* TestCluster, yield* opened]
       for (const node of nodes) yield* inject(node, "hang")
-      yield* Effect.all([Fiber.interrupt(yield* start(there(names.delete("1")))), close])
+      const caller = yield* start(there(names.delete("1")))
+      yield* Effect.all([Fiber.interrupt(caller), close])
       expect(logged("are lost")).toEqual([expect.stringContaining("name:1")])
     }))
 })
