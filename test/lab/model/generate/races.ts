@@ -313,7 +313,10 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
   const orderedRetries: Race = (at, a, b) => {
     add(at, b, [subject.read(1)])
     const lasts = pick([500, 3000])
-    troubles.push({ at: at + 200, is: "restart", lasts, ...anyNode() })
+    const isCut = server.isCluster && clients[a]?.failover !== undefined
+    troubles.push({ at: at + 200, lasts, ...(isCut ? { is: "cut", client: a, node: int(0, 2) } : { is: "restart" }) })
+    // Slow replies leave time for a read between two retries.
+    troubles.push({ at: at + 200 + lasts, is: "lag", client: a, delay: 60, lasts: 1500 })
     const changes = removals()
     const pause: Read = { do: "refresh", store: 2, key: 1, takes: lasts, gives: "failure" }
     add(
@@ -325,6 +328,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
         [1, [{ do: "transaction", isPipeline: true, actions: changes }]]
       ])
     )
+    add(at + 150 + lasts, b, [subject.read(1)])
     for (let after = 20; after < 1200; after += between(40, 160)) add(at + 200 + lasts + after, b, [subject.read(1)])
     return at + 400 + lasts + recoveryTime + 1000
   }
