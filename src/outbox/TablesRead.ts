@@ -38,8 +38,8 @@ select member::regclass::text as name, coalesce(bool_or(ancestor = any($2::text:
 
 /** The ways to have a statement take its locks, the best first. Planning alone does not look into functions. */
 const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyArray<string> => {
-  // A text without parameters may have several statements, of which one could end the transaction.
-  if (parameters.length === 0 && /;\s*[^\s;]/.test(text)) return []
+  // A text without parameters may have several statements, and the later ones would run as they are.
+  if (parameters.length === 0 && /;.*(\b(commit|end|rollback|abort|prepare)\b|advisory)/is.test(text)) return []
   if (/^\s*set\s/i.test(text)) return [text]
   // A rollback does not release a session's advisory lock.
   return [...(/advisory/i.test(text) ? [] : [`explain (analyze, timing off) ${text}`]), `explain ${text}`]
@@ -66,7 +66,7 @@ const inTransaction = (
     const [oids] = yield* run<Record<keyof typeof names, string>>(prepare, lists)
     const unknown = new Map<string, string>()
     for (const [text, parameters] of statements) {
-      let reason: string | undefined = "its text may have several statements"
+      let reason: string | undefined = "its text may have several statements, of which one outlasts the transaction"
       for (const attempt of attemptsOf(text, parameters)) {
         yield* run("savepoint attempt")
         reason = yield* Effect.match(run(attempt, parameters), { onFailure: reasonOf, onSuccess: () => undefined })

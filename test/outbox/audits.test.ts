@@ -96,6 +96,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
           "select * from authors": "users",
           "with named as (select * from users) select * from named;": "users",
           "select name_of(1)": "users",
+          "select string_agg(name, '; ') from users": "users",
           "select * from users for update": "users",
           "select * from frozen": "frozen",
           "select * from events": "events",
