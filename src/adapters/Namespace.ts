@@ -27,6 +27,8 @@ import { expiryOf } from "../cache/entry/EntryFormat.js"
 import * as Fill from "../cache/flight/Fill.js"
 import * as Unsent from "../cache/flight/Unsent.js"
 import * as Invalidation from "../cache/removals/Invalidation.js"
+import * as RetryQueue from "../cache/removals/RetryQueue.js"
+import { placeOf } from "../cache/removals/Sending.js"
 import * as Warnings from "../cache/Warnings.js"
 import { miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
@@ -149,13 +151,16 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
 
   const remove = (key: string) => Effect.asVoid(Batch.only(invalidating([key], true, (via) => via.delete([key]))))
 
-  /**
-   * Sends a `clear` that waits for its retry, which would otherwise end the values that are set now. Behind a wrapper,
-   * it may be another tenant's.
-   */
-  const catchUp = Effect.suspend(() =>
-    unsent.has(space.generation) && client.wrapper === undefined ? remove(space.generation) : Effect.void
-  )
+  /** Sends a `clear` that waits for its retry, which would otherwise end the values that are set now. */
+  const catchUp = Fibers.withCaller((fiber) => {
+    const keys = [space.generation]
+    const waits = () =>
+      unsent.has(space.generation) && RetryQueue.of(context).waitsAt(space.generation, placeOf(client, fiber))
+    const send = (via: Backend) => (waits() ? via.delete(keys) : Effect.succeed([]))
+    return waits()
+      ? Effect.flatMap(invalidating(keys, false, send), (results) => fromEither(Either.all(results)))
+      : Effect.void
+  })
 
   /** Takes fences for the keys that a fiber has missed, since it may load them now. */
   const beginRefills = Effect.fnUntraced(function* (
@@ -206,7 +211,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       return values
     })
     const nothing = keys.map(() => Option.none())
-    return orElse(nothing, Effect.zipRight(catchUp, Fibers.withCaller(get)))
+    return orElse(nothing, Fibers.withCaller(get))
   }
 
   /** The server's entries that have the same values as these writes, by key. One that cannot be read is left out. */

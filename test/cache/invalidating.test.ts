@@ -1,15 +1,19 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Metric, Option, Schema, Scope } from "effect"
+import { Effect, Exit, Fiber, Metric, Option, Request, RequestResolver, Schema, Scope } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, TestCluster, Transactions } from "effect-ghostdb"
+import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import { settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
+import { anotherProcess, inProcess } from "../support/clusters.js"
 import { heal, pass, refuse, test } from "../support/logged.js"
+import { textIn } from "../support/stored.js"
 import { elsewhere, inA, inB, start } from "./tables/scenes.js"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", tags: ["pages"] })
+
+class Save extends Request.Class<number, never, { readonly id: string }> {}
 
 /** A database that carries out a write when it is told to, whatever has become of the write's caller. */
 const database = () => {
@@ -55,18 +59,28 @@ describe("the invalidation follows the write", () => {
     "a write": names.invalidating("1"),
     "a write with forks": (save) => Effect.all([save, Effect.void], { concurrency: 2 }).pipe(names.invalidating("1")),
     "a write with a limit of its own": (save) => save.pipe(Effect.timeout("1 hour"), names.invalidating("1")),
+    "a write beside one that fails": (save) =>
+      Effect.all([save, Effect.fail("refused")], { concurrency: 2 }).pipe(names.invalidating("1")),
+    "a write in a batch of requests": (save) => {
+      const resolver = RequestResolver.makeBatched((requests: Array<Save>) =>
+        Effect.zipRight(
+          save,
+          Effect.forEach(requests, (request) => Request.succeed(request, requests.length), { discard: true })
+        )
+      )
+      const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
+      return Effect.forEach(["1", "2"], one, { batching: true, concurrency: 2 })
+    },
     "a write in a transaction": (save) => save.pipe(names.invalidating("1"), Transactions.around)
   })) {
-    test(`if the caller of ${what} is interrupted, and does not overtake it`, (logged) =>
+    test(`if the caller of ${what} is interrupted, and does not overtake it`, () =>
       Effect.gen(function* () {
         const { commit, name, save } = database()
         yield* name
         const caller = yield* start(form(save))
         const interrupting = yield* start(Fiber.interrupt(caller))
-        yield* pass(9000)
-        expect([yield* elsewhere(name), logged("ten seconds").length]).toEqual(["old", 0])
-        yield* pass(2000)
-        expect(logged("ten seconds")).toHaveLength(1)
+        yield* pass(60_000)
+        expect(yield* elsewhere(name)).toBe("old")
         yield* Effect.all([commit, Fiber.join(interrupting)])
         expect(yield* elsewhere(name)).toBe("new")
       }))
@@ -85,13 +99,29 @@ describe("the invalidation follows the write", () => {
       expect(yield* Fiber.join(fiber)).toBe("new")
     }))
 
-  test("a timeout inside it ends the write, and is logged", (logged) =>
+  test("a timeout inside it waits for the write too, or else is logged", (logged) =>
     Effect.gen(function* () {
-      const fiber = yield* start(Effect.isFailure(database().save.pipe(Effect.timeout(100), names.invalidating("1"))))
-      yield* pass(100)
-      expect([yield* Fiber.join(fiber), logged("statement_timeout").length]).toEqual([true, 1])
+      const { commit, name, save } = database()
+      const fiber = yield* start(Effect.isFailure(save.pipe(Effect.timeout(100), names.invalidating("1"))))
+      yield* Effect.all([pass(100), name, commit])
+      expect(yield* Fiber.join(fiber)).toBe(true)
+      expect([yield* name, logged("statement_timeout").length]).toBeOneOf([
+        ["new", 0],
+        ["old", 1]
+      ])
     }))
 })
+
+test("a write keeps its forks and its batch", () =>
+  Effect.gen(function* () {
+    const forked = yield* Effect.fork(Effect.delay(Effect.succeed("sent"), 10)).pipe(names.invalidating("1"))
+    expect(yield* Effect.zipRight(pass(10), Fiber.join(forked))).toBe("sent")
+    const resolver = RequestResolver.makeBatched((requests: Array<Save>) =>
+      Effect.forEach(requests, (request) => Request.succeed(request, requests.length), { discard: true })
+    )
+    const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
+    expect(yield* Effect.forEach(["1", "2"], one, { batching: true, concurrency: 2 })).toEqual([2, 2])
+  }))
 
 test("in an outage, each removal is queued, logged and counted, and they keep their order", (logged) =>
   Effect.gen(function* () {
@@ -139,6 +169,23 @@ describe("a client that closes", () => {
       yield* there(saveAtOnce.pipe(names.invalidating("1"), pages.invalidatingTags(["pages"])))
       yield* Effect.all([page, heal, close])
       expect([yield* page, logged("are lost")]).toEqual(["new", []])
+    }))
+
+  test("goes on trying for a moment", (logged) =>
+    Effect.gen(function* () {
+      const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
+      yield* Effect.all([name, refuse("delete"), there(saveAtOnce.pipe(names.invalidating("1")))])
+      const closing = yield* start(close)
+      yield* Effect.all([heal, Fiber.join(closing)])
+      expect([yield* name, logged("are lost")]).toEqual(["new", []])
+    }))
+
+  test("names the keys of a call that has not ended", (logged) =>
+    Effect.gen(function* () {
+      const [{ inject, nodes }, { close, there }] = [yield* TestCluster, yield* opened]
+      for (const node of nodes) yield* inject(node, "hang")
+      yield* Effect.all([start(there(names.delete("1"))), close])
+      expect(logged("before their calls have ended")).toEqual([expect.stringContaining("name:1")])
     }))
 
   test("gives up on a silent server, and names what is lost", (logged) =>
@@ -190,6 +237,34 @@ describe("the repeat of a removal", () => {
       expect(yield* elsewhere(page)).toBe("old")
       yield* Effect.all([heal, pass(300)])
       expect(yield* elsewhere(page)).toBe("new")
+    }))
+})
+
+describe("a retry that is on its way does not remove a later value", () => {
+  for (const way of ["remove", "clear"] as const) {
+    test(`after a ${way} of KeyValueStore`, () =>
+      Effect.gen(function* () {
+        const [arrives, db] = [yield* Effect.makeLatch(true), yield* GhostDB]
+        const slow = anotherProcess(db, (command, _, send) => (command === "delete" ? arrives.whenOpen(send) : send))
+        const store = yield* inProcess(slow)(GhostDBKeyValueStore.make({ prefix: "app" }))
+        yield* Effect.all([store.set("1", "old"), refuse("delete")])
+        yield* Effect.all([
+          Effect.exit(way === "clear" ? store.clear : store.remove("1")),
+          heal,
+          arrives.close,
+          pass(30)
+        ])
+        const setting = yield* start(store.set("1", "new"))
+        yield* Effect.all([arrives.open, Fiber.join(setting), pass(300)])
+        expect(yield* textIn(store, "1")).toBe("new")
+      }))
+  }
+
+  test("nor does a clear that waits behind a wrapper", () =>
+    Effect.gen(function* () {
+      const store = yield* inProcess(anotherProcess(yield* GhostDB))(GhostDBKeyValueStore.make({ prefix: "app" }))
+      yield* Effect.all([refuse("delete"), Effect.exit(store.clear), heal, store.set("1", "new"), pass(300)])
+      expect(yield* textIn(store, "1")).toBe("new")
     }))
 })
 

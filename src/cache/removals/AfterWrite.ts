@@ -5,6 +5,7 @@ import * as WarningLog from "../../backend/WarningLog.js"
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Order from "./Order.js"
 import { attempt, type Removal } from "./Removals.js"
+import * as RetryQueue from "./RetryQueue.js"
 import { Sending } from "./Sending.js"
 
 const message = "GhostDB: a removal after a write or a transaction has failed, and is being retried"
@@ -19,7 +20,9 @@ const sendStep = /* @__PURE__ */ Effect.fnUntraced(function* (
   const failed = new Set(failure?.keys)
   const outcome = { stored: [], removed: step.keys.filter((key) => !failed.has(key)), failed: [...failed] }
   yield* sending.end(outcome, failure === undefined ? [] : later())
-  if (failure !== undefined) yield* WarningLog.warn(step.backend.context, message, failure.reason)
+  const { context } = step.backend
+  if (failure !== undefined && !RetryQueue.of(context).isClosed)
+    yield* WarningLog.warn(context, message, failure.reason)
   return failure === undefined
 })
 
@@ -49,7 +52,7 @@ const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (
 export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
   const steps = Order.steps(removals)
   if (steps.length === 0) return Effect.void
-  return Fibers.withCaller((caller) => Fibers.forkDetached(sendSteps(steps, caller))).pipe(
+  return Fibers.withCaller((caller) => Effect.forkDaemon(Effect.interruptible(sendSteps(steps, caller)))).pipe(
     Effect.flatMap((fiber) => Fibers.stay(Fiber.join(fiber))),
     Effect.uninterruptible
   )

@@ -7,16 +7,22 @@ import * as Fibers from "../../runtime/Fibers.js"
 export interface Hold {
   /** A `"write"` is the user's own, and an invalidation will follow it. A `"removal"` is being sent. */
   readonly kind: "write" | "removal"
+  /** The keys that are lost if the client does not wait. */
+  readonly keys: () => ReadonlyArray<string>
   /** Whether a fiber is part of the write. If that one closes the client, the write cannot end meanwhile. */
   readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
 
-/** Closing waits so many milliseconds for each kind, first for the writes. */
-const patience = { write: 5000, removal: 1000 }
+/** Closing waits so many milliseconds for each kind, first for the writes. A node that was dead is asked again within a second. */
+const patience = { write: 5000, removal: 1500 }
 
 export class Holds {
   readonly #open = new Set<Hold>()
   #onRelease = () => {}
+
+  get keys(): ReadonlyArray<string> {
+    return [...this.#open].flatMap((hold) => hold.keys())
+  }
 
   /** Keeps the client open until the returned function is called. */
   add(hold: Hold): () => void {

@@ -69,14 +69,14 @@ const cost = (steps: ReadonlyArray<Removal>): number =>
  * For a loop that goes from store to store, each store's keys go out together, in rounds. Every order of n stores is
  * contained in n - 1 rounds and the first store once more: two stores need A, B, A.
  */
-const inRounds = (steps: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+const inRounds = (steps: ReadonlyArray<Removal>, mostRounds: number): ReadonlyArray<Removal> => {
   const round = together(steps, ({ store }) => store)
-  if (round.length * cost(round) >= cost(steps)) return steps
-  return [...round.slice(1).flatMap(() => round), ...round.slice(0, 1)]
+  if (Math.min(round.length, mostRounds) * cost(round) >= cost(steps)) return steps
+  return [...round.slice(1, mostRounds + 1).flatMap(() => round), ...round.slice(0, 1)]
 }
 
-/** The steps for removals that are in the order of the program's calls. */
-export const steps = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
+/** The steps for removals that are in the order of the program's calls. Fewer rounds keep the order of fewer stores. */
+export const steps = (removals: ReadonlyArray<Removal>, mostRounds = Infinity): ReadonlyArray<Removal> => {
   const steps = withoutLongRuns(withoutRepeats(removals))
-  return steps.length > mostSteps ? inRounds(steps) : steps
+  return steps.length > mostSteps ? inRounds(steps, mostRounds) : steps
 }

@@ -16,8 +16,11 @@ interface Step {
 /** The steps are first merged when they have this many keys, and then whenever they have grown by half. */
 const firstLimit = 1000
 
-/** A key may be in several steps, so there is more room than for the keys that wait. */
-const mostKeys = 2 * capacity
+/** Many steps are merged into this many rounds. With the retry before them, that is enough for values four deep. */
+const mostRounds = 3
+
+/** A key may be in each round, and in steps that are not merged yet. */
+const mostKeys = (mostRounds + 2) * capacity
 
 const sizeOf = (steps: ReadonlyArray<Step>): number => steps.reduce((sum, { removal }) => sum + removal.keys.length, 0)
 
@@ -96,7 +99,8 @@ export class Repeats {
 
   #merged(steps: ReadonlyArray<Step>): Array<Step> {
     const number = steps.at(-1)?.number ?? 0
-    return Order.steps(steps.map((step) => this.#unspared(step).removal)).map((removal) => ({ removal, number }))
+    const removals = steps.map((step) => this.#unspared(step).removal)
+    return Order.steps(removals, mostRounds).map((removal) => ({ removal, number }))
   }
 
   #unspared(step: Step): Step {

@@ -3,7 +3,8 @@ import * as Effect from "effect/Effect"
 import type { Backend } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import { Backlog } from "./Backlog.js"
-import { attempt, batchSize, type Kind, type Removal } from "./Removals.js"
+import type { Exclusion } from "./Exclusion.js"
+import { batchSize, type Kind, type Removal } from "./Removals.js"
 import { Repeats } from "./Repeats.js"
 
 const kinds: ReadonlyArray<Kind> = ["entries", "tags"]
@@ -13,8 +14,6 @@ export class Retries {
   readonly #backlogs = new Map<Backend, Backlog>()
   /** The repeats also wait for the keys of these others, up to the call with that number. */
   readonly #after = new Map<Retries, number>()
-  /** These keys have failed in their last attempt. */
-  readonly #lost = new Set<string>()
   /** All calls before this number are confirmed, and have been repeated if they had to be. */
   #oldest = 0
 
@@ -30,6 +29,10 @@ export class Retries {
 
   get isEmpty(): boolean {
     return this.size === 0 && this.repeats.isEmpty
+  }
+
+  waitsAt(key: string, place: string): boolean {
+    return [...this.#backlogs.values()].some((backlog) => backlog.place === place && backlog.has(key))
   }
 
   /** Whether something of the call with this number, or of an earlier one, may still be sent. */
@@ -52,32 +55,24 @@ export class Retries {
 
   /** Gives up all keys, and returns them. */
   clear(): ReadonlyArray<string> {
-    const left = [...this.#backlogs.values(), this.repeats].flatMap((part) => part.clear())
-    const all = new Set([...this.#lost, ...left])
-    this.#lost.clear()
-    return [...all]
+    return [...new Set([...this.#backlogs.values(), this.repeats].flatMap((part) => part.clear()))]
   }
 
-  /**
-   * Sends one batch of each back end and kind, and then the next repeat that is due. It says whether to pause before
-   * another round. What fails is kept for that, unless this attempt `isLast`.
-   */
-  round(isLast: boolean): Effect.Effect<boolean> {
+  /** Sends one batch of each back end and kind, and then the next repeat that is due. It says whether anything is stuck. */
+  round(exclusion: Exclusion): Effect.Effect<boolean> {
     return Effect.gen(this, function* () {
       let isStuck = false
       const send = (removal: Removal) =>
-        Effect.map(attempt(removal), (failure) => {
-          if (isLast) for (const key of failure?.keys ?? []) this.#lost.add(key)
-          const kept = isLast ? [] : (failure?.keys ?? [])
-          isStuck ||= kept.length > 0
-          return kept
+        Effect.map(exclusion.retry(removal), (left) => {
+          isStuck ||= left.length > 0
+          return left
         })
       for (const [backend, backlog] of [...this.#backlogs]) {
         for (const kind of kinds)
           backlog.settle(kind, yield* send({ backend, kind, keys: backlog.take(kind, batchSize) }))
         if (backlog.size === 0) this.#backlogs.delete(backend)
       }
-      for (const [others, number] of this.#after) if (isLast || others.#waiting() > number) this.#after.delete(others)
+      for (const [others, number] of this.#after) if (others.#waiting() > number) this.#after.delete(others)
       const repeat = this.#after.size === 0 ? this.repeats.next(this.#waiting()) : undefined
       // A repeat may be for another client. If that has closed, it would hold up the later ones for good.
       const isClosed = repeat !== undefined && ClientContext.tasksOf(repeat.backend.context).isClosed

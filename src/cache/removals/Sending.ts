@@ -37,11 +37,9 @@ const markOf = (fiber: Caller): Mark | undefined => {
   return mark?.retries.isPending(mark.number) === true ? mark : undefined
 }
 
-/** Lets the later removals of one fiber count as coming after those of another, which has worked for it. */
-export const follow = (fiber: Caller, earlier: Caller): void => {
-  const mark = markOf(earlier)
-  if (mark !== undefined) marks.set(fiber, mark)
-}
+/** Names the group of callers for whom equal keys mean the same entry. There are several behind a wrapper. */
+export const placeOf = (backend: Backend, caller: Caller): string =>
+  backend.wrapper === undefined ? "" : `${Callers.nameOf(backend)} ${Callers.ofFiber(caller)}`
 
 /** What has become of the keys of a call. */
 export interface Outcome {
@@ -60,8 +58,9 @@ export class Sending {
   readonly #unsent: Unsent.Unsent
   readonly #release: () => void
   readonly #began: { readonly count: number; readonly unsent: number }
-  /** An earlier removal of the same fiber waits there. */
+  /** An earlier removal of the same fiber was waiting there when this call began. All its keys are repeated then. */
   readonly #behind: Mark | undefined
+  /** Other keys of the client were waiting when this call began. Those of its keys that fail are repeated then. */
   readonly #followsOthers: boolean
 
   /** With `isWrapped`, a retry gets the caller's services, from which a wrapper may take a tenant's name. */
@@ -73,7 +72,7 @@ export class Sending {
     const { context } = removal.backend
     this.#queue = RetryQueue.of(context)
     this.#unsent = Unsent.of(context)
-    this.#release = this.#queue.hold({ kind: "removal" })
+    this.#release = this.#queue.hold({ kind: "removal", keys: () => removal.keys })
     this.#began = { count, unsent: this.#unsent.count }
     // A second call for the same keys has no order to keep.
     const hasOthers = (retries: Retries | undefined) =>
@@ -88,7 +87,7 @@ export class Sending {
   end({ failed, keepsStale, removed, stored }: Outcome, later: ReadonlyArray<Removal> = []): Effect.Effect<void> {
     const { backend } = this.removal
     if (keepsStale !== true && (this.#unsent.size > 0 || !this.#queue.isIdle)) {
-      const place = this.#place
+      const place = placeOf(backend, this.caller)
       for (const key of [...stored, ...removed]) this.#unsent.overwritten(key, place, this.#began.unsent)
       this.#queue.find(this.#callers)?.repeats.spare(backend, stored, this.#began.count)
     }
@@ -104,15 +103,9 @@ export class Sending {
     })
   }
 
-  /** Names the group of callers that can share a fiber for their retries. */
+  /** Names the group of callers that have the same services, and so can share a fiber for their retries. */
   get #callers(): string {
     return this.isWrapped ? Callers.ofFiber(this.caller) : ""
-  }
-
-  /** Names the group of callers for whom equal keys mean the same entry. There are several behind a wrapper. */
-  get #place(): string {
-    const { backend } = this.removal
-    return backend.wrapper === undefined ? "" : `${Callers.nameOf(backend)} ${this.#callers}`
   }
 
   #retry(keys: ReadonlyArray<string>): Effect.Effect<Mark | undefined> {
@@ -121,22 +114,26 @@ export class Sending {
     SingleFlight.of(this.removal.backend.context).beforeWrite(keys)
     const offered = this.#queue.offer(this.#callers, keys, (retries) => {
       marks.set(this.caller, { queue: this.#queue, retries, number: ++count })
-      return retries.add({ ...this.removal, keys }, this.#place, count)
+      return retries.add({ ...this.removal, keys }, placeOf(this.removal.backend, this.caller), count)
     })
     return Effect.map(offered, () => markOf(this.caller))
   }
 
-  /** Has a removal sent once more, after what waits at the mark. */
+  /**
+   * Has a removal sent once more, after what waits at the mark. It joins the retries there if it can. Otherwise it goes
+   * to this caller's own, which wait for those.
+   */
   #repeat(removal: Removal, mark: Mark | undefined): Effect.Effect<void> {
     const { backend, isSentOnce, keys } = removal
     if (mark === undefined || isSentOnce === true || keys.length === 0) return Effect.void
     const fits = this.#fits(backend, mark)
     const queue = fits ? mark.queue : RetryQueue.of(backend.context)
     return queue.offer(fits ? mark.retries.callers : this.#callers, keys, (retries) => {
+      const number = ++count
       if (!fits && retries !== mark.retries) retries.waitFor(mark.retries, mark.number)
       // If a repeat alone could cause further ones, a fiber that keeps writing would never get out of them.
-      if (retries.size > 0) marks.set(this.caller, { queue, retries, number: count + 1 })
-      return retries.repeats.add(removal, ++count) ? [] : keys
+      if (retries.size > 0) marks.set(this.caller, { queue, retries, number })
+      return retries.repeats.add(removal, number) ? [] : keys
     })
   }
 

@@ -165,7 +165,7 @@ export interface StoreOf<
   /**
    * Removes a key after a write to your database, whether that succeeds, fails or is interrupted.
    *
-   * - The write runs to its end, in a fiber of its own. An interruption, as by `Effect.timeout`, waits for it and for the
+   * - The write is uninterruptible. An interruption, as by `Effect.timeout`, waits for it and for the
    *   removal. So let the database limit a slow write, as by `statement_timeout`.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
    * - Several in one pipeline keep their order. In a tracked transaction they wait for its end.

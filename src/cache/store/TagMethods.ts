@@ -44,7 +44,7 @@ export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.
         enter((service, caller) => {
           const [backend, keys] = [Service.backendOf(service), keysOf(ownerOf(caller))]
           const { afterWrite } = Rule.operationsFor(caller, usual, options)
-          return Invalidating.run(backend.context, write, () => afterWrite(backend, "tags", keys))
+          return Invalidating.run(write, { backend, kind: "tags", keys }, afterWrite)
         })
     }
   }
