@@ -69,7 +69,7 @@ describe("the invalidation follows the write", () => {
         )
       )
       const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
-      return Effect.forEach(["1", "2"], one, { batching: true, concurrency: 2 })
+      return Effect.forEach(["1", "2"], one, { batching: true })
     },
     "a write in a transaction": (save) => save.pipe(names.invalidating("1"), Transactions.around)
   })) {
@@ -120,7 +120,7 @@ test("a write keeps its forks and its batch", () =>
       Effect.forEach(requests, (request) => Request.succeed(request, requests.length), { discard: true })
     )
     const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
-    expect(yield* Effect.forEach(["1", "2"], one, { batching: true, concurrency: 2 })).toEqual([2, 2])
+    expect(yield* Effect.forEach(["1", "2"], one, { batching: true })).toEqual([2, 2])
   }))
 
 test("in an outage, each removal is queued, logged and counted, and they keep their order", (logged) =>
