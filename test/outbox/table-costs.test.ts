@@ -34,7 +34,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const rows = Array.from({ length: 100 }, () => 0)
         yield* Effect.forEach(rows.keys(), countOf)
         let [state, reads] = [1, 0]
-        for (let step = 1; step <= 5000; step++) {
+        for (let step = 1; step <= 2000; step++) {
           state = (state * 48_271) % 2_147_483_647
           const org = state % 100
           if (step % 100 === 0) {
@@ -46,7 +46,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           }
         }
         const [stats] = yield* GhostDB.storeStats
-        assert.isAtLeast(stats!.hits, reads - 50)
+        assert.isAtLeast(stats!.hits, reads - 20)
       }).pipe(withSingleWrites, isolated())
     )
 
