@@ -163,7 +163,11 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
 
       const processes = yield* processesOf([], options)
       for (const { db } of processes) yield* db.get(key)
-      const clients = Effect.map(call(moved, "client", "LIST"), (list) => String(list).match(/^id=\d+(?=.* sub=1 )/gm))
+      const clients = Effect.map(call(moved, "client", "LIST"), (list) =>
+        String(list)
+          .match(/^id=\d+(?=.* sub=1 )/gm)
+          ?.sort()
+      )
       const listeners = yield* poll(clients, (ids) => ids?.length === nears.length)
       // Near caches ask every five seconds, and the other processes at each flush.
       const asked = yield* questionsTo(moved)
