@@ -32,7 +32,7 @@ export interface AuditSettings<A> {
   /** True if the store is meant to lag until its TTL, so that not even a test audits it. */
   readonly mayLag: boolean
   /** Stores of other copies of the package may lack this. */
-  readonly skipsTables?: boolean
+  readonly skipsTables?: boolean | undefined
 }
 
 /** An invalidation that succeeds takes at most a client's deadline, which is five seconds by default. */
