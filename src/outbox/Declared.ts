@@ -5,6 +5,7 @@ import * as Predicate from "effect/Predicate"
 import { warnOnce } from "../backend/WarningLog.js"
 import * as Namespaces from "../cache/context/Namespaces.js"
 import * as Owners from "../cache/context/Owners.js"
+import * as Traversals from "../cache/context/Traversals.js"
 import type { Dependencies } from "../cache/tags/Dependencies.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
 import * as Outboxes from "../cache/transactions/Outboxes.js"
@@ -151,6 +152,12 @@ const unwatched = ({ backend, holder }: Dependencies, table: string) =>
       : `GhostDB outbox: the store ${shown(holder.name)} cannot hold tags, so its values that read a table are not cached; give it expiry: "exact"`
   )
 
+const inResolver = ({ backend, holder }: Dependencies) =>
+  warnOnce(
+    backend.context,
+    `GhostDB outbox: a load of the store ${shown(holder.name)} seems to call Outbox.reads in a resolver, which reaches only the first load of a batch, so the others stay outdated; wrap the resolver in Resolver.forCallers`
+  )
+
 /** Makes the enclosing loads depend on the rows. A load that nothing would invalidate is not stored. */
 export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
   if (!all.every((rows) => Predicate.isTagged(rows, "Rows"))) {
@@ -159,18 +166,18 @@ export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
   return Fibers.withCaller((fiber) => {
     const loads = Enclosing.of(fiber)
     const tags = new Set<string>()
-    const warnings = new Map<string, Effect.Effect<void>>()
+    const warnings = loads[0] !== undefined && Traversals.mayServeOtherLoads(fiber) ? [inResolver(loads[0])] : []
     for (const load of loads) {
       for (const { table, tagsFor } of all) {
         load.tables = (load.tables ?? new Set()).add(table)
         const columns = load.holder.holdsTags ? Outboxes.columnsOf(load.backend.context, table) : undefined
         load.isUnguarded ||= columns === undefined
-        if (columns === undefined) warnings.set(table, unwatched(load, table))
+        if (columns === undefined) warnings.push(unwatched(load, table))
         else for (const tag of tagsFor(columns)) tags.add(tag)
       }
     }
     const { owner } = Namespaces.forWrites(Namespaces.ofReader(fiber))
     const declared = tags.size === 0 ? Effect.void : Enclosing.dependsOn(loads, owner, [...tags])
-    return warnings.size === 0 ? declared : Effect.zipRight(Effect.all([...warnings.values()]), declared)
+    return warnings.length === 0 ? declared : Effect.zipRight(Effect.all(warnings), declared)
   })
 }

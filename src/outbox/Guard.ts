@@ -47,7 +47,7 @@ const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
       for (const [column, kind] of rule.kinds ?? []) {
         if (exact.includes(column)) continue
         yield* Effect.logWarning(
-          `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} is not of the kind ${quoted(kind)}, or takes different texts for equal, so its readers depend on the whole table`
+          `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} does not have a type of the kind ${quoted(kind)}, or has a nondeterministic collation, so its readers depend on the whole table`
         )
       }
       for (const other of installed.filter((name) => !own.has(name))) {

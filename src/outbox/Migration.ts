@@ -81,15 +81,18 @@ const check = (schema: string, rule: Rule) =>
 const noteAllRows = (schema: string, name: string) =>
   `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
 
-/** A declared table whose triggers must be repaired may have had changes that left no note. */
-const noteRepair = (schema: string, rule: Rule) => `
-  if to_regprocedure(${literal(Names.noter(schema, rule.name))}) is not null and exists (${Triggers.changes(rule)}) then
+/**
+ * A declared table that lacks triggers may have had changes that left no note. Even a new outbox may meet old entries,
+ * as when a database is made anew and its cache stays.
+ */
+const noteGap = (schema: string, rule: Rule) => `
+  if exists (${Triggers.changes(rule)}) then
     ${noteAllRows(schema, rule.name)}
   end if;`
 
 const install = (schema: string, rule: Rule, notifies: boolean) =>
   setRoot(rule) +
-  (rule.kinds ? noteRepair(schema, rule) : "") +
+  (rule.kinds ? noteGap(schema, rule) : "") +
   Noter.create(schema, rule, notifies) +
   Triggers.replaceOthers(schema, rule) +
   Triggers.create(schema, rule)

@@ -9,6 +9,7 @@
  * | `table:todos/org_id`   | `where` of the column | a change of rows with many different values  |
  * | `table:todos/`         | each `where`          | a change of unknown rows, such as `TRUNCATE` |
  */
+import { prefix } from "../cache/tags/OfTables.js"
 import type { Json } from "../model/Json.js"
 import { isRecord } from "../model/JsonCodec.js"
 
@@ -23,7 +24,7 @@ const longestValue = 200
 
 /** The tag of the whole table. It is the same whether or not a declaration names the schema `public`. */
 export const ofTable = (schema: string | undefined, table: string): string =>
-  `table:${(schema === undefined || schema === "public" ? [table] : [schema, table]).map(encodeURIComponent).join(":")}`
+  `${prefix}${(schema === undefined || schema === "public" ? [table] : [schema, table]).map(encodeURIComponent).join(":")}`
 
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
 

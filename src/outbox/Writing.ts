@@ -35,5 +35,10 @@ export const mayWrite = (text: string, functions: ReadonlySet<string>): boolean 
   return functions.size > 0 && calledIn(text).some((word) => functions.has(word))
 }
 
-/** Whether a statement makes or alters a function, so that the list of those that may write is out of date. */
-export const changesFunctions = (text: string): boolean => /\b(?:create|replace|alter)\s+function\b/i.test(text)
+/**
+ * Whether a statement may outdate what the layer has read from the catalog. It may make a function that writes, or take
+ * a partition or a column from a declared table, which fires no trigger.
+ */
+export const changesCatalog = (text: string): boolean =>
+  /\b(?:(?:create|replace|alter)\s+function|drop\s+table)\b/i.test(text) ||
+  (/\balter\s+table\b/i.test(text) && /\b(?:detach|drop|rename)\b/i.test(text))

@@ -8,6 +8,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Writing from "../../src/outbox/Writing.js"
 import * as CountingProxy from "../support/CountingProxy.js"
 import * as Postgres from "../support/postgres.js"
+import { recorder } from "../support/recorder.js"
 import {
   cached,
   count,
@@ -120,6 +121,41 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           driver: pg`update users set name = ${pg.json({ a: 1 })}`,
           library: Context.get(context, Original).sql.unsafe("update users set name = ''")
         })
+      }).pipe(isolated())
+    )
+
+    it.effect("is awaited in a transaction too, if the outbox has a pool of its own", () =>
+      Effect.gen(function* () {
+        yield* prepared
+        const on = yield* session()
+        const sql = yield* on(withSingleWrites(SqlClient.SqlClient))
+        const update = sql`update users set name = 'a'`
+        yield* invalidate({
+          transaction: sql.withTransaction(update),
+          savepoint: sql.withTransaction(sql.withTransaction(update))
+        })
+      }).pipe(isolated())
+    )
+
+    it.effect("warns of a service inside the tracked layer, whose statements it cannot see", () =>
+      Effect.gen(function* () {
+        const Database = PgClient.layer({ url: Redacted.make((yield* Server).url) })
+        const Users = Layer.effect(
+          Context.GenericTag<"Users", object>("test/Users"),
+          Effect.map(SqlClient.SqlClient, (sql) => ({ clear: sql`delete from users` }))
+        )
+        const Kysely = Layer.effect(
+          Context.GenericTag<"Kysely", object>("test/Kysely"),
+          Effect.map(SqlClient.SqlClient, ({ withTransaction }) => ({ withTransaction }))
+        )
+        const track = Transactions.track(SqlClient.SqlClient, { singleWrites: true })
+        const { layer, lines } = recorder()
+        const build = <A, E>(built: Layer.Layer<A, E>) => Effect.provide(Layer.build(Layer.fresh(built)), layer)
+        yield* build(Layer.provideMerge(Users, track(Database)))
+        yield* build(track(track(Layer.provideMerge(Kysely, Database))))
+        assert.deepStrictEqual(lines, [])
+        yield* build(track(Layer.provideMerge(Users, Database)))
+        assert.match(lines.map(({ text }) => text).join(), /singleWrites does not cover .*test\/Users/)
       }).pipe(isolated())
     )
 

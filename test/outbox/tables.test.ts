@@ -8,8 +8,10 @@ import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Postgres from "../support/postgres.js"
 import {
   count,
+  drained,
   inTransaction,
   isolated,
+  noPolls,
   run,
   serverLayer,
   session,
@@ -219,6 +221,73 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
+    it.effect("warns of a store that drops the tables of its inner values, unless that was chosen", () =>
+      Effect.gen(function* () {
+        yield* prepared
+        const options = { schema: Schema.Number, ttl: 60, expiry: "exact" } as const
+        const silent = Effect.all([
+          usual.one!.pipe(GhostDB.cached("chosen", { ...options, inheritTags: false })),
+          usual.one!.pipe(GhostDB.cached("inheriting", { ...options, inheritTags: true })),
+          store.getOrElse("no table", Effect.succeed(1)).pipe(GhostDB.cached("other", options))
+        ])
+        assert.strictEqual(yield* logOf(silent), "")
+        for (const [name, inner] of Object.entries({ hit: usual.one!, miss: usual.two! })) {
+          const outer = inner.pipe(GhostDB.cached(name, { schema: Schema.Number, ttl: 60, name }))
+          assert.include(yield* logOf(outer), `the store "${name}" does not inherit`)
+        }
+      }).pipe(withSingleWrites, isolated())
+    )
+
+    it.effect("has applied the changes from before its layer's start when that is built", () =>
+      Effect.gen(function* () {
+        yield* schema
+        const before = yield* Effect.scoped(Effect.zipRight(startIdle([todos]), usual.one!))
+        yield* run("update todos set done = true")
+        yield* Layer.build(Outbox.layer([todos], noPolls))
+        assert.notStrictEqual(yield* usual.one!, before)
+      }).pipe(isolated())
+    )
+
+    it.effect("invalidates the entries of an earlier database, when a new one gets its triggers", () =>
+      Effect.gen(function* () {
+        const before = yield* Effect.scoped(Effect.zipRight(prepared, usual.one!))
+        yield* Effect.zipRight(run("drop schema ghostdb cascade", "drop table todos, orgs"), prepared)
+        assert.notStrictEqual(yield* usual.one!, before)
+      }).pipe(isolated())
+    )
+
+    it.effect("lets its layer start while the cache hangs", () =>
+      Effect.gen(function* () {
+        yield* Effect.all([schema, Effect.scoped(startIdle([todos])), run("update todos set done = true")])
+        const cluster = yield* TestCluster
+        for (const node of cluster.nodes) yield* cluster.inject(node, "hang")
+        yield* Layer.build(Outbox.layer([todos], noPolls))
+        assert.strictEqual(yield* count(), 1)
+        yield* cluster.heal()
+        yield* drained
+      }).pipe(isolated())
+    )
+
+    it.effect("has invalidated its readers when a statement has taken a partition or a column away", () =>
+      Effect.gen(function* () {
+        yield* run(
+          "create table todos (id int, org int, label text, owner uuid) partition by list (org)",
+          "create table first partition of todos for values in (1)",
+          "create table rest partition of todos default"
+        )
+        yield* startIdle([todos])
+        yield* expectMisses(
+          { one: usual.one! },
+          {
+            "alter table todos add note text": "",
+            "alter table todos detach partition first": "one",
+            "DROP TABLE rest": "one",
+            "alter table todos rename label to title": "one"
+          }
+        )
+      }).pipe(withSingleWrites, isolated())
+    )
+
     it.effect("shares no load that nothing would invalidate with a later caller", () =>
       Effect.gen(function* () {
         const [began, end] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
@@ -295,8 +364,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           run(Outbox.migration([Outbox.table("orgs", {}, { cache: "europe" })])),
           startIdle([orgs])
         ])
+        const before = yield* count()
         yield* run("insert into orgs values (9)")
-        assert.strictEqual(yield* count(), 1)
+        assert.strictEqual(yield* count(), before + 1)
       }).pipe(withSingleWrites, isolated())
     )
 

@@ -41,6 +41,8 @@ const pairs = /* @__PURE__ */ perProcess(
 /** A client and its proxy, if it has one. Others may know it as either. */
 export const namesOf = (client: object): ReadonlyArray<object> => pairs.get(client) ?? [client]
 
+export const isHooked = (client: object): boolean => pairs.has(client)
+
 /** The key under which a statement with a hook has the one without. */
 const bare = /* @__PURE__ */ Symbol.for("effect-ghostdb/Transaction/1/statement")
 

@@ -1,0 +1,17 @@
+/** The tags of declared tables. Their writers invalidate nothing by hand, so a store that drops such a tag stays outdated. */
+import type * as Effect from "effect/Effect"
+import type { ClientContext } from "../../backend/ClientContext.js"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { warnOnce } from "../../backend/WarningLog.js"
+import { shown } from "../../model/shown.js"
+
+/** Each of them begins with this. `outbox/TableTags.ts` has the rest of their format. */
+export const prefix = "table:"
+
+export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
+
+export const warnOfDropped = (context: ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB: the store ${shown(store)} does not inherit the tags of the cached values that it is made of, so a change of their tables leaves it outdated; give it expiry: "exact" and inheritTags: true, or false if you mean that`
+  )
