@@ -98,6 +98,42 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   )
 
+  it.scopedLive("is not mistaken for one on which a large value is still on its way", () =>
+    onBoth(
+      Effect.fnUntraced(function* ({ Redis }) {
+        const server = yield* start(yield* freePort)
+        const [thin, dead] = [yield* natTo(server.port), yield* natTo(server.port)]
+        const hasty = { ...timeouts, attemptTimeout: "200 millis" } as const
+        const [sender, other] = yield* Effect.forEach([thin, dead], (nat) =>
+          Effect.tap(processOf({ url: urlOf(nat), ...hasty }, Redis), ({ db }) => eventually(db.get("k")))
+        )
+        const [tunnel] = yield* thin.forget
+        const stored = yield* Effect.fork(sender!.db.put("large", "x".repeat(250_000)))
+        // Meanwhile, two connections that owe a short reply are replaced, one after the other.
+        yield* Effect.repeatN(Effect.zipRight(dead.forget, eventually(other!.db.get("k"))), 1)
+        expect(tunnel!.down.destroyed).toBe(false)
+        tunnel!.up.write(Buffer.concat(tunnel!.held))
+        Object.assign(tunnel!, { held: undefined })
+        expect(yield* Fiber.join(stored)).toBe("STORED")
+      })
+    )
+  )
+
+  it.scopedLive("is replaced although a large value waits behind the command that gets no reply", () =>
+    onBoth(
+      Effect.fnUntraced(function* ({ Redis }) {
+        const nat = yield* natTo((yield* start(yield* freePort)).port)
+        const { db } = yield* processOf({ url: urlOf(nat), ...timeouts }, Redis)
+        yield* eventually(db.put("k", 1))
+        const [tunnel] = yield* nat.forget
+        const deleted = yield* Effect.fork(db.delete("k"))
+        yield* poll(Effect.void, () => tunnel!.held.length > 0)
+        yield* Effect.fork(db.put("large", "x".repeat(3_000_000)))
+        expect(yield* Fiber.join(deleted)).toBe("REMOVED")
+      })
+    )
+  )
+
   it.scopedLive("to a Sentinel is subscribed again", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
