@@ -3,6 +3,8 @@ import { failureOfSystemError } from "./SystemError.js"
 
 /** Who has asked for the addresses of a host. */
 export interface AddressUser {
+  /** The milliseconds in which it must have both the addresses and its connection. */
+  readonly attemptTimeout: number
   /** Whether it still waits for them, or uses one. */
   readonly isWaiting: () => boolean
   /** Gets the present addresses, if earlier ones have stood in for a slow lookup. */
@@ -59,6 +61,7 @@ export class Dialing {
       else this.tryNext()
     }
     dialer.resolve(onAnswer, {
+      attemptTimeout: dialer.attemptTimeout,
       isWaiting: () => !this.ended || [...this.dialled.keys()].some(({ destroyed }) => !destroyed),
       onCorrection: (addresses) => {
         for (const [socket, address] of this.dialled) if (!addresses.includes(address)) socket.destroy()

@@ -2,6 +2,9 @@
  * Looks up the names of nodes and of Redis servers. Node.js cannot cancel a lookup, and runs only two at a time in the
  * whole process. So all clients share one of those threads, and the program keeps the other however many names get no
  * answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later attempts.
+ *
+ * A name's last addresses stand in only where the attempt would fail otherwise. Another server may have them by now, and
+ * would confirm a delete that the named one never gets.
  */
 import dns, { type LookupAddress } from "node:dns"
 import type { AddressUser } from "../http/Dialing.js"
@@ -13,10 +16,13 @@ export type OnAnswer = (error: NodeJS.ErrnoException | null, addresses: Readonly
 
 type Options = Pick<dns.LookupOptions, "family" | "hints">
 
-/** A lookup is slow after this many milliseconds. The name's last addresses then stand in. */
+/** A lookup is slow after this many milliseconds, and may have left its attempt too little time to connect. */
 const slowAfter = 250
 
-/** They stand in after this many milliseconds if the name's last lookup was slow too. */
+/** The last addresses stand in after this share of an attempt's time. */
+const awaitedShare = 3 / 4
+
+/** They stand in after this many milliseconds for an attempt that follows a slow lookup. */
 const shortPatience = 20
 
 /** A lookup that has waited for a thread for this many milliseconds tries to get the program's. */
@@ -25,8 +31,8 @@ const borrowAfter = 50
 /** The same for a lookup that runs, and whose packet may be lost. This is also the pause between two such tries. */
 const repeatAfter = 900
 
-/** A lookup is still begun for this many milliseconds after its last attempt, because the next one will need it. */
-const wantedFor = 3000
+/** After a failed attempt, the next one follows within this many milliseconds. */
+const nextAttemptWithin = 3000
 
 /** The system's resolver ends a lookup sooner than this. A replacement of `dns.lookup` may never call back. */
 const lostAfter = 60_000
@@ -52,6 +58,8 @@ class Name {
   since = 0
   askedAt = 0
   running = 0
+  /** When the last lookup has ended, and whether it was slow. */
+  endedAt = 0
   wasSlow = false
   /** Whether the name servers have just answered for it, so that it may borrow the program's thread. */
   isVouchedFor = false
@@ -98,7 +106,8 @@ class Lookups {
     name.askedAt = now
     name.waiters = [...name.waiters.filter(({ isWaiting }) => isWaiting()), waiter]
     this.due.add(name)
-    const patience = name.wasSlow ? shortPatience : slowAfter
+    const followsSlow = name.wasSlow && now < name.endedAt + nextAttemptWithin
+    const patience = followsSlow ? shortPatience : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
     // An answer that has arrived while the process was blocked is read first.
     after(Math.max(name.since + patience - now, 0), () => setImmediate(() => name.standIn(waiter)))
     after(borrowAfter, () => this.vouchFor(name))
@@ -132,7 +141,8 @@ class Lookups {
   private proceed(): void {
     const now = performance.now()
     for (const name of this.due) {
-      const isWanted = now < name.askedAt + wantedFor || name.waiters.some(({ isWaiting }) => isWaiting())
+      // The next attempt will need the answer, also if the one that has asked is over.
+      const isWanted = now < name.askedAt + nextAttemptWithin || name.waiters.some(({ isWaiting }) => isWaiting())
       if (!isWanted && name.running === 0) this.due.delete(name)
     }
     while (this.running <= ownThreads()) {
@@ -156,7 +166,8 @@ class Lookups {
       name.running--
       // A lookup that its repetition has overtaken has the older answer.
       if (name.since <= startedAt && this.due.delete(name)) {
-        name.wasSlow = performance.now() > startedAt + slowAfter
+        name.endedAt = performance.now()
+        name.wasSlow = name.endedAt > startedAt + slowAfter
         name.hasMisled = name.wasSlow && (isBorrowed || name.hasMisled)
         name.isVouchedFor = false
         name.answer(error, addresses)
@@ -177,5 +188,5 @@ class Lookups {
   }
 }
 
-/** Gives the addresses of a host, in a later turn. If the lookup is slow or gets no answer, the last ones stand in. */
+/** Gives the addresses of a host, in a later turn. If the lookup is too slow for the attempt, the last ones stand in. */
 export const lookUp: Lookups["lookUp"] = (...args) => perProcess("lookups", () => new Lookups()).lookUp(...args)

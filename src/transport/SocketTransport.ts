@@ -116,7 +116,7 @@ export const connect = Effect.fnUntraced(function* (
 
   let visits = 0
   const names: Names = {
-    addressesOf: (node) => addressesOf(parseAddress(node, settings.port).host),
+    addressesOf: (node) => addressesOf(parseAddress(node, settings.port).host, settings.attemptTimeout),
     postAt:
       (address) =>
       (node, ...request) =>
@@ -340,7 +340,7 @@ const resolverOf = (host: string): HttpEndpoint["resolve"] => {
   return (callback, user) => lookUp(host, { hints }, (error, found) => callback(error, inTurns(found)), user)
 }
 
-const addressesOf = (host: string): ReturnType<Names["addressesOf"]> =>
+const addressesOf = (host: string, attemptTimeout: number): ReturnType<Names["addressesOf"]> =>
   Fibers.async((resume) => {
     if (Net.isIP(host) !== 0) return resume(Effect.succeed(undefined))
     let isWaiting = true
@@ -348,7 +348,7 @@ const addressesOf = (host: string): ReturnType<Names["addressesOf"]> =>
       isWaiting = false
       resume(Effect.succeed(addresses))
     }
-    resolverOf(host)(onAnswer, { isWaiting: () => isWaiting, onCorrection: () => {} })
+    resolverOf(host)(onAnswer, { attemptTimeout, isWaiting: () => isWaiting, onCorrection: () => {} })
     return Effect.sync(() => {
       isWaiting = false
     })

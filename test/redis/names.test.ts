@@ -77,15 +77,16 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
         () => Effect.sync(() => relay.close())
       )
       yield* call(next, "set", "ghostdb:k", 2)
-      const { db } = yield* processOf({ url: `redis://${names.set("moving", ["127.0.0.1"])}:${old.port}` }, copy.Redis)
-      yield* db.get("k")
+      const url = `redis://${names.set("moving", ["127.0.0.1"])}:${old.port}`
+      const { db } = yield* processOf({ url, attemptTimeout: "1 second" }, copy.Redis)
+      yield* eventually(db.get("k"))
       names.set("moving", "silent")
       yield* call(old, "set", "ghostdb:k", 1)
       yield* call(old, "client", "KILL", "TYPE", "normal")
-      expect(yield* db.get("k")).toEqual(Option.some(1))
+      expect(yield* eventually(db.get("k"))).toEqual(Option.some(1))
       names.set("moving", ["127.0.0.2"])
       yield* names.unstick
-      yield* poll(db.get("k"), (found) => Option.getOrNull(found) === 2)
+      yield* poll(eventually(db.get("k")), (found) => Option.getOrNull(found) === 2)
     })
   )
 

@@ -1,9 +1,10 @@
 /** Trouble with the names of nodes stays the cache's own. `redis/names.test.ts` has the same for Redis. */
 import dns from "node:dns"
 import { setTimeout as sleep } from "node:timers/promises"
-import { describe, expect, it } from "@effect/vitest"
+import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Layer, Logger, LogLevel, Schedule } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
+import * as Lookups from "../../src/transport/Lookups.js"
 import * as NameServer from "../support/NameServer.js"
 import { isLinux } from "../support/tools.js"
 
@@ -93,4 +94,34 @@ describe("names that get no answer", () => {
       yield* Effect.repeat(eventually(db.get("k")), { until: ({ _tag }) => _tag === "None" })
     })
   )
+})
+
+describe("a name that has moved", () => {
+  /** Gives the address that an attempt gets if the system answers `address` after `millis`. */
+  const attemptsAt = (host: string) => async (address: string, millis: number) => {
+    const answer = (_host: string, _options: unknown, onAnswer: Lookups.OnAnswer) =>
+      setTimeout(onAnswer, millis, null, [{ address, family: 4 }])
+    vi.spyOn(dns, "lookup").mockImplementation(answer as never)
+    let given: string | undefined
+    const user = { attemptTimeout: 1000, isWaiting: () => given === undefined, onCorrection: () => {} }
+    Lookups.lookUp(host, {}, (_, [first]) => (given = first?.address), user)
+    await vi.advanceTimersByTimeAsync(millis + 1)
+    return given
+  }
+
+  it("leads to its new address if the answer is in time for an attempt, also long after a slower one", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setImmediate", "performance"] })
+    try {
+      const attempt = attemptsAt("moved.test")
+      expect(await attempt("127.0.0.1", 1)).toBe("127.0.0.1")
+      expect(await attempt("127.0.0.2", 600)).toBe("127.0.0.2")
+      // That lookup may have used up its attempt's time, so the next attempt does not wait again.
+      expect(await attempt("127.0.0.3", 600)).toBe("127.0.0.2")
+      await vi.advanceTimersByTimeAsync(60_000)
+      expect(await attempt("127.0.0.4", 100)).toBe("127.0.0.4")
+    } finally {
+      vi.useRealTimers()
+      vi.restoreAllMocks()
+    }
+  })
 })

@@ -41,7 +41,11 @@ const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => vo
 const systemLookup: unknown = dns.lookup
 
 /** The system's lookups take turns with those of all other connections. */
-const addressOf = (name: string, dnsLookup: NonNullable<ClusterOptions["dnsLookup"]>): Promise<string> =>
+const addressOf = (
+  name: string,
+  dnsLookup: NonNullable<ClusterOptions["dnsLookup"]>,
+  attemptTimeout: number
+): Promise<string> =>
   answerOf((onAnswer) => {
     if (dnsLookup !== systemLookup && dnsLookup !== dns.lookup) return dnsLookup(name, onAnswer)
     let isWaiting = true
@@ -50,10 +54,14 @@ const addressOf = (name: string, dnsLookup: NonNullable<ClusterOptions["dnsLooku
       onAnswer(error, first?.address)
     }
     // The address serves one question, so it needs no correction.
-    Lookups.lookUp(name, {}, onFound, { isWaiting: () => isWaiting, onCorrection: () => {} })
+    Lookups.lookUp(name, {}, onFound, { attemptTimeout, isWaiting: () => isWaiting, onCorrection: () => {} })
   })
 
-const lookUp = async ({ dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions, address: Address): Promise<Address> => {
+const lookUp = async (
+  { dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions,
+  address: Address,
+  attemptTimeout: number
+): Promise<Address> => {
   if (isIP(address.host) !== 0 || dnsLookup === undefined) return address
   const records =
     useSRVRecords && resolveSrv !== undefined
@@ -63,7 +71,7 @@ const lookUp = async ({ dnsLookup, resolveSrv, useSRVRecords }: ClusterOptions, 
   // Of the records with the same priority, any may be the one that answers.
   for (const { name, port } of records.toSorted((a, b) => a.priority - b.priority || Math.random() - 0.5)) {
     try {
-      return { host: await addressOf(name, dnsLookup), port }
+      return { host: await addressOf(name, dnsLookup, attemptTimeout), port }
     } catch (error) {
       failure = error
     }
@@ -79,7 +87,10 @@ export class FirstNodes {
   /** The first nodes of which a lookup has ended. */
   private readonly tried = new Set<string>()
 
-  constructor(private readonly client: Cluster) {}
+  constructor(
+    private readonly client: Cluster,
+    private readonly attemptTimeout: number
+  ) {}
 
   get addresses(): ReadonlyArray<Address> {
     return this.all.map(({ address }) => address)
@@ -115,7 +126,7 @@ export class FirstNodes {
     const name = nameOf(address)
     const lookup =
       this.lookups.get(name) ??
-      lookUp(this.client.options, address)
+      lookUp(this.client.options, address, this.attemptTimeout)
         .then((found) => {
           this.origins.set(nameOf(found), name)
           return found
