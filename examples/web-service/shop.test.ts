@@ -44,13 +44,12 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
-      const sql = yield* SqlClient.SqlClient
+      const misses = Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, store) => sum + store.misses, 0))
       expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
-      // Without its triggers, the table changes behind the cache's back, which an audit would report.
-      yield* sql`alter table products disable trigger user`
-      yield* sql`update products set id = 4 where id = 1`
+      expect(yield* misses).toBe(3)
       expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
       expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
+      expect(yield* misses).toBe(3)
       expect(yield* request("/products/1e10")).toBe(400)
     }).pipe(unaudited)
   )
