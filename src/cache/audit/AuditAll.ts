@@ -5,8 +5,8 @@ import type * as Scope from "effect/Scope"
 import type { ClientContext } from "../../backend/ClientContext.js"
 import { warnOnce } from "../../backend/WarningLog.js"
 import * as Auditing from "../context/Auditing.js"
+import * as Audited from "./Audited.js"
 import * as Leftovers from "./Leftovers.js"
-import * as Tests from "./Tests.js"
 
 /**
  * Runs a test, whose context may have a client. It dies with its findings however it ends, because a server or a fork
@@ -14,22 +14,22 @@ import * as Tests from "./Tests.js"
  */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext | undefined): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(
-    Effect.map(Auditing.local.get, (outer) => Tests.begin(outer, client)),
+    Effect.map(Auditing.local.get, (outer) => Audited.begin(outer, client)),
     (test) =>
       Effect.gen(function* () {
         const { findings } = test
-        for (const one of Tests.clientsOf(test)) yield* Leftovers.beforeTest(test, one)
+        for (const one of Audited.clientsOf(test)) yield* Leftovers.beforeTest(test, one)
         const exit = yield* Effect.exit(Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load })))
         test.isEnding = true
         // A test that has failed may have stopped between a write and its invalidation.
-        if (Exit.isSuccess(exit)) for (const one of Tests.clientsOf(test)) yield* Leftovers.afterTest(test, one)
+        if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* Leftovers.afterTest(test, one)
         findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {
           if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unaudited)
         }
         return yield* findings[0] === undefined ? exit : Effect.die(joined(findings[0], findings))
       }),
-    (test) => Effect.sync(() => Tests.end(test))
+    (test) => Effect.sync(() => Audited.end(test))
   )
 
 const unaudited =
@@ -46,11 +46,11 @@ const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
 /** Audits a client until the scope closes. */
 export const audit = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
-    Tests.of(yield* Auditing.local.get)?.clients.add(context)
-    if (Tests.auditedOf(context) !== undefined) return
+    Audited.of(yield* Auditing.local.get)?.clients.add(context)
+    if (Audited.auditedOf(context) !== undefined) return
     yield* Effect.acquireRelease(
-      Effect.sync(() => Tests.switchOn(context)),
-      () => Effect.sync(() => Tests.switchOff(context))
+      Effect.sync(() => Audited.switchOn(context)),
+      () => Effect.sync(() => Audited.switchOff(context))
     )
     yield* checkAtClose(context)
   })
@@ -59,9 +59,9 @@ export const audit = (context: ClientContext): Effect.Effect<void, never, Scope.
 export const checkAtClose = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
   Effect.addFinalizer((exit) =>
     Effect.gen(function* () {
-      const client = Tests.auditedOf(context)
+      const client = Audited.auditedOf(context)
       if (client === undefined) return
-      const own = Exit.isSuccess(exit) ? Tests.using(client).filter(({ clients }) => clients.has(context)) : []
+      const own = Exit.isSuccess(exit) ? Audited.using(client).filter(({ clients }) => clients.has(context)) : []
       for (const test of own) yield* Leftovers.afterTest(test, client)
       client.reads.clear()
     })

@@ -15,8 +15,8 @@ import * as Clocks from "../../runtime/Clocks.js"
 import type { Wanted } from "../load/Source.js"
 import * as Alarm from "./Alarm.js"
 import * as AtOnce from "./AtOnce.js"
+import * as Audited from "./Audited.js"
 import * as Round from "./Round.js"
-import * as Tests from "./Tests.js"
 
 /** A test also checks this many entries of earlier tests. All of them would make the time of a suite quadratic. */
 const inherited = 50
@@ -26,8 +26,8 @@ const limits = { lookup: 2000, loads: 10_000 }
 
 /** Remembers a call's load for its keys. It will run with the call's services, tenant and asynchronous context. */
 export const remember = <A, E, R>(
-  client: Tests.Audited,
-  test: Tests.Test | undefined,
+  client: Audited.Audited,
+  test: Audited.Test | undefined,
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<Wanted>
 ): Effect.Effect<void, never, R> =>
@@ -40,7 +40,7 @@ export const remember = <A, E, R>(
         Fiber.join,
         (fiber) => Fiber.interruptFork(fiber)
       )
-    const read: Tests.Read = {
+    const read: Audited.Read = {
       test,
       check: (keys) => asCaller(outdated(subject, keys)),
       confirm: (keys) => asCaller(confirmed(subject, keys))
@@ -83,10 +83,10 @@ const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, keys: ReadonlyArray
 
 /** Calls `f` once for each call, with its keys. */
 const byCall = <B>(
-  reads: ReadonlyArray<readonly [key: string, Tests.Read]>,
-  f: (read: Tests.Read, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>>
+  reads: ReadonlyArray<readonly [key: string, Audited.Read]>,
+  f: (read: Audited.Read, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>>
 ): Effect.Effect<ReadonlyArray<B>> => {
-  const calls = new Map<Tests.Read, Array<string>>()
+  const calls = new Map<Audited.Read, Array<string>>()
   for (const [key, read] of reads) if (calls.get(read)?.push(key) === undefined) calls.set(read, [key])
   return Effect.map(
     Effect.forEach(calls, ([read, keys]) => f(read, keys), { concurrency: 16 }),
@@ -94,14 +94,14 @@ const byCall = <B>(
   )
 }
 
-const isAlone = (test: Tests.Test, client: Tests.Audited) =>
-  Tests.using(client).every((other) => other === test || other.isEnding)
+const isAlone = (test: Audited.Test, client: Audited.Audited) =>
+  Audited.using(client).every((other) => other === test || other.isEnding)
 
 /**
  * Runs before a test, which answers only for the entries that were right at its start. The suite may have emptied its
  * tables since the last one, or closed what the loads of that one have used.
  */
-export const beforeTest = (test: Tests.Test, client: Tests.Audited): Effect.Effect<void> =>
+export const beforeTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
   Effect.gen(function* () {
     if (!isAlone(test, client)) return
     const all = [...client.reads]
@@ -110,9 +110,9 @@ export const beforeTest = (test: Tests.Test, client: Tests.Audited): Effect.Effe
   })
 
 /** Adds the outdated entries to a test's findings. While other tests use the client, the last of them checks the rest. */
-export const afterTest = (test: Tests.Test, client: Tests.Audited): Effect.Effect<void> =>
+export const afterTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
   Effect.gen(function* () {
     const isLast = isAlone(test, client)
-    const own = [...client.reads].filter(([, read]) => read.test === test || (isLast && !Tests.isRunning(read.test)))
+    const own = [...client.reads].filter(([, read]) => read.test === test || (isLast && !Audited.isRunning(read.test)))
     test.findings.push(...(yield* byCall(own, ({ check }, keys) => check(keys))))
   })

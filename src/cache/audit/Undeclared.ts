@@ -11,7 +11,7 @@ import type { LoadCall, Wanted } from "../load/Source.js"
 import * as KeyTags from "../options/KeyTags.js"
 import type { Dependencies } from "../tags/Dependencies.js"
 import * as Enclosing from "../tags/Enclosing.js"
-import * as Tests from "./Tests.js"
+import * as Audited from "./Audited.js"
 
 /** The texts of statements in their order, each with the parameters of its first run. */
 export type Statements = ReadonlyMap<string, ReadonlyArray<unknown>>
@@ -60,7 +60,7 @@ const note = (text: string, parameters: ReadonlyArray<unknown>) =>
 
 /** Runs the user's effect of a load, and then checks its statements. If no test is there to fail, the load dies. */
 export const check = <A, E, R, B>(
-  client: Tests.Audited,
+  client: Audited.Audited,
   call: LoadCall<A, E, R>,
   keys: ReadonlyArray<Wanted>,
   load: Dependencies,
@@ -83,10 +83,10 @@ export const check = <A, E, R, B>(
       const missing = answers.flatMap(({ tables }) => tables).filter(({ isListed }) => isListed || declared.length > 0)
       if (missing.length === 0) return
       const finding = new Error(describe(store, [...new Set(missing.map(({ name }) => name))].sort()))
-      const tests = Tests.concerned(client, call.caller.auditing)
+      const tests = Audited.concerned(client, call.caller.auditing)
       // The test may yet delete one of the store's keys.
       for (const { verdicts } of tests) verdicts.push(() => (isExcused() ? [] : [finding]))
-      if (tests.length === 0) yield* Effect.zipRight(Tests.report(client, undefined, [finding]), Effect.die(finding))
+      if (tests.length === 0) yield* Effect.zipRight(Audited.report(client, undefined, [finding]), Effect.die(finding))
     })
   return Effect.flatMap(Effect.exit(databases[0].observe(effect, note)), (exit) =>
     Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause) ? exit : Effect.zipRight(judge(exit), exit)
