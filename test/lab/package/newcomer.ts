@@ -23,8 +23,8 @@ const fromReadme = (pattern: RegExp): string => {
 /** The commands of README's sessions, each with what it prints. */
 const session = [...readme.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)]
 
-/** README's programs, each with the name of its file. */
-const files = programsOf(readme).map(({ blocks }, at) => ({
+/** The programs of README's first steps, each with the name of its file. The later sections need other packages. */
+const files = programsOf(fromReadme(/^(.*?)^## With PostgreSQL$/ms)).map(({ blocks }, at) => ({
   file: [...readme.matchAll(/write `(\S+\.mts)`/g)][at]?.[1] ?? "",
   code: blocks.join("\n")
 }))
