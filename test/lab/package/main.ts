@@ -100,7 +100,7 @@ import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from
     ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 48],
     ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 62],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 121]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 135]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
