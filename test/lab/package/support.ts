@@ -109,7 +109,7 @@ export const firstProgram = (edition: Edition): string => {
 
 /** {@link firstProgram} in JavaScript: the same without types. */
 export const firstProgramInJavaScript = (edition: Edition): string =>
-  firstProgram(edition).replaceAll("(symbol: string)", "(symbol)")
+  firstProgram(edition).replace(/: (string|number)\b/g, "")
 
 /** Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one. */
 export const checkWrongImports = async (folder: string, edition: Edition, command: ReadonlyArray<string>) => {
