@@ -2,12 +2,12 @@
  * The tags of a declared table, which are a stored format. A note names its own columns, so any process can apply it,
  * whichever columns that process has declared.
  *
- * | tag                    | recorded by           | expired by                                   |
- * | ---------------------- | --------------------- | -------------------------------------------- |
- * | `table:todos`          | `all`                 | each change                                  |
- * | `table:todos/org_id=7` | `where` of that value | a change of a row that had or has the value  |
- * | `table:todos/org_id`   | `where` of the column | a change of rows with many different values  |
- * | `table:todos/`         | each `where`          | a change of unknown rows, such as `TRUNCATE` |
+ * | tag                           | recorded by           | expired by                                   |
+ * | ----------------------------- | --------------------- | -------------------------------------------- |
+ * | `outbox-table:todos`          | `all`                 | each change                                  |
+ * | `outbox-table:todos/org_id=7` | `where` of that value | a change of a row that had or has the value  |
+ * | `outbox-table:todos/org_id`   | `where` of the column | a change of rows with many different values  |
+ * | `outbox-table:todos/`         | each `where`          | a change of unknown rows, such as `TRUNCATE` |
  */
 import { prefix } from "../cache/tags/OfTables.js"
 import type { Json } from "../model/Json.js"

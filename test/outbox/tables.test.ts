@@ -228,7 +228,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const silent = Effect.all([
           usual.one!.pipe(GhostDB.cached("chosen", { ...options, inheritTags: false })),
           usual.one!.pipe(GhostDB.cached("inheriting", { ...options, inheritTags: true })),
-          store.getOrElse("no table", Effect.succeed(1)).pipe(GhostDB.cached("other", options))
+          store.getOrElse("no table", Effect.succeed(1)).pipe(GhostDB.cached("other", options)),
+          store.getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] }).pipe(GhostDB.cached("by hand", options))
         ])
         assert.strictEqual(yield* logOf(silent), "")
         for (const [name, inner] of Object.entries({ hit: usual.one!, miss: usual.two! })) {
@@ -387,8 +388,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           run("delete from todos where org = 3")
         ]
         for (const write of writes) assert.strictEqual(yield* missedAfter(usual, write), "list first all")
-        const keys = [100, 1000, 20_000, 30_000].map((id) => ReservedKeys.tag(`table:todos/id=${id}`))
-        const found = yield* Effect.forEach([ReservedKeys.tag("table:todos/org=3"), ...keys], (key) => client.get(key))
+        const keys = [100, 1000, 20_000, 30_000].map((id) => ReservedKeys.tag(`outbox-table:todos/id=${id}`))
+        const found = yield* Effect.forEach([ReservedKeys.tag("outbox-table:todos/org=3"), ...keys], (key) => client.get(key))
         assert.deepStrictEqual(
           found.map(({ _tag }) => _tag),
           ["Some", "None", "None", "None", "None"]

@@ -5,8 +5,8 @@ import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { warnOnce } from "../../backend/WarningLog.js"
 import { shown } from "../../model/shown.js"
 
-/** Each of them begins with this. `outbox/TableTags.ts` has the rest of their format. */
-export const prefix = "table:"
+/** Each of them begins with this, which no user is likely to choose. `outbox/TableTags.ts` has the rest of their format. */
+export const prefix = "outbox-table:"
 
 export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
 
