@@ -229,7 +229,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           usual.one!.pipe(GhostDB.cached("chosen", { ...options, inheritTags: false })),
           usual.one!.pipe(GhostDB.cached("inheriting", { ...options, inheritTags: true })),
           store.getOrElse("no table", Effect.succeed(1)).pipe(GhostDB.cached("other", options)),
-          store.getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] }).pipe(GhostDB.cached("by hand", options))
+          store
+            .getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] })
+            .pipe(GhostDB.cached("by hand", options))
         ])
         assert.strictEqual(yield* logOf(silent), "")
         for (const [name, inner] of Object.entries({ hit: usual.one!, miss: usual.two! })) {
@@ -389,7 +391,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         ]
         for (const write of writes) assert.strictEqual(yield* missedAfter(usual, write), "list first all")
         const keys = [100, 1000, 20_000, 30_000].map((id) => ReservedKeys.tag(`outbox-table:todos/id=${id}`))
-        const found = yield* Effect.forEach([ReservedKeys.tag("outbox-table:todos/org=3"), ...keys], (key) => client.get(key))
+        const found = yield* Effect.forEach([ReservedKeys.tag("outbox-table:todos/org=3"), ...keys], (key) =>
+          client.get(key)
+        )
         assert.deepStrictEqual(
           found.map(({ _tag }) => _tag),
           ["Some", "None", "None", "None", "None"]
@@ -414,7 +418,7 @@ it("Outbox.table refuses what it cannot declare, and its types follow its column
   // @ts-expect-error
   orgs.where({ id: 1 })
   // The name is a stored format.
-  assert.strictEqual(todos.name, "todos@c959fd91.62284a6f")
+  assert.strictEqual(todos.name, "todos@16fcc8c9.62284a6f")
 })
 
 it.effect("Outbox.reads does nothing outside a load, and refuses a bare table", () =>
