@@ -110,7 +110,7 @@ export const isOverwritten = (key: string): boolean => has(key, "overwritten")
 export const isTagVersion = (key: string): boolean => kindOf(key) === "tag" || kindOf(key) === "prefix"
 
 /** {@link isTagVersion}, even if a prefix or a user's wrapper has put something in front of the key. */
-export const endsEntries = (key: string): boolean => isTagVersion(key.slice(Math.max(key.indexOf(mark), 0)))
+export const namesTagVersion = (key: string): boolean => isTagVersion(key.slice(Math.max(key.indexOf(mark), 0)))
 
 const afterKind = (key: string): string => key.slice(key.indexOf(":") + 1)
 

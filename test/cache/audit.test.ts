@@ -115,8 +115,12 @@ test("an outdated entry is reported although loads of a missing row keep failing
   }))
 
 describe("there is no alarm", () => {
+  /** A load that fails is logged as an audit without a result, which is no alarm. */
+  const isAlarm = (line: string) => !line.includes("has no result")
   const quiet = (title: string, body: Effect.Effect<unknown, unknown, GhostDB | TestCluster>) =>
-    test(title, (logged) => Effect.map(Effect.zipRight(body, grace), () => expect(logged("GhostDB audit")).toEqual([])))
+    test(title, (logged) =>
+      Effect.map(Effect.zipRight(body, grace), () => expect(logged("audit").filter(isAlarm)).toEqual([]))
+    )
   const lagging = GhostDB.store("lagging", Schema.String, { ttl: "1 second", audit: false })
   const stamps = GhostDB.store("stamp", Schema.Number, { ttl: "10 seconds" })
   const stamp = Effect.map(stamps.getOrElse("1", Clock.currentTimeMillis), String)

@@ -1,5 +1,6 @@
 /**
- * One invalidation, from its start to its answer. Every way to invalidate goes through here, so all have the same rules:
+ * One invalidation, from its start to its answer. Stores, transactions and adapters all come through here, so they have
+ * the same rules. Plain commands are not retried, and the outbox keeps what is pending in the database.
  *
  * - What fails is retried, and hidden from this client's stores until then.
  * - What fails while an earlier removal waits is sent once more after that one, so retries keep their order.

@@ -101,6 +101,8 @@ export interface Step {
   readonly tenant?: 1 | "both"
   /** With `"all"`, its callers are in each namespace and in none, in turn. */
   readonly namespace?: Namespace | "all"
+  /** It has no namespace because it leaves one, if its client can. */
+  readonly leavesNamespace?: true
   /** So many fibers run the actions at once. */
   readonly callers?: number
   /** The callers are the elements of a batched traversal, and their loads ask the source by a request. */

@@ -115,7 +115,9 @@ class Run {
           changes: []
         }
         const namespace = step.namespace === "all" ? namespaces[at % 3] : step.namespace
-        const actions = inNamespace(scene, namespace, (scene) => Actions.run(scene, step.actions)).pipe(
+        const own = inNamespace(scene, namespace, (scene) => Actions.run(scene, step.actions))
+        const leaves = step.leavesNamespace && "withoutNamespace" in code.GhostDB
+        const actions = (leaves ? code.GhostDB.withNamespace(code.GhostDB.withoutNamespace(own), "x") : own).pipe(
           Effect.provideService(code.GhostDB, all[tenant % all.length]!),
           Effect.provideService(Stacks.Tenant, tenant)
         )

@@ -28,5 +28,7 @@ export const withNamespaces = ({ chance, pick }: Draw, program: Program): Progra
       ? [{ ...outside, namespace: "all", callers: Math.max(given.callers ?? 1, pick([2, 3])) }]
       : [own, { ...pick([other, other, outside]), at: given.at + pick([0, 8]) }]
   })
-  return { ...program, steps }
+  const leaving = (step: Step): Step =>
+    step.namespace === undefined && chance(0.5) ? { ...step, leavesNamespace: true } : step
+  return { ...program, steps: steps.map(leaving) }
 }

@@ -156,10 +156,9 @@ export class Timeline {
   /** L21: whether a client may hide an entry in that time, because the same key of its wrapper's other tenant waits. */
   hidesForOtherTenant({ client, tenant }: Caller, entry: Entry, from: number, until: number): boolean {
     return this.history.changes.some((change) => {
-      const { began, by, ended, isDone } = change
-      if (by?.client !== client || by.tenant === tenant || !this.isRetried(change) || until < began) return false
-      if ((isDone && this.isCalm(by, this.placeOf(change), began, ended)) || this.retriedBy(by, change) < from)
-        return false
+      const { began, by } = change
+      if (by?.client !== client || by.tenant === tenant || until < began) return false
+      if (!this.mayWait(change) || this.retriedBy(by, change) < from) return false
       return change.entry === undefined
         ? this.needsOf(entry).some(({ tag }) => tag === change.tag)
         : change.entry.store === entry.store && change.entry.key === entry.key
