@@ -17,7 +17,7 @@ const scheduled = [...script.matchAll(/^(?:default|release|nightly)=\((.*)\)$/gm
 
 it("every test file belongs to one of the stages servers, long and valkey, unless it is written for Effect 4", () => {
   const run = ["servers", "long", "valkey"].flatMap(filesOf)
-  expect(files.filter((file) => !run.includes(file) && !file.startsWith("src/build/effect4/replace/"))).toEqual([])
+  expect(files.filter((file) => !run.includes(file) && !file.startsWith("test/effect4/"))).toEqual([])
 })
 
 it("the stage servers runs every quick file, for the cases that need a server", () => {

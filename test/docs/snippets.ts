@@ -36,8 +36,8 @@ const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =
     }))
   )
 
-/** The examples in `src/build` are written for Effect 4, and `test/lab/effect4/smoke.ts` compiles them. */
-const sources = () => below("src").filter((file) => file.endsWith(".ts") && !file.startsWith(join("src", "build")))
+/** The examples in `src/effect4` are written for Effect 4, and `test/lab/effect4/smoke.ts` compiles them. */
+const sources = () => below("src").filter((file) => file.endsWith(".ts") && !/^src.(build|effect4)\b/.test(file))
 
 const comments = (): ReadonlyArray<Snippet> =>
   sources().flatMap((file) => {

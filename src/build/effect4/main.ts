@@ -4,17 +4,17 @@
  * sources use something that has no rule, or do not compile.
  */
 import { spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { editions } from "../editions.js"
 import { buildLibrary } from "../library.js"
 import { node } from "../run.js"
-import { type Problem, rewrite } from "./codemod/Rewrite.js"
 import * as Surface from "./codemod/Surface.js"
 import * as excluded from "./excluded.js"
 import { manifest } from "./manifest.js"
-import { replacing, root, target } from "./paths.js"
+import { root, target } from "./paths.js"
+import * as sources from "./sources.js"
 
 const run = (command: string, ...args: ReadonlyArray<string>) => {
   const { status } = spawnSync(command, args, { cwd: target, stdio: "inherit" })
@@ -36,27 +36,6 @@ const install = () => {
   writeFileSync(installed, wanted)
 }
 
-/** The project's files that go into the second package, by path. */
-const files = ["src", "test", "examples"].flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name).slice(root.length))
-    .filter((file) => !Object.keys(excluded.files).some((start) => file.startsWith(start)))
-)
-
-/** Writes the translation of a module, or a copy of any other file. */
-const translate = (file: string, surface: Surface.Surface): ReadonlyArray<Problem> => {
-  if (existsSync(join(replacing, file))) return []
-  const content = readFileSync(join(root, file))
-  if (!file.endsWith(".ts")) {
-    write(file, content)
-    return []
-  }
-  const { problems, text } = rewrite(file, content.toString("utf8"), surface)
-  write(file, text)
-  return problems
-}
-
 /** Escapes a text for a regular expression. */
 const escaped = (text: string) => text.replace(/[/\\^$.*+?()[\]{}|]/g, "\\$&")
 
@@ -72,9 +51,17 @@ for (const folder of ["src", "test", "examples", "dist"]) rmSync(join(target, fo
 write("package.json", `${JSON.stringify(manifest, undefined, 2)}\n`)
 install()
 const surface = Surface.make(target)
-const problems = [...files, "README.md", "CHANGELOG.md"].flatMap((file) => translate(file, surface))
-cpSync(replacing, target, { recursive: true })
-for (const file of ["LICENSE", "tsconfig.build.json"]) cpSync(join(root, file), join(target, file))
+const files = ["src", "test", "examples"].flatMap((top) => sources.filesOf(root, top))
+const isModule = (file: string) => file.endsWith(".ts")
+for (const [file, code] of sources.readAll(root, files.filter(isModule), surface)) write(file, code)
+const others = [
+  ...files.filter((file) => !isModule(file)),
+  "README.md",
+  "CHANGELOG.md",
+  "LICENSE",
+  "tsconfig.build.json"
+]
+for (const file of others) write(file, readFileSync(join(root, file)))
 // The tests use their own versions of the functions of @effect/vitest.
 const vitest = {
   "@effect/vitest": "test/support/EffectVitest.ts",
@@ -96,6 +83,4 @@ write(
     // `layer` does not change the tests' own `it`, so that there is nothing to restore.
     .replace('setupFiles: ["./test/setup.ts"],', "")
 )
-for (const { file, line, message } of problems) console.error(`${file}:${line}: ${message}`)
-if (problems.length > 0) process.exitCode = 1
-else if (!process.argv.includes("--sources")) await build()
+if (!process.argv.includes("--sources")) await build()

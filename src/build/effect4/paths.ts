@@ -9,6 +9,3 @@ export const target = fileURLToPath(new URL("../../../dist-effect4", import.meta
 
 /** The oldest Effect 4 that is supported, which package.json installs under an alias. */
 export const effect4 = fileURLToPath(new URL("../../../node_modules/effect4", import.meta.url))
-
-/** Files written for Effect 4 that replace those of the same name. */
-export const replacing = fileURLToPath(new URL("./replace", import.meta.url))

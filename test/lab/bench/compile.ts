@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process"
 import { existsSync } from "node:fs"
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises"
-import { dirname, join } from "node:path"
+import { dirname, join, relative } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
@@ -26,12 +26,16 @@ const effect4 = join(root, "node_modules", "effect4")
 /** The calls of the guide's table are always this project's, so that two checkouts are measured alike. */
 const calls = "test/lab/bench/calls"
 
+/** The folder of a checkout's modules that are written for Effect 4. Up to 0.4.0 it was within the build's. */
+const ownModulesOf = (checkout: string): string =>
+  join(checkout, existsSync(join(checkout, "src/effect4")) ? "src/effect4" : "src/build/effect4/replace/src")
+
 /** Gives a function that reads a module as the edition for Effect 4 has it. One named `X.v4.ts` replaces `X.ts`. */
 const translator = () => {
   const surface = Surface.ofEffect(effect4)
   return async (checkout: string, file: string) => {
     const replacements = [
-      join(checkout, "src/build/effect4/replace", file),
+      join(ownModulesOf(checkout), relative("src", file)),
       join(checkout, file.replace(/\.ts$/, ".v4.ts"))
     ]
     const replacement = replacements.find((path) => existsSync(path))
@@ -55,17 +59,14 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
       const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, checkout)
       const compilerOptions = { ...options, module: ts.ModuleKind.ES2022 }
       const read = effect === 4 ? translator() : (from: string, file: string) => readFile(join(from, file), "utf8")
-      const own = effect === 4 ? [[join(checkout, "src/build/effect4/replace"), "src"]] : []
       const folders = [
-        ...own,
-        [checkout, "src"],
-        [checkout, "test/lab/bench"],
-        [checkout, "test/support"],
-        [root, calls]
+        ...(effect === 4 ? [["src", ownModulesOf(checkout)]] : []),
+        ...["src", "test/lab/bench", "test/support"].map((folder) => [folder, join(checkout, folder)]),
+        [calls, join(root, calls)]
       ]
-      for (const [place = "", folder = ""] of folders) {
-        for (const name of await readdir(join(place, folder), { recursive: true })) {
-          if (!name.endsWith(".ts") || name.endsWith(".d.ts") || name.startsWith("build/")) continue
+      for (const [folder = "", place = ""] of folders) {
+        for (const name of await readdir(place, { recursive: true })) {
+          if (!name.endsWith(".ts") || name.endsWith(".d.ts") || /^(build|effect4)\//.test(name)) continue
           const source = await read(folder === calls ? root : checkout, `${folder}/${name}`)
           const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
           await mkdir(dirname(target), { recursive: true })

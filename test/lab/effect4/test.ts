@@ -6,13 +6,14 @@
  * of a run of the main line with these files, which saves the time that vitest needs to list its tests.
  */
 import { spawnSync } from "node:child_process"
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, relative, resolve } from "node:path"
 import process from "node:process"
 import { parseArgs } from "node:util"
 import * as excluded from "../../../src/build/effect4/excluded.js"
-import { replacing, root, target } from "../../../src/build/effect4/paths.js"
+import { root, target } from "../../../src/build/effect4/paths.js"
+import * as sources from "../../../src/build/effect4/sources.js"
 import { filesOf } from "../../stages.js"
 
 const {
@@ -20,9 +21,9 @@ const {
   values: { stage }
 } = parseArgs({ allowPositionals: true, options: { stage: { type: "string", default: "effect4-all" } } })
 
-const ownFiles = readdirSync(replacing, { recursive: true, encoding: "utf8" }).filter(
-  (file) => file.endsWith(".test.ts") && !existsSync(join(root, file))
-)
+const ownFiles = sources
+  .filesOf(root, "test")
+  .filter((file) => file.endsWith(".test.ts") && !existsSync(join(root, file)))
 const files = [...filesOf(stage), ...ownFiles]
 
 const folder = mkdtempSync(join(tmpdir(), "ghostdb-effect4-"))
@@ -69,7 +70,7 @@ const testsIn = ({ testResults }: Report) =>
 const reasonOf = (file: string, name: string): string | undefined =>
   Object.entries(excluded.files).find(([start]) => file.startsWith(start))?.[1] ??
   Object.entries(excluded.tests).find(([part]) => name.includes(part))?.[1] ??
-  (existsSync(join(replacing, file)) ? "written anew for Effect 4" : undefined)
+  (existsSync(join(root, sources.replacementOf(file))) ? "written anew for Effect 4" : undefined)
 
 const list = join(folder, "list.json")
 const listed =

@@ -369,12 +369,14 @@ class Rewriter implements Context {
   }
 }
 
+/** A module for Effect 4, with the code in it that has no rule. */
+export interface Rewritten {
+  readonly text: string
+  readonly problems: ReadonlyArray<Problem>
+}
+
 /** Rewrites the text of a module. Problems include the file's name. */
-export const rewrite = (
-  file: string,
-  code: string,
-  surface: Surface
-): { readonly text: string; readonly problems: ReadonlyArray<Problem> } => {
+export const rewrite = (file: string, code: string, surface: Surface): Rewritten => {
   const rewriter = new Rewriter(file, code, surface)
   const text = rewriter.run()
   return { text, problems: rewriter.problems }
