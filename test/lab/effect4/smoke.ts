@@ -48,7 +48,7 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
 }
 
 await install(alone, `./${filename}`)
-const [, first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
+const [first] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
 const pasted = first?.blocks[0] ?? ""
 writeFileSync(join(alone, "pasted.ts"), pasted)
 writeFileSync(join(alone, "root.ts"), importingRoot(pasted))

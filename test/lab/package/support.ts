@@ -100,9 +100,9 @@ export const subpaths: ReadonlyArray<string> = entries.map(({ name }) => name.sl
 /** The name by which a program imports an edition. */
 export const nameOf = (edition: Edition): string => (edition === 3 ? "effect-ghostdb" : "effect-ghostdb/v4")
 
-/** README's first program with a store: unchanged for Effect 4, and with the import that its comment names for Effect 3. */
+/** README's first program, which has a store: unchanged for Effect 4, and with the import that its comment names for Effect 3. */
 export const firstProgram = (edition: Edition): string => {
-  const code = programsOf(readFileSync(join(root, "README.md"), "utf8"))[1]?.blocks[0] ?? ""
+  const code = programsOf(readFileSync(join(root, "README.md"), "utf8"))[0]?.blocks[0] ?? ""
   ok(code.includes(`from "${nameOf(4)}" // Effect 3: "${nameOf(3)}"`))
   return edition === 3 ? importingRoot(code) : code
 }
