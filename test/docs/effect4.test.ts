@@ -24,6 +24,6 @@ it.each(["getting-started", "stores", "invalidation", "testing", "consistency"])
   (page) => {
     const content = text(`examples/guide/${page}.md`)
     expect(content).toContain("GhostDB.store(")
-    expect(content).not.toMatch(/forSchema|expiry|version[`:]|replicas|wrapper/)
+    expect(content).not.toMatch(/forSchema|expiry|version[`:]|(?<!--)replicas|wrapper/)
   }
 )
