@@ -12,6 +12,7 @@
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
  *   --effect 3    measures the table of calls on Effect 3, in place of Effect 4
+ *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
  *   --page        writes the tables into that page, or the scenarios' results into the README beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
@@ -48,6 +49,7 @@ const { values: args } = parseArgs({
     against: { type: "string" },
     json: { type: "boolean", default: false },
     effect: { type: "string", default: "4" },
+    compiler: { type: "boolean", default: false },
     page: { type: "boolean", default: false }
   }
 })
@@ -114,22 +116,27 @@ const fail = (message: string) => {
 const runTable = Effect.gen(function* () {
   if (args.json) return yield* fail("--json needs --all or --only")
   if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
+  if (args.compiler && (args.effect === "3" || args.page || args.against !== undefined)) {
+    return yield* fail("--compiler needs Effect 4, and takes neither --page nor --against")
+  }
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
-  const directory = yield* compiled(root)
   const callerOf = (checkout: string) =>
     Effect.map(compiled(checkout, args.effect === "3" ? 3 : 4), (directory) => scriptIn(directory, "calls/caller"))
   const against = args.against === undefined ? undefined : yield* callerOf(args.against)
-  const table = yield* Calls.make({
+  const options: Calls.Options = {
     caller: yield* callerOf(root),
     against,
     generations: Number(args.generations ?? 1),
     rounds,
     millis,
     warmUpMillis: 1.5 * warmUpMillis
-  })
+  }
   const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}, Effect ${args.effect}.`
+  if (args.compiler) return yield* Console.log(`${yield* Calls.ofCompiler(options)}\n\n${machine}`)
+  const table = yield* Calls.make(options)
+  const directory = yield* compiled(root)
   // Each of these rounds takes five seconds a server.
   const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))
   const text = [Calls.legend, table, ofNode, machine].join("\n\n")

@@ -25,18 +25,29 @@ const otherCheckout = "the other checkout"
 
 const ask = (from: Script, message: number | "trips") => Effect.map(from.ask(message), Number)
 
-/** Measures one row on a server of its own. The result of this package comes first. */
-const measure = Effect.fnUntraced(function* (row: Row, { against, caller, millis, rounds, warmUpMillis }: Options) {
+/** One process of a row. */
+interface Contender {
+  readonly column: string
+  /** The compiled `caller.ts`. */
+  readonly file: string
+  readonly library: Library
+  readonly nodeArgs?: ReadonlyArray<string>
+}
+
+/** Measures one generation of a row's processes, on a server of their own. */
+const generation = Effect.fnUntraced(function* (
+  row: Row,
+  contenders: Arr.NonEmptyReadonlyArray<Contender>,
+  { millis, rounds, warmUpMillis }: Options
+) {
   const args = [rows.indexOf(row), yield* Servers.redis, warmUpMillis * warmUpFactor(row)].map(String)
-  const libraries: ReadonlyArray<Library> = [
-    "effect-ghostdb",
-    ...(row.call === "limit" ? [] : ["forSchema" as const]),
-    ...row.beside
-  ]
-  const start = (column: string, file: string, library: Library) =>
-    Effect.map(script(file, [library, ...args]), (process) => ({ column, process, micros: Arr.empty<number>() }))
-  const running = yield* Effect.forEach(libraries, (library) => start(library, caller, library))
-  if (against !== undefined) running.push(yield* start(otherCheckout, against, "effect-ghostdb"))
+  const running = yield* Effect.forEach(contenders, ({ column, file, library, nodeArgs }) =>
+    Effect.map(script(file, [library, ...args], nodeArgs), (process) => ({
+      column,
+      process,
+      micros: Arr.empty<number>()
+    }))
+  )
   yield* Effect.forEach(running, ({ process }) => process.receive)
   for (let round = 0; round < rounds; round++) {
     // The order alternates, so that no library always runs after the same other one.
@@ -49,34 +60,56 @@ const measure = Effect.fnUntraced(function* (row: Row, { against, caller, millis
   )
 }, Effect.scoped)
 
+/** The rounds of all generations, for each contender. */
+const measure = (row: Row, contenders: Arr.NonEmptyReadonlyArray<Contender>, options: Options) =>
+  Effect.map(Effect.replicateEffect(generation(row, contenders, options), options.generations), (generations) =>
+    generations.reduce((all, next) =>
+      Arr.zipWith(all, next, (one, { micros }) => ({ ...one, micros: [...one.micros, ...micros] }))
+    )
+  )
+
 const shown = (value: number) =>
   value >= 100 ? Math.round(value).toLocaleString("en-US") : value.toFixed(value >= 10 ? 0 : value >= 2 ? 1 : 2)
 
-/** What a reader needs to know above the table. */
-export const legend = [
-  "The table has the CPU time of a call in your process (`npm run bench`). The columns with ÷ divide that time by another library's, so below 1 means that this package is faster.",
-  "A record has 1 KB and 15 fields, and a list has 100 records. Only this package validates the values against a schema.",
-  "Calls that reach the server run 64 at a time.",
-  "The column for Effect compares near-cache hits with Effect's `Cache`, and the rate limit with Effect's Redis store.",
-  'The store is a `GhostDB.store`, and the last column compares it with a `forSchema` store that sets only `expiry: "exact"`.',
-  "If another library needs a different number of round trips, that number is in parentheses."
-].join(" ")
+const ratioOf = (own: ReadonlyArray<number>, other: ReadonlyArray<number>) =>
+  shown(median(Arr.zipWith(own, other, (a, b) => a / b)))
+
+/** What a reader needs to know above the table. The page's section on the method has the rest. */
+export const legend =
+  "The columns with ÷ divide this package's CPU time by another library's, so below 1 means that this package is faster. " +
+  "If that library needs a different number of round trips, the number is in parentheses."
 
 /** The table, in Markdown. */
 export const make = Effect.fnUntraced(function* (options: Options) {
-  const columns = [...others, "forSchema", ...(options.against === undefined ? [] : [otherCheckout])]
+  const { against, caller: file } = options
+  const ofOther: ReadonlyArray<Contender> =
+    against === undefined ? [] : [{ column: otherCheckout, file: against, library: "effect-ghostdb" }]
+  const columns = [...others, "forSchema", ...ofOther.map(({ column }) => column)]
   const lines = [["call", "round trips", "CPU µs", ...columns.map((column) => `÷ ${column}`)]]
+  const of = (library: Library): Contender => ({ column: library, file, library })
   for (const row of rows) {
-    const [own, ...results] = (yield* Effect.replicateEffect(measure(row, options), options.generations)).reduce(
-      (all, next) => Arr.zipWith(all, next, (one, { micros }) => ({ ...one, micros: [...one.micros, ...micros] }))
-    )
+    const beside = [...(row.call === "limit" ? [] : ["forSchema" as const]), ...row.beside].map(of)
+    const [own, ...results] = yield* measure(row, [of("effect-ghostdb"), ...beside, ...ofOther], options)
     const compared = columns.map((name) => {
       const other = results.find(({ column }) => column === name)
       if (other === undefined) return ""
-      const ratio = shown(median(Arr.zipWith(own!.micros, other.micros, (a, b) => a / b)))
-      return other.trips === own!.trips ? ratio : `${ratio} (${other.trips} trips)`
+      const ratio = ratioOf(own.micros, other.micros)
+      return other.trips === own.trips ? ratio : `${ratio} (${other.trips} trips)`
     })
-    lines.push([row.label, String(own!.trips), shown(median(own!.micros)), ...compared])
+    lines.push([row.label, String(own.trips), shown(median(own.micros)), ...compared])
+  }
+  return table(lines)
+})
+
+/** A table of the plain hits: their CPU time with Effect 4's schema compiler, divided by that without. */
+export const ofCompiler = Effect.fnUntraced(function* (options: Options) {
+  const without: Contender = { column: "without", file: options.caller, library: "effect-ghostdb" }
+  const nodeArgs = ["--import", import.meta.resolve("effect4/schema/SchemaJITCompiler/enable")]
+  const lines = [["call", "with the compiler ÷ without"]]
+  for (const row of rows) {
+    if ((row.call !== "hit" && row.call !== "near") || row.hasTags || row.hasKeyTag || row.sharesValues) continue
+    const [compiled, plain] = yield* measure(row, [{ ...without, column: "with", nodeArgs }, without], options)
+    lines.push([row.label, ratioOf(compiled.micros, plain!.micros)])
   }
   return table(lines)
 })
