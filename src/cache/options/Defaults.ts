@@ -1,6 +1,9 @@
 /** The defaults of `GhostDB.store`. Those of `GhostDB.forSchema` are where each option is resolved. */
 import { illegal, shown } from "../../model/shown.js"
 
+/** A colon is escaped, or the key "post:7" of the store "user" would be the key "7" of the store "user:post". */
+export const prefixOfName = (name: string): string => `${name.replaceAll("%", "%25").replaceAll(":", "%3A")}:`
+
 /** Gives all options of a store with this name. It throws if untyped code has left out what has no default. */
 export const ofNamedStore = (name: unknown, options: object | undefined): object => {
   if (typeof name !== "string" || name === "")
@@ -10,8 +13,7 @@ export const ofNamedStore = (name: unknown, options: object | undefined): object
   if ((given.expiry ?? "exact") !== "exact") throw illegal("its expiry is exact; GhostDB.forSchema stores plain JSON")
   return {
     name,
-    // Otherwise the key "post:7" of the store "user" would be the key "7" of the store "user:post".
-    prefix: `${name.replaceAll("%", "%25").replaceAll(":", "%3A")}:`,
+    prefix: prefixOfName(name),
     expiry: "exact",
     version: "auto",
     inheritTags: true,
