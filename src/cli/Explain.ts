@@ -15,6 +15,7 @@ import * as TagVersions from "../cache/tags/TagVersions.js"
 import { fromEither } from "../model/fromEither.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
+import type { Located } from "../operator/Locate.js"
 
 /** A version that has ended an entry, or made it stale. */
 export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) & {
@@ -123,3 +124,7 @@ export const explain = Effect.fnUntraced(function* (
   }
   return all
 })
+
+/** The server of a key on Redis, and how long that keeps it. */
+export const locateOnRedis = (db: GhostDBService, key: string): Effect.Effect<Located> =>
+  Service.backendOf(db).locate?.(key) ?? Effect.succeed({})

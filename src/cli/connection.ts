@@ -1,4 +1,4 @@
-/** Makes the client, the probe and the monitor of the commands from the options that they share. */
+/** Makes a client, a probe or a monitor of nodes from the options that the commands share. */
 
 import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Arr from "effect/Array"
@@ -102,14 +102,20 @@ const readHeaders = Effect.fnUntraced(function* (given: Option.Option<string>) {
   return Object.fromEntries(byName.values())
 })
 
-/** The connection settings from the options. Reads the certificate files. */
-const connectionSettings = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+/** The contents of the files that `--ca`, `--cert` and `--key` name. */
+export const readCertificates = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   const ca = yield* readPem("--ca", connection.ca)
   const cert = yield* readPem("--cert", connection.cert)
   const key = yield* readPem("--key", connection.key)
   if (Option.isSome(cert) !== Option.isSome(key)) {
     return yield* new UsageError({ message: "--cert and --key go together" })
   }
+  return { ca, cert, key }
+})
+
+/** The connection settings from the options. */
+const connectionSettings = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const { ca, cert, key } = yield* readCertificates(connection)
   const tls = connection.tls || connection.insecure || Option.isSome(ca) || Option.isSome(cert)
   const settings: Pick<GhostDBOptions, "port" | "protocol" | "headers" | "tls"> = {
     port: portOf(connection.port),
@@ -167,14 +173,14 @@ const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions)
     )
   )
 
-/** {@link withClient} for a command that names no key, and so may be given any of the nodes. */
+/** {@link withPlacingClient} for a command that names no key, and so may be given any of the nodes. */
 export const withKeylessClient = <A, E, R>(connection: ConnectionOptions, self: Effect.Effect<A, E, R | GhostDB>) =>
   Effect.flatMap(clientOptions(connection), (options) =>
     Effect.provide(self, Layer.scoped(GhostDB, Client.makeAs(indifferent, options)))
   ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
 /** Runs an effect with a client of the cluster. The timeout covers reading the nodes and the first command together. */
-export const withClient = <A, E, R>(
+export const withPlacingClient = <A, E, R>(
   connection: ConnectionOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
   options?: Pick<GhostDBOptions, "revive" | "connections">
@@ -183,7 +189,7 @@ export const withClient = <A, E, R>(
     Effect.provide(self, placing(connection, { ...options, ...own }))
   ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
-/** {@link withClient}, and connections for requests that are not commands. */
+/** {@link withPlacingClient}, and connections for requests that are not commands. */
 export const withConnections = <A, E, R>(
   connection: ConnectionOptions,
   use: (connections: Connections, nodes: NodeList.NodeList) => Effect.Effect<A, E, R | GhostDB>

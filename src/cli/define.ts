@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { type CliError, UsageError, untilSignal } from "./exit.js"
 import { type Given, type Parameter, rowsOf, type Table, type Values, valuesOf } from "./line/parameters.js"
+import { isRedisUrl } from "./line/values.js"
 import { printNote } from "./terminal/output.js"
 
 /** What the commands need from the platform. */
@@ -25,6 +26,10 @@ export interface Definition {
   readonly options: ReadonlyArray<Parameter>
   readonly run: (given: Given) => Effect.Effect<void, CliError, Platform>
 }
+
+/** The refusal of a command that is asked to work on Redis. */
+export const onlyForNodes = (command: string): string =>
+  `${command} is only for GhostDB's nodes: on Redis, use get, put, add, delete, expire, clear, flush, size, stores or ui`
 
 export const define = <T extends Table>(
   self: Omit<Definition, "table" | "arguments" | "options" | "run"> & {
@@ -49,6 +54,9 @@ export const define = <T extends Table>(
       if (variable === undefined || all.has(name)) continue
       const text = yield* Effect.orElseSucceed(Config.string(variable), () => "")
       if (text !== "") all.set(name, text)
+    }
+    if (isRedisUrl(all.get("nodes") ?? "") && !rowsOf(self.table).some(({ name }) => name === "store")) {
+      return yield* new UsageError({ message: onlyForNodes(self.name) })
     }
     const values = yield* Either.mapLeft(valuesOf(self.table, all), (message) => new UsageError({ message }))
     const warning = self.warning?.(given, values)

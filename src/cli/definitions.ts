@@ -4,8 +4,20 @@ import { Dialect } from "../model/Dialect.js"
 import { defaults } from "../model/GhostDBConfig.js"
 import { maxReplicas } from "../model/NodeList.js"
 import { define } from "./define.js"
-import { argument, flag, optional, setting } from "./line/parameters.js"
-import { size as byteCount, duration, headersVariable, memory, mix, oneOf, text, ttl, whole } from "./line/values.js"
+import { argument, flag, optional, setting, words } from "./line/parameters.js"
+import {
+  size as byteCount,
+  duration,
+  headersVariable,
+  memory,
+  mix,
+  oneOf,
+  passwordVariable,
+  prefixVariable,
+  text,
+  ttl,
+  whole
+} from "./line/values.js"
 
 /** The last TCP port. */
 const maxPort = 65535
@@ -62,6 +74,29 @@ const connection = {
   }
 }
 
+const prefix = optional(
+  "prefix TEXT",
+  `what the keys of --store begin with, as in your programs (default $${prefixVariable}, then "ghostdb:")`,
+  text
+)
+
+const sentinel = optional(
+  "sentinel NAME",
+  "the URLs of --store are Sentinels, which know the servers by this name",
+  text
+)
+
+const urlForms = `as redis://HOST:6379; @FILE reads the URL from a file, several on a line each. $${passwordVariable} may have the password`
+
+/** The options of the commands that also work on Redis. */
+const onRedis = {
+  store: optional("store URL", `in place of nodes, this Redis or Valkey server or its Cluster, ${urlForms}`, text),
+  prefix,
+  sentinel
+}
+
+const cache = { ...connection, ...onRedis }
+
 /** {@link connection} for commands that probe nodes: the timeout applies to each node. */
 const probing = {
   ...connection,
@@ -88,7 +123,7 @@ const stored = {
   string: flag("string", "store the text as it is, as a string"),
   ttl: setting("ttl TIME", "how long the entry lives: 5m, 2h, seconds, or -1 forever (default -1)", ttl, -1),
   json,
-  connection
+  connection: cache
 }
 
 const storeDetails = [
@@ -98,19 +133,27 @@ const storeDetails = [
 const get = define({
   name: "get",
   summary: "The value of a key, as JSON",
-  details: ["Control characters in it are shown escaped. The key of a store's entry begins with the store's prefix."],
+  details: [
+    "Control characters in it are shown escaped. A store's entry is printed as it is stored, unless you give --explain.",
+    `Its key is the store's name, a colon and the key: user:7, user-of:[7] for a cached function, page:{"path":"/","user":7}`,
+    "for an object, whose properties are sorted."
+  ],
   examples: ["get AMZN", "get greeting --string", "get user:42 --explain", "get AMZN --json | jq .value"],
   table: {
     key,
     string: flag("string", "a string value as plain text"),
     explain: flag(
       "explain",
-      "also its node, its age, the time left, and which tag or clearing of its store has ended it"
+      "the entry as its store sees it: value, age, time left, tags, whether it is valid, and what has ended it"
     ),
     namespace,
-    prefix: optional("prefix TEXT", "with --explain: the prefix of the key's clearable store (default: a guess)", text),
+    clearable: optional(
+      "clearable PREFIX",
+      "with --explain: the prefix of the key's clearable store (default: a guess)",
+      text
+    ),
     json,
-    connection
+    connection: cache
   },
   warning: (_, { explain, json, string }) =>
     string && (json || explain) ? "--string has no effect with --json or --explain" : undefined,
@@ -145,16 +188,48 @@ const remove = define({
   summary: "Removes a key",
   details: [],
   examples: ["delete AMZN"],
-  table: { key, namespace, json, connection },
+  table: { key, namespace, json, connection: cache },
   load: async () => (await import("./commands/keys.js")).remove
+})
+
+const ofTenant = optional(
+  "namespace NAME",
+  "only for this tenant, as in GhostDB.withNamespace (default: for all)",
+  text
+)
+
+const expire = define({
+  name: "expire",
+  summary: "Invalidates all entries with one of the tags, as GhostDB.expireTags does",
+  details: [
+    "Prints EXPIRED for each tag, or NOT_FOUND if no valid entry had it, or UNCONFIRMED if that cannot be told. The tag is",
+    "expired in each case. get KEY --explain shows an entry's tags. To give a key a lifetime, use put with --ttl."
+  ],
+  examples: ["expire user:7", "expire product:1 product:2 --namespace acme"],
+  table: { tags: words("TAG", "A tag"), namespace: ofTenant, json, connection: cache },
+  load: async () => (await import("./commands/expire.js")).expire
+})
+
+const clear = define({
+  name: "clear",
+  summary: "Invalidates all entries of a store that has clearable: true",
+  details: [
+    "STORE is the store's name, or its option prefix if it has one. Prints CLEARED, or NOT_FOUND if no such store had a",
+    "valid entry, or UNCONFIRMED if that cannot be told. To empty the whole cache, use flush."
+  ],
+  examples: ["clear page", "clear page --namespace acme"],
+  table: { name: argument(setting("STORE", "The store", text, "")), namespace: ofTenant, json, connection: cache },
+  load: async () => (await import("./commands/expire.js")).clear
 })
 
 const flush = define({
   name: "flush",
   summary: "Empties every node, for all its clients",
-  details: ["Asks for confirmation first. Without a terminal to ask on, it needs --yes."],
+  details: [
+    "Asks for confirmation first. Without a terminal to ask on, it needs --yes. On Redis, it removes the keys under the prefix."
+  ],
   examples: ["flush", "flush --yes"],
-  table: { yes: flag("yes", "do not ask"), json, connection },
+  table: { yes: flag("yes", "do not ask"), json, connection: cache },
   load: async () => (await import("./commands/cluster.js")).flush
 })
 
@@ -185,7 +260,7 @@ const size = define({
   table: {
     node: argument(optional("[NODE]", "An address as in the nodes file", text)),
     json,
-    connection
+    connection: cache
   },
   load: async () => (await import("./commands/cluster.js")).size
 })
@@ -225,7 +300,7 @@ const stores = define({
   table: {
     prometheus: flag("prometheus", "in Prometheus' text format, for programs that do not export their own metrics"),
     json,
-    connection
+    connection: cache
   },
   load: async () => (await import("./commands/stores.js")).stores
 })
@@ -399,15 +474,11 @@ const serve = define({
     ),
     store: optional(
       "store URL",
-      "hold no entries, but answer from this Redis or Valkey server or its Cluster, as redis://HOST:6379; @FILE reads the URL from a file, several on a line each",
+      `hold no entries, but answer from this Redis or Valkey server or its Cluster, ${urlForms}`,
       text
     ),
-    prefix: optional(
-      "prefix TEXT",
-      'what the keys of --store begin with, as in your programs (default "ghostdb:")',
-      text
-    ),
-    sentinel: optional("sentinel NAME", "the URLs of --store are Sentinels, which know the servers by this name", text),
+    prefix,
+    sentinel,
     healthOfStore: flag("health-of-store", "let GET /health answer 503 while --store does not answer")
   },
   endsItself: true,
@@ -477,6 +548,8 @@ export const commands = [
   put,
   add,
   remove,
+  expire,
+  clear,
   flush,
   ping,
   size,

@@ -21,7 +21,7 @@ export const fileOf = (content: string | Buffer): string => {
 export type Input = string | Buffer
 
 /** The commands that have the option `--timeout`. */
-const asking = /^(get|put|add|delete|flush|ping|size|leader|metrics|stores)$/
+const asking = /^(get|put|add|delete|expire|clear|flush|ping|size|leader|metrics|stores)$/
 
 /** Adds a long `--timeout`, unless there is one, so that a busy machine does not matter. */
 const patiently = (args: ReadonlyArray<string>): ReadonlyArray<string> => {
@@ -29,9 +29,10 @@ const patiently = (args: ReadonlyArray<string>): ReadonlyArray<string> => {
   return at === 0 || args.includes("--timeout") ? args : [...args.slice(0, at), "--timeout", "1m", ...args.slice(at)]
 }
 
-/** Runs commands with a nodes file. */
-export const cliFor = (nodes: string) => {
-  const ghostdb = (args: ReadonlyArray<string>, input: Input = "") => runHere(patiently(args), { input, nodes })
+/** Runs commands with a nodes file, and with these variables of the environment. */
+export const cliFor = (nodes: string, variables: Readonly<Record<string, string>> = {}) => {
+  const ghostdb = (args: ReadonlyArray<string>, input: Input = "") =>
+    runHere(patiently(args), { input, nodes, variables })
   /** Runs a command with `--json`, which must print one line of JSON and nothing else. */
   const json = (args: ReadonlyArray<string>, input: Input = "") =>
     Effect.map(ghostdb(["--json", ...args], input), ({ code, stderr, stdout }) => {

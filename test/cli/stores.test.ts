@@ -204,7 +204,7 @@ describe("get --explain", () => {
       yield* says("user:kept:1", /^state +fresh/m)
       yield* says("user:old", /^ended by +the store "user:"/m)
       yield* says("user:in:1", /^state +fresh/m)
-      yield* says("user:old", /give --prefix/)
+      yield* says("user:old", /give --clearable/)
       yield* says("user:in:1 --prefix user:in:", /^state +fresh/m)
       expectEnd(2, "", "ghostdb: --prefix goes with --explain\n")(yield* scene.ghostdb(["get", "k", "--prefix", "k"]))
     })

@@ -18,9 +18,16 @@ import { Standard } from "../terminal/Standard.js"
 
 type Text = Option.Option<string>
 
-const textOf = ({ description, kind, name, placeholder = "" }: Parameter): Args.Args<Text> | Options.Options<Text> => {
+const textOf = ({
+  description,
+  kind,
+  name,
+  placeholder = "",
+  repeats
+}: Parameter): Args.Args<Text> | Options.Options<Text> => {
   if (kind === "argument") {
     const word = Args.withDescription(Args.text({ name: name.replace(/\W/g, "").toLowerCase() }), description)
+    if (repeats === true) return Args.map(Args.atLeast(word, 1), (all) => Option.some(JSON.stringify(all)))
     return name.startsWith("[") ? Args.optional(word) : Args.map(word, Option.some)
   }
   const described = Options.withDescription(description)

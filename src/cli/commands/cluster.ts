@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import * as NodesFile from "../../discovery/NodesFile.js"
 import { GhostDB } from "../../GhostDB.js"
 import { NoMoreServers } from "../../model/GhostDBError.js"
+import { type CacheOptions, storeOf, underPrefix, withClient } from "../client.js"
 import {
   allAnswered,
   type ConnectionOptions,
@@ -37,27 +38,29 @@ export const flush = ({
   json,
   yes
 }: {
-  readonly connection: ConnectionOptions
+  readonly connection: CacheOptions
   readonly json: boolean
   readonly yes: boolean
 }) =>
   Effect.gen(function* () {
+    const isOnRedis = storeOf(connection) !== undefined
     if (!yes) {
+      const entries = `all entries${yield* underPrefix(connection)}`
       const { error, input } = yield* Standard
       if (input.isTTY !== true || error.isTTY !== true) {
         return yield* new UsageError({
-          message: "flush empties every node: without a terminal to confirm it on, pass --yes"
+          message: `flush ${isOnRedis ? `removes ${entries}` : "empties every node"}: without a terminal to confirm it on, pass --yes`
         })
       }
-      const sure = yield* confirm(
-        `Empty every node that ${escapeControls(NodesFile.redact(connection.nodes))} names, for all its clients?`
-      )
+      const what = isOnRedis ? `Remove ${entries}` : `Empty every node that ${NodesFile.redact(connection.nodes)} names`
+      const sure = yield* confirm(`${escapeControls(what)}, for all its clients?`)
       if (!sure) return yield* new NegativeAnswer({ message: "nothing was flushed" })
     }
-    const result = yield* withKeylessClient(connection, GhostDB.flush)
-    const failures = result === "FLUSHED" ? [] : yield* notFlushing(connection)
+    const result = yield* withClient(connection, GhostDB.flush, { keyless: true })
+    const failures = result === "FLUSHED" || isOnRedis ? [] : yield* notFlushing(connection)
     yield* print(json ? toJson(result === "FLUSHED" ? { result } : { result, failures }) : result)
     if (result === "ERR_FLUSH") {
+      if (isOnRedis) return yield* new NegativeAnswer({ message: "not every server has flushed" })
       const nodes = failures.map(({ node, reason }) => `${node} (${reason})`).join(", ")
       const message =
         nodes === "" ? "not every node flushed at first, but all did when asked again" : `not flushed: ${nodes}`
@@ -87,19 +90,24 @@ const notFlushing = (connection: ConnectionOptions) =>
     )
   )
 
-/** The options that the commands on the whole cluster share. */
-interface OnCluster {
-  readonly connection: ConnectionOptions
-  readonly json: boolean
-}
-
 /** `ghostdb size` */
-export const size = ({ connection, json, node }: OnCluster & { readonly node: Option.Option<string> }) =>
+export const size = ({
+  connection,
+  json,
+  node
+}: {
+  readonly connection: CacheOptions
+  readonly json: boolean
+  readonly node: Option.Option<string>
+}) =>
   Effect.gen(function* () {
+    const isOnRedis = storeOf(connection) !== undefined
     const nodes = yield* configuredNodes
     const asked = Option.match(node, { onNone: () => nodes, onSome: (one) => [one] })
     const stranger = asked.find((one) => !nodes.includes(one))
-    if (stranger !== undefined) return yield* new UsageError({ message: `${stranger} is not in the nodes file` })
+    if (stranger !== undefined) {
+      return yield* new UsageError({ message: `${stranger} is not ${isOnRedis ? "a master" : "in the nodes file"}` })
+    }
     const failures = new Map<string, NoMoreServers>()
     const sizes = yield* Effect.forEach(
       asked,
@@ -127,12 +135,12 @@ export const size = ({ connection, json, node }: OnCluster & { readonly node: Op
             ...(entries.length > 1 ? [[{ text: "total", style: "dim" } as const, count(total)]] : [])
           ]
         )
-    yield* noteSameServer(asked, connection.port)
+    if (!isOnRedis) yield* noteSameServer(asked, connection.port)
     yield* allAnswered([...failures.keys()], asked.length)
-  }).pipe((self) => withKeylessClient(connection, self))
+  }).pipe((self) => withClient(connection, self, { keyless: true }))
 
 /** `ghostdb leader` */
-export const leader = ({ connection, json }: OnCluster) =>
+export const leader = ({ connection, json }: { readonly connection: ConnectionOptions; readonly json: boolean }) =>
   Effect.gen(function* () {
     const found = yield* GhostDB.leader
     if (Option.isNone(found) && (yield* GhostDB.ping).length === 0) {

@@ -2,16 +2,17 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import * as Owners from "../../cache/context/Owners.js"
+import type * as Owners from "../../cache/context/Owners.js"
 import { GhostDB } from "../../GhostDB.js"
-import { shorten } from "../../model/shown.js"
 import { type Located, locate } from "../../operator/Locate.js"
 import * as Ring from "../../ring/Ring.js"
-import { type ConnectionOptions, replicasOf, topologyNow, withConnections } from "../connection.js"
+import { type CacheOptions, refuseRedisOptions, storeOf, underPrefix, withRedis } from "../client.js"
+import { replicasOf, topologyNow, withConnections } from "../connection.js"
+import * as View from "../EntryView.js"
 import * as Explain from "../Explain.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
-import { escapeControls, print, span, toJson } from "../terminal/output.js"
+import { keyOf } from "../owner.js"
+import { escapeControls, print, toJson } from "../terminal/output.js"
 
 /** Finds the node that serves a key. If that is a fallback node, it also names the dead owner. */
 const placeOf = (key: string, replicas: number) =>
@@ -26,91 +27,63 @@ const placeOf = (key: string, replicas: number) =>
       : { node, replicated: false, standsInFor: node === owner ? null : owner }
   })
 
-/** An entry as `--json` prints it. Null is unknown; the time left is below 0 when the TTL is over. */
-const documentOf = ({ endedBy, entry, isExact, state, version }: Explain.Explained, located: Located, now: number) => {
-  const left = isExact ? entry.expiresAt - now : located.keptFor
-  return {
-    version,
-    kind: entry._tag.toLowerCase(),
-    state,
-    ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
-    leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
-    tags: Owners.given(entry.tags),
-    endedBy,
-    value: entry.json
-  }
-}
-
-type Line = readonly [name: string, text: string]
-
-const states = {
-  fresh: "fresh",
-  stale: "stale: served during a reload for as long as its store's staleFor allows, otherwise a miss",
-  ended: "ended: a miss for its store"
-}
-
-const causeOf = (cause: Explain.EndedBy, now: number, isGuess: boolean): Line => {
-  const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
-  const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
-  const when =
-    cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
-  const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --prefix)" : ""
-  return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
-}
-
-const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>): string => {
-  if (left === null) return "unknown: neither the entry nor this server tells"
-  if (left !== "forever" && left <= 0) return `none: its TTL ended ${span(-left)} ago`
-  if (left === "forever") return endedBy.length > 0 ? "none" : "forever"
-  return endedBy.length > 0 ? `none; its TTL would have lasted ${span(left)} more` : span(left)
-}
-
-const linesOf = (entry: ReturnType<typeof documentOf>, now: number, isGuess: boolean): ReadonlyArray<Line> => [
-  ["version", entry.version ?? ""],
-  [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : shorten(toJson(entry.value))],
-  ["state", states[entry.state]],
-  ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
-  ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
-  ["time left", timeLeft(entry)],
-  ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
-]
-
-const block = (lines: ReadonlyArray<Line>): string =>
+const block = (lines: ReadonlyArray<View.Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
 
-/** `ghostdb get --explain` */
-export const explain = (
-  connection: ConnectionOptions,
+/** Where a key is. On Redis, it has a server and no node. */
+interface Place extends Located {
+  readonly node: string | null
+  readonly replicated: boolean
+  readonly standsInFor: string | null
+}
+
+const nodeLine = ({ node, replicated, standsInFor }: Place): View.Line => {
+  const standIn = standsInFor === null ? "" : `, in place of ${standsInFor}, which does not answer`
+  return ["node", node === null ? "" : `${node}${replicated ? ", and each other member of its raft cluster" : standIn}`]
+}
+
+/** `ghostdb get --explain`. `clearable` is the prefix of the key's store, if the user has given it. */
+export const explain = Effect.fnUntraced(function* (
+  connection: CacheOptions,
   owner: Owners.Owner,
   key: string,
-  prefix: string | undefined,
+  clearable: string | undefined,
   json: boolean
-) =>
-  withConnections(
-    connection,
-    Effect.fnUntraced(function* (connections, nodes) {
-      if (!key.startsWith(prefix ?? ""))
-        return yield* new UsageError({ message: "KEY is the whole key, with --prefix" })
-      const own = Owners.keyOf(owner, ReservedKeys.ofUser(key))
-      const stored = yield* (yield* GhostDB).get(own)
-      const found = Option.isSome(stored)
-      const place = yield* placeOf(own, replicasOf(connection, nodes))
-      const located = yield* locate(connections, place.node, own)
-      const explained = found ? yield* Explain.explain(yield* GhostDB, owner, key, stored.value, prefix) : []
-      const now = yield* Clock.currentTimeMillis
-      const entries = explained.map((one) => documentOf(one, located, now))
-      const standIn = place.standsInFor === null ? "" : `, in place of ${place.standsInFor}, which does not answer`
-      const head: ReadonlyArray<Line> = [
-        ["key", toJson(key)],
-        ["node", `${place.node}${place.replicated ? ", and each other member of its raft cluster" : standIn}`],
-        ["server", located.server ?? ""],
-        ["state", entries.length > 0 ? "" : "missing: never stored, or deleted, expired or evicted"]
-      ]
-      yield* print(
-        json
-          ? toJson({ key, found, ...place, server: located.server ?? null, entries })
-          : [head, ...entries.map((entry) => linesOf(entry, now, prefix === undefined))].map(block).join("\n\n")
+) {
+  if (!key.startsWith(clearable ?? "")) {
+    return yield* new UsageError({ message: `KEY is the whole key, which begins with ${toJson(clearable)}` })
+  }
+  const own = keyOf(owner, key)
+  const show = Effect.fnUntraced(function* (findPlace: Effect.Effect<Place, never, GhostDB>) {
+    const db = yield* GhostDB
+    const stored = yield* db.get(own)
+    const found = Option.isSome(stored)
+    const { keptFor, server = null, ...place } = yield* findPlace
+    const explained = found ? yield* Explain.explain(db, owner, key, stored.value, clearable) : []
+    const now = yield* Clock.currentTimeMillis
+    const entries = explained.map((one) => View.documentOf(one, keptFor, now))
+    const head: ReadonlyArray<View.Line> = [
+      ["key", `${toJson(key)}${found ? "" : yield* underPrefix(connection)}`],
+      nodeLine(place),
+      ["server", server ?? ""],
+      ["state", entries.length > 0 ? "" : View.missing]
+    ]
+    const blocks = entries.map((entry) => View.linesOf(entry, now, clearable === undefined))
+    yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
+    if (!found) return yield* new NegativeAnswer({ message: "" })
+  })
+  const store = storeOf(connection)
+  if (store !== undefined) {
+    const located = Effect.flatMap(GhostDB, (db) => Explain.locateOnRedis(db, own))
+    const onRedis = Effect.map(located, (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))
+    return yield* withRedis(connection, store, show(onRedis))
+  }
+  yield* refuseRedisOptions(connection)
+  yield* withConnections(connection, (connections, nodes) =>
+    show(
+      Effect.flatMap(placeOf(own, replicasOf(connection, nodes)), (place) =>
+        Effect.map(locate(connections, place.node, own), (located) => ({ ...place, ...located }))
       )
-      if (!found) return yield* new NegativeAnswer({ message: "" })
-    })
+    )
   )
+})

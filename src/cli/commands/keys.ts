@@ -3,24 +3,24 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodeStream from "@effect/platform-node/NodeStream"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import * as Owners from "../../cache/context/Owners.js"
+import { isEnvelope } from "../../cache/entry/EntryFormat.js"
 import { GhostDB } from "../../GhostDB.js"
 import { defaults } from "../../model/GhostDBConfig.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 import { Ttl } from "../../model/Ttl.js"
-import { type ConnectionOptions, withClient } from "../connection.js"
+import { type CacheOptions, storeOf, underPrefix, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { commandLineFrom, isJson, isWindows } from "../line/shell.js"
 import { parseValue } from "../line/value.js"
 import { standardInput } from "../nodes.js"
-import { bytes, escapeControlsInLines, print, toJson, write } from "../terminal/output.js"
+import { keyOf, ownerOf } from "../owner.js"
+import { bytes, escapeControlsInLines, print, printNote, toJson, write } from "../terminal/output.js"
 import { Standard } from "../terminal/Standard.js"
 import { explain } from "./explain.js"
 
 /** The options that the commands on a key share. */
 interface OnKey {
-  readonly connection: ConnectionOptions
+  readonly connection: CacheOptions
   readonly json: boolean
   readonly key: string
 }
@@ -29,62 +29,56 @@ interface OnEntry extends OnKey {
   readonly namespace: Option.Option<string>
 }
 
-/**
- * The tenant that `--namespace` names. An empty name is refused, since it usually comes from an unset shell variable.
- */
-const ownerOf = ({ namespace }: OnEntry): Effect.Effect<Owners.Owner, UsageError> =>
-  Option.contains(namespace, "")
-    ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
-    : Effect.succeed(Option.match(namespace, { onNone: () => Owners.nobody, onSome: Owners.named }))
-
 /** Runs a command of the client on the key as the servers know it. */
 const onEntry = <A, E>(options: OnEntry, command: (db: GhostDBService, key: string) => Effect.Effect<A, E>) =>
-  Effect.flatMap(ownerOf(options), (owner) =>
+  Effect.flatMap(ownerOf(options.namespace), (owner) =>
     withClient(
       options.connection,
-      Effect.flatMap(GhostDB, (db) => command(db, Owners.keyOf(owner, ReservedKeys.ofUser(options.key))))
+      Effect.flatMap(GhostDB, (db) => command(db, keyOf(owner, options.key)))
     )
   )
 
 interface GetOptions extends OnEntry {
   readonly string: boolean
   readonly explain: boolean
-  readonly prefix: Option.Option<string>
+  readonly clearable: Option.Option<string>
 }
 
 /** `ghostdb get` */
-export const get = (options: GetOptions) => {
-  const { connection, json, key, prefix } = options
+export const get = Effect.fnUntraced(function* (options: GetOptions) {
+  // COMPAT(0.4.0, programs): On nodes, `--prefix` is that release's name for `--clearable`.
+  const isOnNodes = storeOf(options.connection) === undefined
+  const clearable = isOnNodes ? Option.orElse(options.clearable, () => options.connection.prefix) : options.clearable
   if (options.explain) {
-    return Effect.flatMap(ownerOf(options), (owner) =>
-      explain(connection, owner, key, Option.getOrUndefined(prefix), json)
+    const connection = isOnNodes ? { ...options.connection, prefix: Option.none() } : options.connection
+    const owner = yield* ownerOf(options.namespace)
+    return yield* explain(connection, owner, options.key, Option.getOrUndefined(clearable), options.json)
+  }
+  if (Option.isSome(options.clearable)) return yield* new UsageError({ message: "--clearable goes with --explain" })
+  yield* printValue(options)
+})
+
+const printValue = Effect.fnUntraced(function* (options: GetOptions) {
+  const { connection, json, key, string } = options
+  const found = yield* onEntry(options, (db, key) => db.get(key))
+  if (Option.isNone(found)) {
+    if (json) yield* print(toJson({ key, found: false }))
+    const message = json ? "" : `no value for ${toJson(key)}${yield* underPrefix(connection)}`
+    return yield* new NegativeAnswer({ message })
+  }
+  const { value } = found
+  const { output } = yield* Standard
+  const terminal = output.isTTY === true
+  if (json) yield* print(toJson({ key, found: true, value }))
+  else if (!string || typeof value !== "string") yield* print(toJson(value, terminal ? 2 : undefined))
+  else yield* terminal ? print(escapeControlsInLines(value)) : write(output, value)
+  // Scripts read the stored JSON from standard output, so the advice is a note.
+  if (isEnvelope(value)) {
+    yield* printNote(
+      "ghostdb: this is a store's entry as it is stored; --explain shows its value, and whether it is valid"
     )
   }
-  return Option.isSome(prefix) ? new UsageError({ message: "--prefix goes with --explain" }) : printValue(options)
-}
-
-const printValue = ({ connection, json, key, namespace, string }: GetOptions) =>
-  onEntry({ connection, json, key, namespace }, (db, key) => db.get(key)).pipe(
-    Effect.flatMap(
-      Option.match({
-        onNone: () =>
-          Effect.zipRight(
-            json ? print(toJson({ key, found: false })) : Effect.void,
-            new NegativeAnswer({ message: json ? "" : `no value for ${toJson(key)}` })
-          ),
-        onSome: (value) => {
-          if (json) return print(toJson({ key, found: true, value }))
-          return Effect.flatMap(Standard, ({ output }) => {
-            const terminal = output.isTTY === true
-            if (string && typeof value === "string") {
-              return terminal ? print(escapeControlsInLines(value)) : write(output, value)
-            }
-            return print(toJson(value, terminal ? 2 : undefined))
-          })
-        }
-      })
-    )
-  )
+})
 
 /** The most bytes that are read from standard input. This is more than fits in a request. */
 const maxInput = defaults.maxRequestBytes * 4
@@ -165,5 +159,7 @@ export const remove = (options: OnEntry) =>
     const { json, key } = options
     const result = yield* onEntry(options, (db, key) => db.delete(key))
     yield* print(json ? toJson({ key, result }) : result)
-    if (result === "NOT_FOUND") return yield* new NegativeAnswer({ message: "" })
+    if (result === "REMOVED") return
+    const where = yield* underPrefix(options.connection)
+    return yield* new NegativeAnswer({ message: json || where === "" ? "" : `no value for ${toJson(key)}${where}` })
   })

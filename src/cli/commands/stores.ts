@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Reports from "../../cache/stats/Reports.js"
 import { GhostDB } from "../../GhostDB.js"
-import { type ConnectionOptions, withClient } from "../connection.js"
+import { type CacheOptions, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { noReports, summarize } from "../stores.js"
 import { type Column, count, milliseconds, percent, print, printTable, toJson } from "../terminal/output.js"
@@ -19,7 +19,7 @@ const columns: ReadonlyArray<Column> = [
 
 /** `ghostdb stores` */
 export const stores = Effect.fnUntraced(function* (options: {
-  readonly connection: ConnectionOptions
+  readonly connection: CacheOptions
   readonly json: boolean
   readonly prometheus: boolean
 }) {

@@ -8,7 +8,7 @@ import * as Arr from "effect/Array"
 import * as Either from "effect/Either"
 import { addressProblem } from "../../model/NodeAddress.js"
 import { shorten } from "../../model/shown.js"
-import type { Definition } from "../define.js"
+import { type Definition, onlyForNodes } from "../define.js"
 import { UsageError } from "../exit.js"
 import { flag, type Given, type Parameter, setting } from "./parameters.js"
 import * as shell from "./shell.js"
@@ -56,7 +56,8 @@ const farthest = 2
 const elsewhere = {
   put: ["set", "store"],
   delete: ["del", "rm", "remove", "unset"],
-  flush: ["flushall", "clear"],
+  flush: ["flushall", "flushdb"],
+  expire: ["invalidate", "purge"],
   metrics: ["stats", "info"],
   ping: ["status"],
   size: ["count", "dbsize"],
@@ -66,7 +67,7 @@ const elsewhere = {
   ring: ["nodes"]
 }
 
-const onLifetimes = ["ttl", "pttl", "expire", "touch", "persist"]
+const onLifetimes = ["ttl", "pttl", "touch", "persist"]
 
 /** What there is instead of commands of other caches that GhostDB's servers do not have. */
 const missing = {
@@ -114,7 +115,7 @@ const argumentsProblem = (definition: Definition, args: ReadonlyArray<string>, o
   if (typed !== undefined) {
     return `JSON needs double quotes, and the shell may have removed them: ${retyped(typed)}`
   }
-  if (args.length <= names.length) return undefined
+  if (args.length <= names.length || definition.arguments.at(-1)?.repeats === true) return undefined
   const lifetime = `${ttl} ${args.at(-1)}`
   if (ttl !== undefined && Either.isRight(values.ttl(lifetime)))
     return `a time is one word: --ttl ${lifetime.replace(" ", "")}`
@@ -177,9 +178,12 @@ export const read = (
   if (command === undefined) return Either.right({ _tag: "Help", command, requested: false })
   const own = [...builtIn, ...command.options].map(({ name }) => name)
   const foreign = [...given.keys()].find((option) => !own.includes(option))
+  if (foreign === "store") return fail(onlyForNodes(command.name))
   if (foreign !== undefined) return fail(`${name} has no option --${foreign}`)
   const problem = argumentsProblem(command, args, given, windows)
   if (problem !== undefined) return fail(problem)
-  for (const [{ name }, word] of Arr.zip(command.arguments, args)) given.set(name, word)
+  for (const [at, [{ name, repeats }, word]] of Arr.zip(command.arguments, args).entries()) {
+    given.set(name, repeats === true ? JSON.stringify(args.slice(at)) : word)
+  }
   return Either.right({ _tag: "Run", command, given })
 }

@@ -15,7 +15,7 @@ const optionPair = ({ description, name, placeholder = "" }: Parameter): Pair =>
 const exits: ReadonlyArray<Pair> = Object.entries({
   [exitCodes.done]: "done",
   [exitCodes.no]:
-    "the answer is no: a miss, NOT_STORED, NOT_FOUND, ERR_FLUSH, no leader, a node that does not answer a ping",
+    "the answer is no: a miss, NOT_STORED, NOT_FOUND, UNCONFIRMED, ERR_FLUSH, no leader, a node that does not answer a ping",
   [exitCodes.usage]: "the command line, value, key or nodes cannot be used, or a server cannot listen on its port",
   [exitCodes.noMoreServers]: "no node served the command",
   [exitCodes.bug]: "a bug in ghostdb",
@@ -81,10 +81,7 @@ export const ofCommand = (command: Definition) => {
 export const ofProgram = (commands: ReadonlyArray<Definition>) =>
   page(
     "COMMAND",
-    [
-      "Inspects and operates a GhostDB cluster.",
-      "For a cache on Redis or Valkey, start a gateway with ghostdb serve --store URL, and give its address as --nodes."
-    ],
+    ["Inspects and operates a cache on GhostDB's nodes, or with --store URL on Redis or Valkey."],
     {
       Commands: commands.map((command) => [usageOf(command), command.summary]),
       Options: [
@@ -92,9 +89,11 @@ export const ofProgram = (commands: ReadonlyArray<Definition>) =>
         ...alone.map(optionPair)
       ],
       Environment: [
-        ["GHOSTDB_NODES", "the nodes, if --nodes is not given"],
+        ["GHOSTDB_NODES", "the nodes or the URL of Redis, unless --nodes or --store is given"],
         ["GHOSTDB_CA, GHOSTDB_REPLICAS", "the same for --ca and --replicas"],
         ["GHOSTDB_HEADERS", "headers of each request, one a line, in addition to --header"],
+        ["GHOSTDB_PREFIX", "on Redis, the same for --prefix"],
+        ["GHOSTDB_PASSWORD", "the password of Redis, unless its URL has one"],
         ["NO_COLOR", "no colours, if it is set to anything"],
         ["LC_ALL, LC_CTYPE, LANG", "bars and trends are in ASCII if the locale is not UTF-8"]
       ]
@@ -103,6 +102,7 @@ export const ofProgram = (commands: ReadonlyArray<Definition>) =>
       "serve --nodes 3 &",
       "put AMZN '{\"price\": 3107.3}' --ttl 5m",
       "get AMZN --json | jq .value",
+      "expire user:7 --store redis://localhost:6379",
       "top --nodes https://config.example/gdb.conf",
       "--completions bash > ghostdb.bash"
     ]

@@ -16,7 +16,7 @@ export interface Parameter<A = unknown> {
   readonly description: string
   /** The environment variable that is read if the option is not given. */
   readonly variable?: string
-  /** Whether it may be given several times. The values are joined by line feeds. */
+  /** Whether it may be given several times. The values of an option are joined by line feeds. */
   readonly repeats?: boolean
   readonly parse: Parser<A>
   /** Its value if it is not given. */
@@ -50,6 +50,12 @@ export const flag = (name: string, description: string): Parameter<boolean> => (
 
 /** Turns an option into a positional argument. */
 export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kind: "argument" })
+
+/** The last argument of a command, which takes all remaining words. Its text is their JSON, since a word may hold anything. */
+export const words = (name: string, description: string): Parameter<ReadonlyArray<string>> => ({
+  ...argument(setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Either.right(JSON.parse(text)), [])),
+  repeats: true
+})
 
 const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kind === "string"
 

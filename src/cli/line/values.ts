@@ -113,3 +113,9 @@ export const mix: Parser<Mix> = (text) => {
   }
   return operations.some((operation) => weights[operation] > 0) ? Either.right(weights) : wrong
 }
+
+/** The variables of the environment for Redis. */
+export const prefixVariable = "GHOSTDB_PREFIX"
+export const passwordVariable = "GHOSTDB_PASSWORD"
+
+export const isRedisUrl = (text: string): boolean => /^rediss?:\/\//.test(text)

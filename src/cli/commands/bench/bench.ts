@@ -11,7 +11,7 @@ import * as Stream from "effect/Stream"
 import { PCGRandom } from "effect/Utils"
 import { GhostDB } from "../../../GhostDB.js"
 import type { GhostDBService } from "../../../model/GhostDBService.js"
-import { allAnswered, type ConnectionOptions, topologyNow, withClient } from "../../connection.js"
+import { allAnswered, type ConnectionOptions, topologyNow, withPlacingClient } from "../../connection.js"
 import { NoAnswer, Stopped, signal, UsageError, untilSignal } from "../../exit.js"
 import type { Mix } from "../../line/values.js"
 import {
@@ -178,5 +178,5 @@ export const bench = (options: BenchOptions) =>
   }).pipe(Effect.scoped, (self) =>
     options.csv && options.json
       ? new UsageError({ message: "--csv and --json exclude each other" })
-      : withClient(options.connection, self, { connections: options.connections })
+      : withPlacingClient(options.connection, self, { connections: options.connections })
   )

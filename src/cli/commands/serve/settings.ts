@@ -10,6 +10,7 @@ import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
 import { UsageError } from "../../exit.js"
 import { readText } from "../../readText.js"
+import { secretOf } from "../../secret.js"
 
 /** The options for production. With any of them, the command is no longer for development. */
 export interface ProductionOptions {
@@ -94,10 +95,6 @@ export const certificatesOf = ({
     const message = problemOf(certificates, "--")
     return message === undefined ? certificates : yield* new UsageError({ message })
   })
-
-/** A text, or `@` and the name of a file that holds it: a secret is not for the process list. */
-export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
-  given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)
 
 /** The tokens of the nodes, one a line. */
 export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>

@@ -1,0 +1,60 @@
+/** An entry as the terminal and the page show it: as a document, and as lines of words. */
+import * as Owners from "../cache/context/Owners.js"
+import type * as Explain from "./Explain.js"
+import { span, toJson } from "./terminal/output.js"
+
+/** An entry as `--json` prints it. Null is unknown; the time left is below 0 when the TTL is over. */
+export const documentOf = (explained: Explain.Explained, keptFor: number | undefined, now: number) => {
+  const { endedBy, entry, isExact, state, version } = explained
+  const left = isExact ? entry.expiresAt - now : keptFor
+  return {
+    version,
+    kind: entry._tag.toLowerCase(),
+    state,
+    ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
+    leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
+    tags: Owners.given(entry.tags),
+    endedBy,
+    value: entry.json
+  }
+}
+
+export type Line = readonly [name: string, text: string]
+
+const states = {
+  fresh: "fresh",
+  stale: "stale: served during a reload for as long as its store's staleFor allows, otherwise a miss",
+  ended: "ended: a miss for its store"
+}
+
+const causeOf = (cause: Explain.EndedBy, now: number, isGuess: boolean): Line => {
+  const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
+  const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
+  const when =
+    cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
+  const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --clearable)" : ""
+  return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
+}
+
+const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>): string => {
+  if (left === null) return "unknown: neither the entry nor this server tells"
+  if (left !== "forever" && left <= 0) return `none: its TTL ended ${span(-left)} ago`
+  if (left === "forever") return endedBy.length > 0 ? "none" : "forever"
+  return endedBy.length > 0 ? `none; its TTL would have lasted ${span(left)} more` : span(left)
+}
+
+/**
+ * All that there is to say of an entry. A line without text is to be left out. `isGuess` says that nobody has named the
+ * entry's store.
+ */
+export const linesOf = (entry: ReturnType<typeof documentOf>, now: number, isGuess: boolean): ReadonlyArray<Line> => [
+  ["version", entry.version ?? ""],
+  [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value)],
+  ["state", states[entry.state]],
+  ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
+  ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
+  ["time left", timeLeft(entry)],
+  ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
+]
+
+export const missing = "missing: never stored, or deleted, expired or evicted"

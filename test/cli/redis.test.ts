@@ -1,0 +1,104 @@
+/** The commands on Redis, without a gateway. */
+import { describe, expect } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import { GhostDB, Stats } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { tlsFile, tlsLines } from "../redis/certificates.js"
+import { isInstalled } from "../redis/programs.js"
+import * as Servers from "../redis/servers.js"
+import { shared } from "../redis/shared.js"
+import { fileOf, live } from "./scene.js"
+import { runHere } from "./support.js"
+
+const run = (line: string, variables: Readonly<Record<string, string>> = {}) =>
+  runHere([...line.split(" "), ...(line.includes("--timeout") ? [] : ["--timeout", "1m"])], { variables })
+
+const saying = (code: number, pattern: RegExp) => ({ code, stdout: "", stderr: expect.stringMatching(pattern) })
+
+describe.skipIf(!isInstalled)("on Redis", () => {
+  for (const kind of ["server", "cluster"] as const) {
+    live(`the commands find a program's entries in a ${kind}`, () =>
+      Effect.gen(function* () {
+        const url = `redis://127.0.0.1:${(yield* shared(kind))[0]}`
+        const prefix = `${crypto.randomUUID()}:`
+        const here = `--store ${url} --prefix ${prefix}`
+        const output = (line: string) => Effect.map(run(`${line} ${here}`), ({ stdout }) => stdout)
+        const quotes = GhostDB.store("quote", Schema.Number, { ttl: "1 hour", tags: ["t"], readTimeout: "1 minute" })
+        yield* Effect.gen(function* () {
+          yield* quotes.getOrElse("AMZN", Effect.succeed(3107.3))
+          expect((yield* run(`get quote:AMZN ${here}`)).stderr).toContain("--explain")
+          expect(yield* output("get quote:AMZN --explain")).toMatch(
+            /^key .*\nserver +redis:\/\/127.*\n\nversion .*\nvalue +3107.3\nstate +fresh\n.*\n.*\ntags +"t"\n$/
+          )
+          expect(yield* run(`get quote:AMZN --nodes ${url}`)).toEqual(saying(1, /prefix "ghostdb:" \(--prefix/))
+          const variables = { GHOSTDB_NODES: url, GHOSTDB_PREFIX: prefix }
+          expect((yield* run("delete quote:AMZN", variables)).stdout).toBe("REMOVED\n")
+          expect(yield* quotes.getOrElse("AMZN", Effect.succeed(1))).toBe(1)
+          expect([yield* output("put k 1 --ttl 1h"), yield* output("add k 2")]).toEqual(["STORED\n", "NOT_STORED\n"])
+          expect(yield* output("get k --explain")).toMatch(/^time left +(59m|1h)/m)
+          expect(JSON.parse(yield* output("size --json")).total).toBe(3)
+          yield* Effect.provide(
+            Servers.poll(output("stores"), (text) => text.includes("quote")),
+            Stats.layer({ interval: "100 millis" })
+          )
+          expect(yield* run(`flush ${here}`)).toEqual(saying(2, /under the prefix/))
+          expect([yield* output("flush --yes"), yield* output("get k")]).toEqual(["FLUSHED\n", ""])
+        }).pipe(Effect.provide(Redis.layer({ url, prefix, cluster: kind === "cluster", deadline: "1 minute" })))
+      })
+    )
+  }
+
+  live("a password comes from the URL, a file or the environment, and is never shown", () =>
+    Effect.gen(function* () {
+      const { port, client } = yield* Servers.start(yield* Servers.freePort)
+      yield* Effect.promise(() => client.config("SET", "requirepass", "s3cr#t"))
+      const [url, withPassword] = [`redis://127.0.0.1:${port}`, `redis://:s3cr%23t@127.0.0.1:${port}`]
+      const stored = { code: 0, stdout: "STORED\n", stderr: "" }
+      expect(yield* run(`put k 1 --store ${url}`, { GHOSTDB_PASSWORD: "s3cr#t" })).toEqual(stored)
+      expect(yield* run(`put k 1 --store ${withPassword}`, { GHOSTDB_PASSWORD: "other" })).toEqual(stored)
+      expect(yield* run(`put k 1 --store @${fileOf(`\ufeff${withPassword}\r\n`)}`)).toEqual(stored)
+      expect(yield* run(`get k --store ${url}`)).toEqual(saying(3, /NOAUTH/))
+      const wrong = yield* run(`get k --store redis://:hunter2@127.0.0.1:${port}`)
+      expect(wrong).toEqual(saying(3, /WRONGPASS/))
+      const unescaped = yield* run(`get k --nodes redis://:hunter2#@127.0.0.1:${port}`)
+      expect([unescaped.code, `${wrong.stderr}${unescaped.stderr}`.includes("hunter2")]).toEqual([2, false])
+    })
+  )
+
+  live("it finds the master through a Sentinel", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* Servers.sentinel
+      expect((yield* run(`put k 1 --store ${options.url} --sentinel main`)).stdout).toBe("STORED\n")
+      expect(yield* Servers.call(servers[0]!, "exists", "ghostdb:k")).toBe(1)
+    })
+  )
+
+  live("rediss:// checks the server's certificate", () =>
+    Effect.gen(function* () {
+      const secure = yield* Servers.freePort
+      const flags = [...tlsLines, `tls-port ${secure}`].flatMap((line) => `--${line}`.split(" "))
+      yield* Servers.start(yield* Servers.freePort, ...flags)
+      const put = `put k 1 --store rediss://localhost:${secure}`
+      expect(yield* run(put)).toEqual(saying(3, /CERT|certificate/))
+      for (const option of [`--ca ${tlsFile("ca.crt")}`, "--insecure"]) {
+        expect((yield* run(`${put} ${option}`)).stdout).toBe("STORED\n")
+      }
+    })
+  )
+})
+
+live("a server that is not there, and options that do not fit, get a sentence", () =>
+  Effect.gen(function* () {
+    const url = `redis://127.0.0.1:${yield* Servers.freePort}`
+    expect(yield* run(`get k --store ${url}`)).toEqual(saying(3, /refused/i))
+    expect(yield* run(`get k --store ${url} --tls`)).toEqual(saying(2, /rediss:\/\//))
+    expect(yield* run("get k --store localhost")).toEqual(saying(2, /redis:\/\/localhost/))
+    expect((yield* run(`get k --store ${url} --replicas 3`)).stderr).toMatch(/--replicas has no effect on Redis/)
+    expect(yield* run(`delete k --prefix shop: --nodes ${url.slice(8)}`)).toEqual(saying(2, /--prefix is for Redis/))
+    for (const command of ["ping", "metrics", "ring", "leader", "top", "bench"]) {
+      for (const option of ["--store", "--nodes"]) {
+        expect(yield* run(`${command} ${option} ${url}`)).toEqual(saying(2, /is only for GhostDB's nodes/))
+      }
+    }
+  })
+)
