@@ -8,8 +8,11 @@ import { count, isolated, ofUsers, run, serverLayer, value } from "./support.js"
 
 const migration = Outbox.migration([ofUsers("names")], { schema: "ghostdb" })
 
-const statementsOf = (document: string) =>
-  [...readFileSync(new URL(`../../${document}`, import.meta.url), "utf8").matchAll(/^```sql\n(.*?)^```$/gms)]
+const sections = readFileSync(new URL("../../src/outbox/README.md", import.meta.url), "utf8").split(/^## /m)
+
+/** The statements of the SQL blocks under a heading of the page for administrators. */
+const statementsOf = (heading: string) =>
+  [...(sections.find((section) => section.startsWith(heading)) ?? "").matchAll(/^```sql\n(.*?)^```$/gms)]
     .flatMap(([, block = ""]) => block.split(";"))
     .filter((statement) => statement.trim() !== "")
 
@@ -35,7 +38,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           "drop schema ghostdb cascade",
           "create schema ghostdb",
           "create function ghostdb.ghostdb_note_names() returns trigger language plpgsql as 'begin end'",
-          ...statementsOf("src/outbox/README.md")
+          ...statementsOf("The SQL")
         )
         assert.deepStrictEqual(yield* catalog, installed)
       }).pipe(isolated())
@@ -44,7 +47,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("remove all of it", () =>
       Effect.gen(function* () {
         yield* run(migration, "insert into users values (1)", Outbox.removal("names"))
-        yield* run(...statementsOf("examples/guide/outbox.md"), "insert into users values (2)")
+        yield* run(...statementsOf("Remove the outbox"), "insert into users values (2)")
         assert.deepStrictEqual(
           [yield* value("to_regnamespace('ghostdb')"), yield* count("true", "pg_trigger")],
           [null, 0]
