@@ -13,7 +13,7 @@ import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import { shown } from "../model/shown.js"
-import { Ttl } from "../model/Ttl.js"
+import { type ShortText, Ttl } from "../model/Ttl.js"
 import * as Namespace from "./Namespace.js"
 
 /** The options of a `KeyValueStore` on GhostDB. */
@@ -21,7 +21,7 @@ export interface KeyValueStoreOptions {
   /** The name of the store. Stores with the same name share their values, across processes. */
   readonly prefix: string
   /** How long a value is kept, to the millisecond by the `Clock`. Default -1: forever, within the limits of a cache. */
-  readonly ttl?: Ttl | undefined
+  readonly ttl?: Ttl | ShortText | undefined
 }
 
 /**
@@ -35,6 +35,20 @@ export interface KeyValueStoreOptions {
  * - Failures are a `KeyValueStoreError` with its `method`, `key` and `cause`: a `NoMoreServers`, a `KeyError`, or none
  *   if the cluster does not store a value because it is over `maxRequestBytes`. If the client fails open, an outage
  *   counts as a miss, and a `set` is dropped.
+ *
+ * @example
+ * import { Effect, Layer } from "effect"
+ * import { KeyValueStore } from "effect/persistence"
+ * import { GhostDBLive } from "effect-ghostdb"
+ * import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
+ *
+ * const program = Effect.gen(function* () {
+ *   const store = yield* KeyValueStore.KeyValueStore
+ *   yield* store.set("greeting", "hello")
+ *   return yield* store.get("greeting")
+ * })
+ *
+ * const layer = GhostDBKeyValueStore.layer({ prefix: "greetings" }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
  */
 export const make = ({
   prefix,

@@ -64,11 +64,44 @@ export const layerBackingGhostDB = (
 ): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
   Layer.effect(Persistence.BackingPersistence, make(options))
 
-/** The `Persistence` that `PersistedCache` and `RequestResolver.persisted` require, like Effect's `layerRedis`. */
+/**
+ * The `Persistence` that `PersistedCache` and `RequestResolver.persisted` require, like Effect's `layerRedis`.
+ *
+ * @example
+ * import { Effect, Layer, Schema } from "effect"
+ * import { Persistable, PersistedCache } from "effect/persistence"
+ * import { GhostDBLive } from "effect-ghostdb"
+ * import * as GhostDBPersistence from "effect-ghostdb/Persistence"
+ *
+ * class NameOf extends Persistable.Class<{ payload: { readonly id: number } }>()("NameOf", {
+ *   primaryKey: ({ id }) => String(id),
+ *   success: Schema.String
+ * }) {}
+ *
+ * const program = Effect.gen(function* () {
+ *   const lookup = ({ id }: NameOf) => Effect.succeed(`user ${id}`)
+ *   const names = yield* PersistedCache.make(lookup, { storeId: "names", timeToLive: () => "1 hour" })
+ *   return yield* names.get(new NameOf({ id: 1 }))
+ * })
+ *
+ * const layer = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ */
 export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
   Layer.provide(Persistence.layer, layerBackingGhostDB(options))
 
-/** {@link layerBackingGhostDB}, by its name in the edition for Effect 3. */
+/**
+ * {@link layerBackingGhostDB}, by its name in the edition for Effect 3.
+ *
+ * @example
+ * import { Layer } from "effect"
+ * import type { Persistence } from "effect/persistence"
+ * import { GhostDBLive } from "effect-ghostdb"
+ * import * as GhostDBPersistence from "effect-ghostdb/Persistence"
+ *
+ * const layer: Layer.Layer<Persistence.BackingPersistence, unknown> = GhostDBPersistence.layer().pipe(
+ *   Layer.provide(GhostDBLive("gdb.conf"))
+ * )
+ */
 export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
 
 /** {@link layerGhostDB}, by its name in the edition for Effect 3. */

@@ -51,6 +51,22 @@ export interface CachedOptions<
  * leaves a request open, only that request dies, as without a cache. If `key` throws, that request dies.
  *
  * The resolver keeps the client and the services that it was made with, so its callers need none.
+ *
+ * @example
+ * import { Effect, Request, RequestResolver, Schema } from "effect"
+ * import { GhostDB, Resolver } from "effect-ghostdb"
+ *
+ * class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string> {}
+ *
+ * const fromDatabase = RequestResolver.fromFunctionBatched<NameOf>((entries) =>
+ *   entries.map(({ request }) => `user ${request.id}`)
+ * )
+ * const names = GhostDB.store("name", Schema.String, { ttl: "5 minutes" })
+ * const resolver = fromDatabase.pipe(Resolver.cached({ store: names, key: (request) => String(request.id) }))
+ *
+ * const nameOf = (id: number) => Effect.request(new NameOf({ id }), resolver)
+ *
+ * const program = Effect.forEach([1, 2, 3, 2, 1], nameOf, { concurrency: "unbounded" })
  */
 export const cached: {
   <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G = never, K = string>(
