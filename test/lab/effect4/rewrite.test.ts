@@ -19,7 +19,8 @@ const exports: Readonly<Record<string, string>> = {
   "effect/Result": "Result Success Failure fail succeed isFailure match",
   "effect/Schema": "Codec Literals Option Schema SchemaError String Struct Union decodeTo",
   "effect/Stream": "switchMap flatMap succeed",
-  "effect/http/HttpClient": "HttpClient"
+  "effect/http/HttpClient": "HttpClient",
+  "effect/http-api/HttpApiEndpoint": "get put"
 }
 
 const surface: Surface = {
@@ -190,6 +191,10 @@ describe("calls of another shape", () => {
     [
       `function* f() { return yield* Fiber.interrupt(a) }`,
       `function* f() { return yield* Effect.andThen(Fiber.interrupt(a), Fiber.await(a)) }`
+    ],
+    [
+      `Fiber.interrupt(fibers.pop())`,
+      `Effect.flatMap(Effect.succeed(fibers.pop()), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))`
     ]
   ])("%s", (before, after) => {
     const modules = ["Context", "Deferred", "Effect", "Fiber", "FiberId", "Request", "Schema", "Stream"]
@@ -208,6 +213,36 @@ Effect.timeoutFail(Effect.catchAll(f, () => Effect.fork(g)), { duration: 1, onTi
   })
 })
 
+describe("an HttpApi", () => {
+  const imports = `import { HttpApiEndpoint } from "@effect/platform"\n`
+
+  it("has the methods of an endpoint as its options", () => {
+    const chain = `HttpApiEndpoint.get("a", "/:id").setPath(P).addSuccess(A).addError(E, { status: 404 })`
+    expect(rewritten(`${imports}${chain}\n`)).toBe(`import { HttpApiEndpoint, HttpApiSchema } from "effect/http-api"
+HttpApiEndpoint.get("a", "/:id", {
+  params: P,
+  success: A,
+  error: E.pipe(HttpApiSchema.status(404))
+})
+`)
+  })
+
+  it("renames the parts of a request in handlers, and nowhere else", () => {
+    const code = `all.handle("a", ({ path, urlParams: { id }, payload }) => f(({ path }) => path))\n`
+    expect(rewritten(`${imports}${code}`)).toContain(
+      `all.handle("a", ({ params: path, query: { id }, payload }) => f(({ path }) => path))`
+    )
+  })
+
+  it.each([
+    [".setHeaders(H)", "no rule for an endpoint's setHeaders"],
+    [".addError(E).addError(F)", "no rule for a second addError"],
+    [`.addError(E, { title: "E" })`, "no rule for other annotations than a status"]
+  ])("with %s is a problem", (methods, message) => {
+    expect(problemsOf(`${imports}HttpApiEndpoint.put("a", "/")${methods}`)).toEqual([`src/cache/A.ts:2: ${message}`])
+  })
+})
+
 describe("code without a rule", () => {
   it.each([
     ["a member that is gone", "\nEffect.whenever(1)", "no rule for Effect.whenever, which Effect 4 does not have"],
@@ -223,6 +258,11 @@ describe("code without a rule", () => {
 })
 
 describe("comments", () => {
+  it("the one at the top of a file stays there, also above an import that is not rewritten", () => {
+    const code = `/** A. */\nimport "node:fs"\nimport * as Effect from "effect/Effect"\n\nEffect.succeed(1)\n`
+    expect(rewritten(code)).toBe(code)
+  })
+
   it("examples in comments are rewritten like modules", () => {
     expect(
       rewritten(`/**

@@ -5,6 +5,7 @@
 import { posix } from "node:path"
 import ts from "typescript"
 import { calls } from "./calls.js"
+import * as httpApi from "./httpApi.js"
 import * as rules from "./rules.js"
 import type { Surface } from "./Surface.js"
 
@@ -22,6 +23,8 @@ export interface Context {
   readonly text: (node: ts.Node) => string
   /** The local name of a module. Adds an import if there is none. */
   readonly namespace: (module: string, isType?: boolean) => string
+  /** The module of Effect 3 and its member that an expression names, if it names one. */
+  readonly targetOf: (node: ts.Node) => { readonly module: string; readonly member: string } | undefined
   /** Reports that there is no rule for this form. */
   readonly fail: (node: ts.Node, message: string) => string
 }
@@ -36,7 +39,7 @@ interface Namespace {
 const isRewritten = (module: string) =>
   module !== "effect-ghostdb" &&
   !module.startsWith("effect-ghostdb/") &&
-  /^(effect|@effect\/(platform|platform-node|experimental|sql))(\/|$)/.test(module)
+  /^(effect|@effect\/(platform|platform-node|experimental|opentelemetry|sql))(\/|$)/.test(module)
 
 /** The table's own entry for a name. */
 const of = <A>(table: Readonly<Record<string, A>>, name: string): A | undefined =>
@@ -65,6 +68,7 @@ class Rewriter implements Context {
   private readonly imported = new Map<string, { readonly module: string; readonly member: string }>()
   private readonly source: ts.SourceFile
   private readonly isBarrel: boolean
+  private readonly isApi: boolean
   private readonly readsResults: boolean
 
   constructor(
@@ -76,19 +80,22 @@ class Rewriter implements Context {
     const imports = this.source.statements.filter(ts.isImportDeclaration)
     this.isBarrel = imports.some(({ moduleSpecifier }) => rules.barrels.has(this.raw(moduleSpecifier).slice(1, -1)))
     for (const declaration of imports) this.readImport(declaration)
+    this.isApi = [...this.locals.values()].some((module) => module.startsWith("@effect/platform/HttpApi"))
     // A file may read an Either by its tag, without importing the module.
     this.readsResults = [...this.locals.values()].includes("effect/Either") || /_tag [!=]== "(Left|Right)"/.test(code)
   }
 
   run(): string {
-    const statements = this.source.statements.filter((statement) => !this.isImport(statement))
-    const body = statements.map((statement) => this.full(statement)).join("")
-    const end = this.comments(this.code.slice(this.source.statements.at(-1)?.end ?? 0))
-    const imports = this.source.statements.filter((statement) => this.isImport(statement))
-    const first = imports[0]
+    const { statements } = this.source
+    const parts = statements.map((statement) => (this.isImport(statement) ? "" : this.full(statement)))
+    const end = this.comments(this.code.slice(statements.at(-1)?.end ?? 0))
+    // The imports take the place of the first of them, so that the comment at the top of a file stays there.
+    const first = statements.find((statement) => this.isImport(statement))
+    const at = first === undefined ? 0 : statements.indexOf(first)
     const before = first === undefined ? "" : this.comments(this.code.slice(first.pos, first.getStart(this.source)))
-    const text = this.importsText()
-    return `${before}${text}${text === "" || body.startsWith("\n") ? "" : "\n"}${body}${end}`
+    const [text, body] = [this.importsText(), parts.slice(at).join("")]
+    const gap = text === "" || body.startsWith("\n") ? "" : "\n"
+    return `${parts.slice(0, at).join("")}${before}${text}${gap}${body}${end}`
   }
 
   readonly text = (node: ts.Node): string => {
@@ -169,6 +176,8 @@ class Rewriter implements Context {
   }
 
   private rewritten(node: ts.Node): string | undefined {
+    const ofApi = this.isApi ? httpApi.rewritten(node, this) : undefined
+    if (ofApi !== undefined) return ofApi
     if (ts.isCallExpression(node) && ts.isPropertyAccessExpression(node.expression)) {
       const method = of(rules.methods, node.expression.name.text)
       if (method !== undefined && this.targetOf(node.expression) === undefined) {
@@ -241,7 +250,7 @@ class Rewriter implements Context {
   }
 
   /** The member that an expression or a type refers to, if it belongs to a namespace: `Effect.fn`, `Effect.Effect.Success`. */
-  private targetOf(node: ts.Node): { readonly module: string; readonly member: string } | undefined {
+  targetOf(node: ts.Node): { readonly module: string; readonly member: string } | undefined {
     if (ts.isIdentifier(node)) return this.imported.get(node.text)
     const [left, right] = ts.isPropertyAccessExpression(node)
       ? [node.expression, node.name]

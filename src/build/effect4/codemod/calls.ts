@@ -267,11 +267,17 @@ export const calls: Readonly<Record<string, Rule>> = {
   },
   "effect/Exit#fromEither": call("~/runtime/Lacking#exitOf"),
   "effect/Fiber#interrupt": (node, cx) => {
-    const interrupt = call("effect/Fiber#interrupt")(node, cx)
-    if (ts.isYieldExpression(node.parent) && ts.isExpressionStatement(node.parent.parent)) return interrupt
+    if (ts.isYieldExpression(node.parent) && ts.isExpressionStatement(node.parent.parent)) {
+      return call("effect/Fiber#interrupt")(node, cx)
+    }
     // If the result may be used, return the fiber's exit, as in Effect 3.
-    const exit = call("effect/Fiber#await")(node, cx)
-    return `${member("effect/Effect#andThen", cx)}(${interrupt}, ${exit})`
+    const [Effect, Fiber] = ["effect/Effect", "effect/Fiber"].map((module) => cx.namespace(module))
+    const both = (fiber: string) => `${Effect}.andThen(${Fiber}.interrupt(${fiber}), ${Fiber}.await(${fiber}))`
+    const [fiber] = argumentsOf(node)
+    if (fiber === undefined) return cx.fail(node, "no fiber")
+    // Any argument but a name is evaluated once, since it may take the fiber from somewhere, or start it.
+    if (ts.isIdentifier(fiber)) return both(cx.text(fiber))
+    return `${Effect}.flatMap(${Effect}.succeed(${cx.text(fiber)}), (fiber) => ${both("fiber")})`
   },
   "effect/Fiber#interruptFork": call("~/runtime/Lacking#interruptFork"),
   "@effect/platform/Error#SystemError": systemError,

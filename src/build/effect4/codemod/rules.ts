@@ -45,6 +45,9 @@ export const modules: Names = {
     "HttpServerRequest",
     "HttpServerResponse"
   ]),
+  "@effect/platform/HttpLayerRouter": "effect/http/HttpRouter",
+  ...moved("@effect/platform", "effect/http-api", ["HttpApi", "HttpApiBuilder", "HttpApiEndpoint", "HttpApiGroup"]),
+  ...moved("@effect/opentelemetry", "effect/observability", ["Otlp"]),
   ...moved("@effect/platform", "effect/persistence", ["KeyValueStore"]),
   ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"]),
   ...moved("@effect/experimental", "effect/reactivity", ["Reactivity"]),
@@ -136,6 +139,7 @@ export const members: Readonly<Record<string, Names>> = {
   "effect/TestClock": { currentTimeMillis: "effect/Clock#currentTimeMillis" },
   "@effect/experimental/Persistence": { ResultPersistence: "Persistence" },
   "@effect/platform/Headers": { currentRedactedNames: "CurrentRedactedNames" },
+  "@effect/platform/HttpLayerRouter": { addHttpApi: "effect/http-api/HttpApiBuilder#layer" },
   "@effect/platform-node/NodeHttpClient": { layer: "layerNodeHttp" },
   "effect/Predicate": { isRecord: "isObject" },
   // In Effect 4, `takeAll` waits for at least one item.
@@ -168,6 +172,7 @@ export const members: Readonly<Record<string, Names>> = {
     Object: "ObjectKeyword",
     "Schema.Type": "Schema.Type",
     "Schema.Encoded": "Codec.Encoded",
+    compose: "decodeTo",
     decode: "decodeEffect",
     decodeUnknown: "decodeUnknownEffect",
     encode: "encodeEffect"
