@@ -3,7 +3,7 @@
  * is given, and a client opens connections only when it needs them. A client shared by requests would remember dead
  * nodes. A stale quote is answered at once, and the client stays open until it has been reloaded.
  *
- * Run it with `wrangler dev examples/edge-worker.ts --var GHOSTDB_NODES:cache-1.example,cache-2.example`. It imports
+ * Run it with `wrangler dev edge-worker.ts --var GHOSTDB_NODES:cache-1.example,cache-2.example`. It imports
  * the entry points that load no module of Node.js, and its bundle has only the commands that it uses.
  */
 import { Cause, Clock, Effect, Exit, Layer, ManagedRuntime, Schema } from "effect"
@@ -29,13 +29,7 @@ const fetchQuote = (symbol: string) =>
     "50 millis"
   )
 
-const quotes = GhostDB.forSchema(Quote, {
-  prefix: "quote:",
-  expiry: "exact",
-  ttl: "2 seconds",
-  staleFor: "5 minutes",
-  onDecodeError: "miss"
-})
+const quotes = GhostDB.store("quote", Quote, { ttl: "2 seconds", staleFor: "5 minutes" })
 
 const cache = (env: Env) =>
   Client.layer({

@@ -1,12 +1,9 @@
 /**
- * Near caches that tell each other what they have written, over a channel of your own, because GhostDB has none. Here
- * it is an Effect `PubSub`; a message broker or a Redis subscription is wrapped the same way, with messages as JSON.
+ * Near caches that tell each other what they have written, over a channel of your own. Here it is an Effect `PubSub`.
+ * A message broker is wrapped in the same way, with messages as JSON.
  */
-import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Console, Effect, Layer, PubSub, Schema, Stream } from "effect"
+import { Console, Effect, Layer, PubSub, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest, type Invalidation, type Invalidations, NearCache } from "effect-ghostdb"
-
-const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
 
 /** Turns a channel of texts, as brokers have them, into one of invalidations. */
 const overTexts = (channel: PubSub.PubSub<string>): Invalidations.Invalidations => ({
@@ -15,31 +12,39 @@ const overTexts = (channel: PubSub.PubSub<string>): Invalidations.Invalidations 
   stream: Stream.map(Stream.fromPubSub(channel), (text): Invalidation => JSON.parse(text))
 })
 
-/** Simulates a process: it has its own near cache in front of the shared cluster. */
-const process = (invalidations: Invalidations.Invalidations) =>
-  Effect.map(
-    Layer.build(NearCache.layer({ capacity: 1000, ttl: "5 minutes", invalidations })),
-    (context) =>
-      <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-        Effect.provide(effect, context)
-  )
+/** This stands for your database. */
+const row = { price: 4 }
+
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+
+const readPrice = prices.getOrElse(
+  "tea",
+  Effect.sync(() => row.price)
+)
+
+const setPrice = (price: number) => Effect.sync(() => (row.price = price)).pipe(prices.invalidating("tea"))
 
 const program = Effect.gen(function* () {
-  const channel = yield* PubSub.unbounded<string>()
-  const invalidations = overTexts(channel)
-  const shop = yield* process(invalidations)
-  const warehouse = yield* process(invalidations)
-  const shown = (when: string) =>
-    Effect.flatMap(shop(prices.get("tea")), (price) => Console.log(`${when}: ${JSON.stringify(price)}`))
+  const invalidations = overTexts(yield* PubSub.unbounded<string>())
+  // These two stand for processes: each has its own near cache in front of the shared nodes.
+  const shop = yield* Layer.build(NearCache.layer({ capacity: 1000, ttl: "5 minutes", invalidations }))
+  const warehouse = yield* Layer.build(NearCache.layer({ capacity: 1000, ttl: "5 minutes", invalidations }))
 
-  yield* warehouse(prices.put("tea", 4))
-  yield* shown("the shop reads the price, and holds it for five minutes")
-  yield* warehouse(prices.put("tea", 5))
-  yield* Effect.sleep("20 millis")
-  yield* shown("the warehouse has written another")
-  yield* warehouse(GhostDB.expireTags(["prices"]))
-  yield* Effect.sleep("20 millis")
-  yield* shown("all prices have expired")
+  yield* Effect.gen(function* () {
+    for (let i = 0; i < 1000; i++) yield* readPrice
+    const { hits } = yield* (yield* NearCache).stats
+    yield* Console.log(`the shop has read the price ${row.price} a thousand times, ${hits} times from its own memory`)
+  }).pipe(Effect.provide(shop))
+
+  yield* setPrice(5).pipe(Effect.provide(warehouse))
+  yield* Console.log("the warehouse has changed it")
+
+  // Until the message arrives, the shop's near cache still answers with the old price.
+  const changed = Effect.repeat(readPrice, { until: (price) => price !== 4, schedule: Schedule.spaced("1 milli") })
+  yield* Effect.gen(function* () {
+    yield* changed
+    yield* Console.log(`the shop has been told, and reads ${yield* readPrice}`)
+  }).pipe(Effect.provide(shop))
 })
 
-program.pipe(Effect.scoped, Effect.provide(GhostDBTest), NodeRuntime.runMain)
+await Effect.runPromise(program.pipe(Effect.scoped, Effect.provide(GhostDBTest)))

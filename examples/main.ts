@@ -1,7 +1,7 @@
 /**
  * The tour: a cache in front of a slow service, on three embedded nodes, one of which is stopped and restarted.
- * It ends with a write that wins over a slow load. `npm start -- --nodes gdb.conf` runs it on your own cluster, and
- * stops nothing.
+ * It ends with a write that wins over a slow load. With `--nodes gdb.conf` it runs on your own cluster, and stops
+ * nothing. In a clone, that is `npm start -- --nodes gdb.conf`.
  */
 import { parseArgs } from "node:util"
 import { FetchHttpClient, FileSystem, Path } from "@effect/platform"
@@ -27,8 +27,10 @@ const symbols = ["AMZN", "AAPL", "BRK.B", "GOOG", "INTC", "MSFT", "NVDA", "ORCL"
 const fetchQuote = (symbol: string) => Effect.delay(Effect.succeed({ symbol, price: symbol.length * 100 }), "50 millis")
 
 const Quote = Schema.Struct({ symbol: Schema.String, price: Schema.Number })
-const prefix = "tour:quote:"
-const quotes = GhostDB.forSchema(Quote, { prefix, ttl: "5 minutes" })
+const quotes = GhostDB.store("tour-quote", Quote, { ttl: "5 minutes" })
+
+/** A store's name and the key make the key on the nodes, which decides the node. */
+const nodeOf = (ring: Ring.Ring, symbol: string) => Ring.owner(ring, `tour-quote:${symbol}`)
 
 /** Reads a quote through the cache, and tells whether it was there. */
 const isHit = (symbol: string) =>
@@ -59,7 +61,7 @@ const round = (file: string, name: string) =>
     const hits = yield* Effect.forEach(symbols, isHit, { concurrency: 5 })
     const ring = yield* liveRing(file)
     for (const [symbol, hit] of Arr.zip(symbols, hits)) {
-      const node = Ring.owner(ring, prefix + symbol) ?? ""
+      const node = nodeOf(ring, symbol) ?? ""
       yield* Console.log(`  ${symbol.padEnd(6)} ${hit ? green("hit ") : yellow("miss")}  ${dim(`on ${node}`)}`)
     }
     yield* Console.log(`  ${hits.filter(Boolean).length} of ${symbols.length} from the cache`)
@@ -85,7 +87,7 @@ const metrics = Effect.gen(function* () {
 const race = (file: string) =>
   Effect.gen(function* () {
     yield* title("A write during a slow load")
-    const prices = GhostDB.forSchema(Schema.Number, { prefix: "tour:price:", ttl: "5 minutes" })
+    const prices = GhostDB.store("tour-price", Schema.Number, { ttl: "5 minutes" })
     const say = (who: string, text: string) => Console.log(`  ${dim(`process ${who}`)}  ${text}`)
     const hasRead = yield* Deferred.make<void>()
     const hasWritten = yield* Deferred.make<void>()
@@ -102,7 +104,7 @@ const race = (file: string) =>
     const write = Effect.gen(function* () {
       yield* Deferred.await(hasRead)
       yield* Effect.sync(() => (inDatabase = 120)).pipe(prices.invalidating("AMZN"))
-      yield* say("B", `changes the price to ${inDatabase}, and deletes the entry`)
+      yield* say("B", `changes the price to ${inDatabase}, and invalidates the entry`)
       yield* Deferred.succeed(hasWritten, undefined)
     }).pipe(Effect.provide(GhostDBLive(file)))
 
@@ -139,7 +141,7 @@ const embedded = Effect.gen(function* () {
   const path = yield* Path.Path
   const servers = yield* NodeServer.cluster({ nodes: 3, metricsInterval: "500 millis" })
   const file = path.join(yield* fs.makeTempDirectoryScoped({ prefix: "ghostdb-" }), "gdb.conf")
-  yield* fs.writeFileString(file, ["# ghostdb: replicas=40", ...servers.map(({ address }) => address), ""].join("\n"))
+  yield* fs.writeFileString(file, ["# ghostdb: replicas=500", ...servers.map(({ address }) => address), ""].join("\n"))
   return { servers, file }
 })
 
@@ -173,7 +175,7 @@ const onEmbeddedNodes = Effect.gen(function* () {
 /** The servers, sorted by how many of the symbols they hold, most first. */
 const byKeysIn = (ring: Ring.Ring) => {
   const keys = (server: NodeServer.NodeServer) =>
-    symbols.filter((symbol) => Ring.owner(ring, prefix + symbol) === server.address).length
+    symbols.filter((symbol) => nodeOf(ring, symbol) === server.address).length
   return (a: NodeServer.NodeServer, b: NodeServer.NodeServer) => {
     const more = keys(b) - keys(a)
     return more > 0 ? 1 : more < 0 ? -1 : 0

@@ -1,49 +1,59 @@
-/** Spans and metrics of the client, exported by OpenTelemetry: here to memory, in an app to a collector. */
-import { NodeSdk } from "@effect/opentelemetry"
-import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import {
-  AggregationTemporality,
-  InMemoryMetricExporter,
-  PeriodicExportingMetricReader
-} from "@opentelemetry/sdk-metrics"
-import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
-import { Console, Effect, Layer } from "effect"
+/**
+ * The spans and metrics of the cache, exported by OpenTelemetry's protocol. A small server in this program stands for
+ * your collector, and prints what it receives.
+ */
+import { createServer } from "node:http"
+import * as Otlp from "@effect/opentelemetry/Otlp"
+import { FetchHttpClient, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import { Console, Effect, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 
-const spans = new InMemorySpanExporter()
-const metrics = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
-const reader = new PeriodicExportingMetricReader({ exporter: metrics })
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 
-const Telemetry = NodeSdk.layer(() => ({
-  resource: { serviceName: "quotes" },
-  spanProcessor: new SimpleSpanProcessor(spans),
-  metricReader: reader
-}))
+const readPrice = prices.getOrElse("tea", Effect.succeed(4))
 
+/** A miss, a hit, and a read that finds its node dead. */
 const program = Effect.gen(function* () {
-  const { nodes, stop } = yield* TestCluster
-  yield* GhostDB.put("AMZN", 3107.3)
-  yield* stop(nodes[0] ?? "")
-  yield* Effect.forEach(["AMZN", "AAPL", "GOOG"], GhostDB.get).pipe(Effect.withSpan("quotes"))
-  yield* Effect.promise(() => reader.forceFlush())
+  const cluster = yield* TestCluster
+  yield* readPrice
+  yield* readPrice
+  yield* Effect.forEach(cluster.nodes.slice(1), cluster.stop)
+  yield* Effect.forEach(["coffee", "cocoa", "mate"], (product) => prices.get(product))
+}).pipe(Effect.withSpan("prices"), Effect.provide(TestCluster.layer({ nodes: 3, client: { replicas: 500 } })))
 
-  for (const { attributes, events, name } of spans.getFinishedSpans()) {
-    yield* Console.log(
-      name,
-      attributes,
-      events.map((event) => event.name)
-    )
-  }
-  for (const { descriptor, dataPoints } of metrics
-    .getMetrics()
-    .flatMap(({ scopeMetrics }) => scopeMetrics.flatMap(({ metrics }) => metrics))) {
-    if (descriptor.name === "db.client.operation.duration") {
-      for (const { attributes } of dataPoints) yield* Console.log(descriptor.name, descriptor.unit, attributes)
-    }
-  }
+/** The cache needs no option for this: it uses Effect's tracer and metrics. What is left is sent when the layer closes. */
+const Telemetry = (baseUrl: string) =>
+  Otlp.layerJson({ baseUrl, resource: { serviceName: "shop" } }).pipe(Layer.provide(FetchHttpClient.layer))
+
+// The rest only replaces a real collector.
+
+const Span = Schema.Struct({ name: Schema.String, events: Schema.Array(Schema.Struct({ name: Schema.String })) })
+const Spans = Schema.Struct({ scopeSpans: Schema.Array(Schema.Struct({ spans: Schema.Array(Span) })) })
+const Metric = Schema.Struct({ name: Schema.String, unit: Schema.String })
+const Metrics = Schema.Struct({ scopeMetrics: Schema.Array(Schema.Struct({ metrics: Schema.Array(Metric) })) })
+
+const Exported = Schema.Struct({
+  resourceSpans: Schema.optional(Schema.Array(Spans)),
+  resourceMetrics: Schema.optional(Schema.Array(Metrics))
 })
 
-program.pipe(
-  Effect.provide(Layer.merge(TestCluster.layer({ nodes: 3, client: { replicas: 100 } }), Telemetry)),
-  NodeRuntime.runMain
+const receive = Effect.gen(function* () {
+  const { resourceMetrics = [], resourceSpans = [] } = yield* HttpServerRequest.schemaBodyJson(Exported)
+  const spans = resourceSpans.flatMap(({ scopeSpans }) => scopeSpans).flatMap(({ spans }) => spans)
+  const metrics = resourceMetrics.flatMap(({ scopeMetrics }) => scopeMetrics).flatMap(({ metrics }) => metrics)
+  const lines = [
+    ...spans.map(({ events, name }) => `span    ${name}${events.map((event) => `, event ${event.name}`).join("")}`),
+    ...metrics.map(({ name, unit }) => `metric  ${name} ${unit}`)
+  ]
+  for (const line of new Set(lines)) yield* Console.log(line)
+  return HttpServerResponse.text("{}")
+})
+
+const Collector = HttpServer.serve(receive).pipe(
+  Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
 )
+
+const exporting = HttpServer.addressFormattedWith((url) => Effect.provide(program, Telemetry(url)))
+
+await Effect.runPromise(Effect.provide(exporting, Collector))

@@ -1,31 +1,39 @@
 /**
- * The same cache on Redis or Valkey: only the Layer is another. Near caches learn at once of what others write. Start a
- * server (`redis-server`), or name yours in `REDIS_URL`; without one, the program goes on without its cache.
+ * A cached function on Redis or Valkey, behind a near cache that Redis tells of other processes' writes. Name your
+ * server in `REDIS_URL`: `REDIS_URL=redis://localhost:6379 npx tsx redis.ts`. Its keys begin with `shop:`.
  */
-import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Config, Console, Effect, Layer, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 
-const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
+/** This stands for your database. */
+const rows = new Map([["tea", 4]])
+const findPrice = (product: string) => Effect.as(Console.log("  asks the database"), rows.get(product) ?? 0)
 
-const url = Config.string("REDIS_URL").pipe(Config.withDefault("redis://localhost:6379"))
+const priceOf = GhostDB.memoize("price", findPrice, {
+  args: Schema.Tuple(Schema.String),
+  schema: Schema.Number,
+  ttl: "1 hour"
+})
 
-const Cache = Layer.unwrapScoped(
+const setPrice = (product: string, price: number) =>
+  Effect.sync(() => rows.set(product, price)).pipe(priceOf.invalidating(product))
+
+const program = Effect.gen(function* () {
+  yield* setPrice("tea", 4)
+  yield* Console.log(`tea costs ${yield* priceOf("tea")}`)
+  yield* Console.log(`tea costs ${yield* priceOf("tea")}, from the cache`)
+  yield* setPrice("tea", 5)
+  yield* Console.log(`tea costs ${yield* priceOf("tea")} after the write`)
+})
+
+// Only this layer knows of Redis.
+const Cache = Layer.unwrapEffect(
   Effect.gen(function* () {
-    const servers = { url: yield* url, prefix: "shop:", failOpen: true }
-    const invalidations = yield* Redis.invalidations(servers)
-    const near = NearCache.layer({ capacity: 10_000, ttl: "1 hour", invalidations })
-    return Layer.provide(near, Redis.layer(servers))
+    const redis = { url: yield* Config.redacted("REDIS_URL"), prefix: "shop:" }
+    const near = NearCache.layer({ capacity: 10_000, ttl: "1 minute", invalidations: Redis.invalidations(redis) })
+    return Layer.provide(near, Redis.layer(redis))
   })
 )
 
-const program = Effect.gen(function* () {
-  const price = prices.getOrElse("tea", Effect.as(Console.log("looked up"), 4))
-  yield* Console.log(`tea costs ${yield* price}`)
-  yield* Console.log(`tea costs ${yield* price}, from this process`)
-  yield* GhostDB.expireTags(["prices"])
-  yield* Console.log(`tea costs ${yield* price}, looked up again`)
-})
-
-program.pipe(Effect.provide(Cache), NodeRuntime.runMain)
+await Effect.runPromise(Effect.provide(program, Cache))

@@ -1,6 +1,6 @@
-/** Every program in `examples` runs, and ends by itself. */
+/** Every program in `examples` runs, prints what it is there to show, and ends by itself. */
 import { execFile } from "node:child_process"
-import { mkdtempSync, readdirSync } from "node:fs"
+import { mkdtempSync, readdirSync, readFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -9,7 +9,8 @@ import { beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { build } from "esbuild"
 import { isInstalled } from "./redis/programs.js"
-import { freePort, start } from "./redis/servers.js"
+import { freePort, start, urlOf } from "./redis/servers.js"
+import { environment, printed } from "./support/examples.js"
 
 const root = fileURLToPath(new URL("..", import.meta.url))
 const outdir = mkdtempSync(join(tmpdir(), "ghostdb-examples-"))
@@ -20,8 +21,13 @@ const names = readdirSync(join(root, "examples"))
 
 /** What a program prints. Rejects unless it ends with 0. */
 const outputOf = async (name: string, env: Readonly<Record<string, string>> = {}) => {
-  const options = { env: { ...process.env, ...env }, timeout: 110_000 }
+  const options = { env: { ...environment, ...env }, timeout: 110_000 }
   return (await promisify(execFile)(process.execPath, [join(outdir, `${name}.mjs`)], options)).stdout
+}
+
+const expectOutput = async (name: string, env?: Readonly<Record<string, string>>) => {
+  const output = await outputOf(name, env)
+  for (const line of printed[name] ?? []) expect(output).toContain(line)
 }
 
 describe("examples", () => {
@@ -44,27 +50,29 @@ describe("examples", () => {
     })
   })
 
-  for (const name of names.filter((name) => !["opentelemetry", "redis"].includes(name))) {
-    it(name, async () => {
-      // A Worker only exports its handler.
-      expect(await outputOf(name)).toMatch(name === "edge-worker" ? /^$/ : /\S/)
-    })
-  }
+  it("each have their output listed", () => {
+    expect(Object.keys(printed).toSorted()).toEqual(names.toSorted())
+  })
 
-  it("opentelemetry", async () => {
-    const output = await outputOf("opentelemetry")
-    for (const exported of ["quotes", "ghostdb get", "failover", "db.client.operation.duration s"]) {
-      expect(output).toContain(exported)
-    }
+  it("use the newer stores and cached functions", () => {
+    const files = readdirSync(join(root, "examples"), { recursive: true, encoding: "utf8" })
+    const isOlder = (file: string) =>
+      /GhostDB\.(forSchema|cached|cachedFunction)\b/.test(readFileSync(join(root, "examples", file), "utf8"))
+    expect(files.filter((file) => file.endsWith(".ts") && isOlder(file))).toEqual([])
+  })
+
+  for (const name of names.filter((name) => name !== "redis")) it(name, () => expectOutput(name))
+
+  it("redis asks for its server, and tries no default", async () => {
+    await expect(outputOf("redis")).rejects.toThrow(/REDIS_URL/)
   })
 
   it.scopedLive.skipIf(!isInstalled)("redis", () =>
     Effect.gen(function* () {
-      const { client, port } = yield* Effect.flatMap(freePort, start)
-      const output = yield* Effect.promise(() => outputOf("redis", { REDIS_URL: `redis://127.0.0.1:${port}` }))
-      expect(output).toContain("tea costs 4, looked up again")
+      const server = yield* Effect.flatMap(freePort, start)
+      yield* Effect.promise(() => expectOutput("redis", { REDIS_URL: urlOf(server) }))
       // Without its server, the program would go on without its cache.
-      expect(yield* Effect.promise(() => client.keys("shop:*tea"))).not.toEqual([])
+      expect(yield* Effect.promise(() => server.client.keys("shop:*tea*"))).not.toEqual([])
     })
   )
 })

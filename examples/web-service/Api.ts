@@ -1,10 +1,10 @@
 /** The endpoints and their handlers. All of them go on while the cache is down. */
-import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "@effect/platform"
+import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpLayerRouter } from "@effect/platform"
 import { Effect, Layer, Schema } from "effect"
 import { Id, NotFound, Product } from "./Database.js"
 import { Products } from "./Products.js"
 
-const IdFromString = Schema.compose(Schema.NumberFromString, Id)
+const IdFromString = Schema.NumberFromString.pipe(Schema.compose(Id))
 
 const Prices = Schema.Array(Schema.Struct({ id: Id, price: Schema.Number }))
 
@@ -40,13 +40,15 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
   Effect.gen(function* () {
     const products = yield* Products
     return handlers
-      .handle("byId", ({ path }) => products.byId(path.id))
-      .handle("byIds", ({ urlParams }) => Effect.map(products.byIds(urlParams.id), (found) => [...found.values()]))
-      .handle("inCategory", ({ path }) => products.inCategory(path.name))
-      .handle("totalOf", ({ urlParams }) => products.totalOf(urlParams.id))
+      .handle("byId", ({ path: { id } }) => products.byId(id))
+      .handle("byIds", ({ urlParams: { id } }) => Effect.map(products.byIds(id), (found) => [...found.values()]))
+      .handle("inCategory", ({ path: { name } }) => products.inCategory(name))
+      .handle("totalOf", ({ urlParams: { id } }) => products.totalOf(id))
       .handle("save", ({ payload }) => products.save(payload))
       .handle("setPrices", ({ payload }) => products.setPrices(payload))
   })
 )
 
-export const Server = HttpApiBuilder.serve().pipe(Layer.provide(HttpApiBuilder.api(Api)), Layer.provide(Handlers))
+const Routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers))
+
+export const Server = HttpLayerRouter.serve(Routes, { disableLogger: true, disableListenLog: true })

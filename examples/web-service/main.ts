@@ -1,11 +1,12 @@
 /**
- * Serves until Ctrl-C: `curl 127.0.0.1:3000/products/1`. It needs no server. With `DATABASE_URL` it uses PostgreSQL, and
- * with a `gdb.conf`, as `npx ghostdb serve --replicas 40` writes it, those nodes. Set both to run several processes, each with its `PORT`.
+ * A shop's products over HTTP, from SQL with a cache in front. README.md of the examples says what to install.
  *
- * In your own project: `npm install @effect/sql-pg @electric-sql/pglite @electric-sql/pglite-socket`.
+ * It serves until Ctrl-C, on `PORT` or 3000, and needs no other server. With `DATABASE_URL` it uses that PostgreSQL, and
+ * with a `gdb.conf`, as `npx ghostdb serve --replicas 500` writes it, those nodes. Several processes need both.
  */
 import { existsSync } from "node:fs"
 import { createServer } from "node:http"
+import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect, Layer } from "effect"
@@ -19,7 +20,7 @@ import * as Sql from "./Sql.js"
 const port = Number(process.env.PORT ?? 3000)
 
 Server.pipe(
-  Layer.tap(() => Effect.log(`try: curl 127.0.0.1:${port}/products/1`)),
+  Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
   Layer.provide([Products.Default, Outbox.layer(tables)]),
   Layer.provide(Database.Default),
   Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),

@@ -1,4 +1,7 @@
-/** Writes `effect-ghostdb/v4` into `dist/v4`. The translated sources are there only while they are compiled. */
+/**
+ * Writes `effect-ghostdb/v4` into `dist/v4`, and the example programs for it into `dist/v4/examples`. The library's
+ * translated sources are there only while they are compiled.
+ */
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { join, relative } from "node:path"
 import { editions } from "../editions.js"
@@ -21,8 +24,10 @@ const config = {
 
 export const buildV4 = async (): Promise<void> => {
   if (!existsSync(effect4)) throw new Error(`effect-ghostdb/v4 needs ${relative(root, effect4)}: run npm ci`)
-  for (const [file, code] of sources.readAll(root, sources.modulesOf(root), Surface.ofEffect(effect4))) {
-    // The examples in its comments import this edition.
+  const examples = sources.filesOf(root, "examples").filter((file) => file.endsWith(".ts"))
+  const files = [...sources.modulesOf(root), ...examples]
+  for (const [file, code] of sources.readAll(root, files, Surface.ofEffect(effect4))) {
+    // The example programs, and the examples in comments, import this edition.
     write(join(folder, file), importingV4(code))
   }
   const [modules, project] = [join(folder, "node_modules"), join(folder, "tsconfig.json")]

@@ -1,6 +1,6 @@
 /**
  * Tests `effect-ghostdb/v4` as users get it: packed, and installed beside the newest Effect 4. It runs the programs of
- * the documents, the examples and the programs written for releases, and tests with the real `@effect/vitest`. It also
+ * the documents and the programs written for releases, and tests with the real `@effect/vitest`. It also
  * tries the package of this edition alone. It needs `npm run build:tarball` and `npm run build:effect4`.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
@@ -87,7 +87,7 @@ ok(bundled.length > 100 && bundled.every((path) => path.includes("/dist/v4/")), 
 const programs = new Map<string, string>()
 /** The files that `@effect/vitest` runs. */
 const suites = new Map<string, string>()
-/** Those that only have to compile: the examples of comments, and a Worker. */
+/** Those that only have to compile: the examples of comments. */
 const compiled = new Map<string, string>()
 const nameOf = (path: string) => path.replace(/\W/g, "-")
 const translated = (path: string) => importingV4(readFileSync(join(target, path), "utf8"))
@@ -105,11 +105,6 @@ for (const path of readdirSync(join(target, "src"), { recursive: true, encoding:
   for (const [, code = ""] of text.matchAll(/^ *\* @example\n(.*?)(?=^ *\*\/$|^ *\* @)/gms)) {
     compiled.set(`${nameOf(path)}-${compiled.size}`, `${code.replace(/^ *\* ?/gm, "")}\nexport {}\n`)
   }
-}
-// The examples in folders have tests, which the suite runs.
-for (const file of readdirSync(join(target, "examples")).filter((file) => file.endsWith(".ts"))) {
-  const kind = file === "edge-worker.ts" ? compiled : programs
-  kind.set(nameOf(file), translated(join("examples", file)))
 }
 const surface = Surface.make(target)
 for (const release of [
@@ -131,7 +126,12 @@ for (const release of [
   programs.set(`released-${release.replace(/\W/g, "-")}-v4`, `${code}\nEffect.runPromise(program)\n`)
 }
 ok(programs.size > 20 && compiled.size > 10)
-for (const path of ["examples/vitest/sessions.test.ts", "test/test-clock.test.ts", "test/json-codecs.test.ts"]) {
+for (const path of [
+  "test/test-clock.test.ts",
+  "test/json-codecs.test.ts",
+  "test/adapters/KeyValueStore.test.ts",
+  "test/adapters/Persistence.test.ts"
+]) {
   suites.set(`${nameOf(path)}.test`, translated(path))
 }
 const all = [...programs, ...suites, ...compiled]
@@ -153,7 +153,7 @@ await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () =>
     await support.succeed(process.execPath, [`${name}.js`], folder, { GHOSTDB_NODES: listed.join(",") })
   }
   console.log(
-    `${effect}: ${programs.size} programs run, of the documents, the examples and releases, and ${compiled.size} more compile`
+    `${effect}: ${programs.size} programs run, of the documents and releases, and ${compiled.size} more compile`
   )
   // README's program with a store runs once more, since its entry may have ended.
   const [quote] = [...programs].find(([name, code]) => name.startsWith("README") && code.includes('"quote"')) ?? []
