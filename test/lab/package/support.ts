@@ -34,7 +34,7 @@ export const run = (
   command: string,
   args: ReadonlyArray<string>,
   cwd: string,
-  env: Readonly<Record<string, string>> = {}
+  env: NodeJS.ProcessEnv = {}
 ): Promise<Ended> =>
   new Promise((resolve) => {
     const options = { cwd, env: { ...environment, ...env }, timeout: 900_000, maxBuffer: 16 * 1024 * 1024 }
@@ -48,7 +48,7 @@ export const succeed = async (
   command: string,
   args: ReadonlyArray<string>,
   cwd: string,
-  env?: Readonly<Record<string, string>>
+  env?: NodeJS.ProcessEnv
 ): Promise<string> => {
   const { code, stderr, stdout } = await run(command, args, cwd, env)
   if (code !== 0) throw new Error(`${command} ${args.join(" ")} ended with ${code}\n${stdout}\n${stderr}`)
