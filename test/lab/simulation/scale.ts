@@ -215,7 +215,7 @@ class Scale {
         connected.set(node, now)
         if (command === "ping") this.pings.add(node, now)
         else if (command === "handover") this.handovers.add(node, now)
-        else this.count(node, body, now)
+        else this.count(node, command, body, now)
         const reply = this.cacheOf(node).unsafeHandle(command, body, Math.floor(epoch + now))
         process.after(1, phase.io, () => resume(this.down.has(node) ? Effect.fail(refused) : Effect.succeed(reply)))
       })
@@ -229,8 +229,10 @@ class Scale {
     }
   }
 
-  private count(node: string, body: string, now: number): void {
+  private count(node: string, command: string, body: string, now: number): void {
     this.commands.add(node, now)
+    // The clients' own requests load a node too, but have no key that could go astray.
+    if (command !== "get") return
     const key = /"Key":"([^"]*)"/.exec(body)?.[1] ?? ""
     if (Option.getOrUndefined(Ring.lookup(this.ring, key)) !== node) this.astray.push({ time: now })
   }
