@@ -14,8 +14,10 @@ import type { Fault } from "../model/GhostDBError.js"
 import type { FlushResult } from "../model/GhostDBService.js"
 import type { Json } from "../model/Json.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
+import type { NodeMemory } from "../model/NodeMemory.js"
 import type { DurationLike, ShortText } from "../model/Ttl.js"
 import * as Dialects from "../protocol/Dialects.js"
+import { memory } from "../protocol/Memory.js"
 import * as Protocol from "../protocol/Protocol.js"
 import { Transport } from "../transport/Transport.js"
 
@@ -62,6 +64,8 @@ export interface Probe {
   readonly watchdogMetrics: (node: string, dialect: Dialect) => Effect.Effect<ReadonlyArray<WatchdogMetrics>, Fault>
   /** The value that this node holds for a key, whether it owns the key or not. */
   readonly get: (node: string, dialect: Dialect, key: string) => Effect.Effect<Option.Option<Json>, Fault>
+  /** @internal How full the node is; none if it does not tell. */
+  readonly memory: (node: string) => Effect.Effect<Option.Option<NodeMemory>, Fault>
   /** Closes the connection to a node. */
   readonly release: (node: string) => Effect.Effect<void>
 }
@@ -138,6 +142,7 @@ export const make = Effect.fnUntraced(function* ({
     snitchMetrics: asking((protocol) => protocol.getSnitchMetrics),
     watchdogMetrics: asking((protocol) => protocol.getWatchdogMetrics),
     get: (node, dialect, key) => Effect.map(ask(node, Dialects.protocols[dialect].get(key)), toOption),
+    memory: (node) => ask(node, memory),
     release: connections.release
   }
 })

@@ -178,7 +178,9 @@ export const make = (parts: NodeParts): Commands => {
     },
     // This package's clients ask what the node can do, by members that others do not send.
     ping: (body, now) => {
-      if (isImitation || problemOf(body) !== undefined || document.member(0, names.replaces) === 0) return wire.pong
+      if (isImitation || problemOf(body) !== undefined) return wire.pong
+      if (document.member(0, names.memory) !== 0) return replyWith({ Memory: entries.usage?.() })
+      if (document.member(0, names.replaces) === 0) return wire.pong
       const fence = ownMembers().fence === undefined ? undefined : fences.next()
       return wire.replacing(fence, ring?.answer(now), namesake.answer(now))
     },

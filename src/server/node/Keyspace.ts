@@ -3,6 +3,7 @@
  * bytes.
  */
 
+import type { NodeMemory } from "../../model/NodeMemory.js"
 import type { JsonText } from "../../model/Wire.js"
 import { Lru } from "../../runtime/Lru.js"
 
@@ -45,6 +46,8 @@ export interface Keyspace {
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
   readonly size: (now: number) => number
+  /** How full it is. An imitation of a published server does not tell. */
+  readonly usage?: () => NodeMemory
   /** Drops all entries and stores these. */
   readonly replace: (entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>) => void
 }
@@ -76,9 +79,11 @@ export const make = (limits: Limits): Keyspace => new HeapKeyspace(limits)
 class HeapKeyspace implements Keyspace {
   onEvict: Keyspace["onEvict"]
   readonly #entries: Lru<string, NodeEntry>
+  #evictions = 0
 
-  constructor({ keyspaceSize, maxMemory }: Limits) {
-    this.#entries = new Lru(keyspaceSize, maxMemory, bytesOf, (key, { value }) => {
+  constructor(private readonly limits: Limits) {
+    this.#entries = new Lru(limits.keyspaceSize, limits.maxMemory, bytesOf, (key, { value }) => {
+      this.#evictions++
       if (key.charCodeAt(0) === 1) this.onEvict?.(key, value)
     })
   }
@@ -115,6 +120,11 @@ class HeapKeyspace implements Keyspace {
   size(now: number): number {
     this.#dropExpired(now)
     return this.#entries.size
+  }
+
+  usage(): NodeMemory {
+    const { keyspaceSize, maxMemory } = this.limits
+    return { bytes: this.#entries.total, maxBytes: maxMemory, maxEntries: keyspaceSize, evictions: this.#evictions }
   }
 
   replace(entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>): void {

@@ -145,13 +145,14 @@ export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
 export const names: Readonly<
-  Record<"absent" | "fence" | "gobj" | "key" | "left" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
+  Record<"absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
 > = {
   absent: nameOf("Absent"),
   fence: nameOf("Fence"),
   gobj: nameOf("Gobj"),
   key: nameOf("Key"),
   left: nameOf("Left"),
+  memory: nameOf("Memory"),
   replaces: nameOf("Replaces"),
   seen: nameOf("Seen"),
   ttl: nameOf("TTL"),

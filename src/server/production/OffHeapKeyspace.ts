@@ -9,6 +9,7 @@
 
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
+import type { NodeMemory } from "../../model/NodeMemory.js"
 import { serverSlack } from "../../model/Ttl.js"
 import type { JsonText } from "../../model/Wire.js"
 import { isCountKey } from "../node/Count.js"
@@ -115,6 +116,11 @@ export class OffHeapKeyspace implements Keyspace {
   /** How many bytes of memory have been used so far. */
   get taken(): number {
     return this.memory.taken + this.buckets.length * bucketCost
+  }
+
+  usage(): NodeMemory {
+    const { keyspaceSize, maxMemory } = this.limits
+    return { bytes: this.taken, maxBytes: maxMemory, maxEntries: keyspaceSize, evictions: this.evictions }
   }
 
   use(key: string, now: number, isBeforeWrite = false): NodeEntry | undefined {

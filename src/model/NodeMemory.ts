@@ -1,0 +1,9 @@
+/** How full a node is. A node of this package tells it in reply to a ping with the member `Memory`. */
+export interface NodeMemory {
+  /** The memory that its entries have taken, and the most that they may take, in bytes. */
+  readonly bytes: number
+  readonly maxBytes: number
+  readonly maxEntries: number
+  /** How many entries it has evicted since its start. */
+  readonly evictions: number
+}
