@@ -1,67 +1,77 @@
-/** The numbers of each store over all processes, and what to conclude from them. Pure. */
-import type { Report } from "../cache/stats/Reports.js"
+/** The numbers of each store over all processes. Pure. */
+import type { Report, ReportedStore } from "../cache/stats/Reports.js"
 import type { AuditStats, StoreStats } from "../cache/stats/StoreStats.js"
+import { conclusionOf } from "./conclusion.js"
+import { total } from "./reasons.js"
 
 export interface StoreSummary extends StoreStats, AuditStats {
-  /** The share of lookups that hit, from 0 to 1; null before the first lookup. */
+  /** The share of `hits` among `hits` and `misses`, from 0 to 1; null before the first lookup. */
   readonly hitRate: number | null
   readonly processes: number
+  /** This and the next two are null if no process reports them. */
+  readonly getHits: number | null
+  readonly getMisses: number | null
+  readonly failedAudits: number | null
+  readonly missReasons: Readonly<Record<string, number>>
+  readonly notStored: Readonly<Record<string, number>>
+  /** COMPAT(0.4.0, data): The misses and loads of the processes that report no reasons. */
+  readonly unexplained: { readonly misses: number; readonly loads: number }
+  /** This is empty if nothing follows from the numbers. */
   readonly conclusion: string
 }
 
-/** The fewest lookups or reloads from which a conclusion is drawn. */
-const enough = 20
-
-/** The typical time of a cache lookup over a network, in milliseconds. */
-const lookupMillis = 1
-
-/** One sentence of advice from a store's numbers. It repeats none of them, since the table shows them beside it. */
-export const conclusionOf = ({
-  hits,
-  loadMillis,
-  loads,
-  misses,
-  outdated,
-  reloads,
-  unchanged
-}: StoreStats & AuditStats): string => {
-  const lookups = hits + misses
-  if (outdated > 0) return 'An invalidation is missing: search the logs for "GhostDB audit"'
-  if (reloads >= enough && unchanged >= 0.9 * reloads) {
-    return "Reloads hardly ever found a new value: a longer TTL would do"
+const byReason = (all: ReadonlyArray<Readonly<Record<string, number>> | undefined>): Record<string, number> => {
+  const sums = new Map<string, number>()
+  for (const [reason, count] of all.flatMap((counts) => Object.entries(counts ?? {}))) {
+    sums.set(reason, (sums.get(reason) ?? 0) + count)
   }
-  if (reloads >= enough && unchanged <= 0.1 * reloads) {
-    return "Reloads hardly ever found the same value: if old ones matter, shorten the TTL or use tags"
+  return Object.fromEntries(sums)
+}
+
+const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSummary => {
+  const sumBy = (count: (one: ReportedStore) => number) => own.reduce((sum, one) => sum + count(one), 0)
+  const sum = (name: Exclude<keyof ReportedStore, "store" | "missReasons" | "notStored">) =>
+    sumBy((one) => one[name] ?? 0)
+  const ifReported = (name: "getHits" | "getMisses" | "failedAudits") =>
+    own.some((one) => one[name] !== undefined) ? sum(name) : null
+  const [hits, misses] = [sum("hits"), sum("misses")]
+  const numbers = {
+    store,
+    hits,
+    misses,
+    loads: sum("loads"),
+    loadMillis: sum("loadMillis"),
+    savedMillis: sum("savedMillis"),
+    reloads: sum("reloads"),
+    unchanged: sum("unchanged"),
+    audited: sum("audited"),
+    outdated: sum("outdated"),
+    hitRate: hits + misses === 0 ? null : hits / (hits + misses),
+    processes: own.length,
+    getHits: ifReported("getHits"),
+    getMisses: ifReported("getMisses"),
+    failedAudits: ifReported("failedAudits"),
+    missReasons: byReason(own.map(({ missReasons }) => missReasons)),
+    notStored: byReason(own.map(({ notStored }) => notStored)),
+    unexplained: {
+      misses: sumBy(({ getMisses = 0, misses, missReasons = {} }) =>
+        Math.max(misses + getMisses - total(missReasons), 0)
+      ),
+      loads: sumBy(({ loads, notStored }) => (notStored === undefined ? loads : 0))
+    }
   }
-  if (lookups < enough) return "Too few lookups to tell"
-  if (hits < misses) return "Most lookups missed: few keys are asked for again while they are cached"
-  if (loads >= enough && loadMillis < lookupMillis * loads)
-    return "A load is as fast as a lookup: the cache saves little time"
-  return "Most lookups hit: the cache does its job"
+  return { ...numbers, conclusion: conclusionOf(numbers) }
 }
 
 /** In the order of their names. */
 export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSummary> => {
   const all = reports.flatMap(({ stores }) => stores)
-  return [...new Set(all.map(({ store }) => store))].sort().map((store) => {
-    const own = all.filter((one) => one.store === store)
-    const sum = (name: Exclude<keyof StoreStats, "store"> | keyof AuditStats) =>
-      own.reduce((sum, one) => sum + one[name], 0)
-    const sums = {
+  return [...new Set(all.map(({ store }) => store))].sort().map((store) =>
+    summaryOf(
       store,
-      hits: sum("hits"),
-      misses: sum("misses"),
-      loads: sum("loads"),
-      loadMillis: sum("loadMillis"),
-      savedMillis: sum("savedMillis"),
-      reloads: sum("reloads"),
-      unchanged: sum("unchanged"),
-      audited: sum("audited"),
-      outdated: sum("outdated")
-    }
-    const hitRate = sums.hits + sums.misses === 0 ? null : sums.hits / (sums.hits + sums.misses)
-    return { ...sums, hitRate, processes: own.length, conclusion: conclusionOf(sums) }
-  })
+      all.filter((one) => one.store === store)
+    )
+  )
 }
 
 export const noReports = "No process reports its stores: add Stats.layer() to your program's layers"

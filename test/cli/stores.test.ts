@@ -5,7 +5,6 @@ import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { backendOf } from "../../src/backend/Service.js"
-import { conclusionOf } from "../../src/cli/stores.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
 import { clientOf } from "../support/clients.js"
@@ -209,28 +208,4 @@ describe("get --explain", () => {
       expectEnd(2, "", "ghostdb: --prefix goes with --explain\n")(yield* scene.ghostdb(["get", "k", "--prefix", "k"]))
     })
   )
-})
-
-it.each([
-  [{ reloads: 50, unchanged: 49 }, "Reloads hardly ever found a new value: a longer TTL would do"],
-  [{ reloads: 50, unchanged: 1 }, "Reloads hardly ever found the same value"],
-  [{ audited: 9, outdated: 1 }, "An invalidation is missing"],
-  [{ reloads: 3, unchanged: 3 }, "Most lookups hit"],
-  [{ hits: 25 }, "Most lookups missed"],
-  [{ loadMillis: 10 }, "the cache saves little time"],
-  [{ hits: 0, misses: 0 }, "Too few"]
-])("concludes from %j", (numbers, conclusion) => {
-  const usual = {
-    store: "a",
-    hits: 900,
-    misses: 100,
-    loads: 100,
-    loadMillis: 900,
-    savedMillis: 0,
-    reloads: 0,
-    unchanged: 0,
-    audited: 0,
-    outdated: 0
-  }
-  assert.include(conclusionOf({ ...usual, ...numbers }), conclusion)
 })

@@ -1,11 +1,13 @@
 import { rmSync, writeFileSync } from "node:fs"
 import { createServer, get } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import { Effect, Layer, Schema, type Scope } from "effect"
+import { Effect, Layer, Logger, LogLevel, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import { type Browser, chromium, type Page } from "playwright-core"
+import { causes, sixStores, traffic } from "../cli/causes.js"
 import { fileOf, folder } from "../cli/scene.js"
 import { build, start, until } from "../cli/support.js"
+import { clientOf } from "../support/clients.js"
 import * as RawServer from "../support/RawServer.js"
 
 const flags =
@@ -98,8 +100,61 @@ describe("the page", () => {
       yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
       const { page } = yield* open((yield* ui([address])).url)
       yield* run(() => page.getByText("An invalidation is missing").waitFor())
-      const cells = yield* run(() => page.locator("#stores-rows td").allTextContents())
-      assert.deepStrictEqual(cells.slice(-3), ["2", "1", "1"])
+      const cells = yield* run(() => page.locator("#stores-rows .numbers td").allTextContents())
+      assert.deepStrictEqual(cells.slice(-4), ["2", "1", "0", "1"])
+    })
+  )
+
+  live("each store has a bar of its reasons, and no number is cut off at any width", () =>
+    Effect.gen(function* () {
+      const servers = yield* NodeServer.cluster({ nodes: 2 })
+      const context = yield* Layer.build(clientOf(servers, { attemptTimeout: "1m", deadline: "1m" }))
+      const stores = { ...sixStores, [`<img src=x>${"long".repeat(30)}`]: causes.none }
+      yield* traffic(stores, 30).pipe(Logger.withMinimumLogLevel(LogLevel.None), Effect.provide(context))
+      yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
+      const { page, problems } = yield* open((yield* ui(servers.map(({ address }) => address))).url)
+      const reasons = page.locator("#stores-rows .reasons")
+      yield* run(() => reasons.nth(6).waitFor())
+      assert.deepStrictEqual(yield* run(() => reasons.locator("li").allTextContents()), [
+        ...["hit 96.7 %", "absent 3.3 %"],
+        ...["absent 100.0 %", "failed 100.0 %"],
+        ...["invalidated 96.7 %", "absent 3.3 %"],
+        ...["transaction 100.0 %", "bypassed 100.0 %"],
+        "absent 100.0 %",
+        ...["absent 100.0 %", "unfit 100.0 %"],
+        ...["expired 96.7 %", "absent 3.3 %"]
+      ])
+      const [hits, misses] = yield* run(() =>
+        page.evaluate<ReadonlyArray<number>>(`[...document.querySelector(".parts").children].map((i) => i.offsetWidth)`)
+      )
+      assert.isAbove(hits ?? 0, 15 * (misses ?? Number.NaN))
+      assert.strictEqual(yield* run(() => page.locator("img").count()), 0)
+      const cutOff = `[...document.querySelectorAll("#stores td, #stores th, #nodes td, #nodes th")]
+        .filter((cell) => cell.offsetWidth > 0)
+        .filter((cell) => cell.scrollWidth > cell.clientWidth + 1 ||
+          cell.getBoundingClientRect().right > Math.min(innerWidth, cell.closest("section").getBoundingClientRect().right))
+        .map((cell) => cell.textContent)`
+      for (const width of [360, 641, 901, 1159, 1160, 1280, 1920]) {
+        yield* run(() => page.setViewportSize({ width, height: 900 }))
+        assert.deepStrictEqual(yield* run(() => page.evaluate(cutOff)), [], `at ${width} pixels`)
+      }
+      assert.deepStrictEqual(problems, [])
+    })
+  )
+
+  live("a node shows its memory limit and its evictions", () =>
+    Effect.gen(function* () {
+      const servers = yield* NodeServer.cluster({ nodes: 1, keyspaceSize: 10, maxMemory: 64 * 2 ** 20 })
+      const entries = Array.from({ length: 17 }, (_, i) => [`${i}`, i] as const)
+      yield* Effect.provide(GhostDB.putMany(entries), clientOf(servers, { attemptTimeout: "1m", deadline: "1m" }))
+      const { page } = yield* open((yield* ui([servers[0]!.address])).url)
+      yield* run(() =>
+        page
+          .locator("#nodes")
+          .getByText(/^of 64(\.0)? MiB$/)
+          .waitFor()
+      )
+      assert.strictEqual(yield* run(() => page.locator("#nodes td").nth(8).textContent()), "7")
     })
   )
 
@@ -115,11 +170,12 @@ describe("the page", () => {
       const reloaded = run(async () => {
         await page.reload()
         await page.locator("#stores-note:not(:empty)").waitFor()
-        return page.locator("#stores-rows td").allTextContents()
+        return page.locator("#stores-rows .numbers td").allTextContents()
       })
       const [name, ...numbers] = yield* Effect.repeat(reloaded, { until: (cells) => cells.at(-1) === "2" })
-      assert.strictEqual(name, "<img src=x>Reloads hardly ever found a new value: a longer TTL would do")
-      assert.match(numbers.join(), /^65\.6 %,80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,0,–,2$/)
+      assert.strictEqual(name, "<img src=x>")
+      yield* run(() => page.locator(".conclusion", { hasText: "a longer TTL would do" }).waitFor())
+      assert.match(numbers.join(), /^65\.6 %,80,42,42,\d[^,]*s,\d[^,]*s,40,100\.0 %,0,–,0,2$/)
       yield* run(() => page.getByText(/^65\.6 % of the stores' lookups hit · 2 of 2 live/).waitFor())
       assert.strictEqual(yield* run(() => page.locator("h2").first().textContent()), "Stores")
       assert.isTrue(yield* run(() => page.evaluate("document.documentElement.scrollWidth <= innerWidth")))

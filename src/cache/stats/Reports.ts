@@ -19,16 +19,31 @@ import type { GhostDBService } from "../../model/GhostDBService.js"
 import { perOwner } from "../../model/perProcess.js"
 import * as StoreStats from "./StoreStats.js"
 
+/**
+ * The numbers of one store in a report. The reasons are any strings, because a later release may count more of them.
+ *
+ * COMPAT(0.4.0, data): The reports of that release lack the optional members.
+ */
+export interface ReportedStore extends StoreStats.StoreStats, StoreStats.AuditStats {
+  readonly getHits?: number | undefined
+  readonly getMisses?: number | undefined
+  readonly failedAudits?: number | undefined
+  readonly missReasons?: Readonly<Record<string, number>> | undefined
+  readonly notStored?: Readonly<Record<string, number>> | undefined
+}
+
 /** The numbers of one process, since its start. */
 export interface Report {
   readonly process: string
   /** When the process counts as ended, in milliseconds since the epoch: published servers keep what is being read. */
   readonly until: number
-  readonly stores: ReadonlyArray<StoreStats.StoreStats & StoreStats.AuditStats>
+  readonly stores: ReadonlyArray<ReportedStore>
 }
 
 /** COMPAT(0.3.0, data): A count of audits, which is 0 for the reports of that release. */
 const countOrNone = Schema.optionalWith(Schema.Finite, { nullable: true, default: () => 0 })
+
+const Reasons = Schema.Record({ key: Schema.String, value: Schema.Finite })
 
 const Numbers = Schema.Struct({
   store: Schema.String,
@@ -40,7 +55,12 @@ const Numbers = Schema.Struct({
   reloads: Schema.Finite,
   unchanged: Schema.Finite,
   audited: countOrNone,
-  outdated: countOrNone
+  outdated: countOrNone,
+  getHits: Schema.optional(Schema.Finite),
+  getMisses: Schema.optional(Schema.Finite),
+  failedAudits: Schema.optional(Schema.Finite),
+  missReasons: Schema.optional(Reasons),
+  notStored: Schema.optional(Reasons)
 })
 
 const decodeReport = Schema.decodeUnknownOption(

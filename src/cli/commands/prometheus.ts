@@ -1,7 +1,6 @@
 /** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
 
-import type { Report } from "../../cache/stats/Reports.js"
-import type { AuditStats, StoreStats } from "../../cache/stats/StoreStats.js"
+import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import { requests } from "../../operator/Rates.js"
 
@@ -221,8 +220,14 @@ export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
     })
     .join("\n")
 
+/** A store's series of one metric: the labels that each adds, and its value, which is undefined if it is not reported. */
+type Series = ReadonlyArray<readonly [labels: string, value: number | undefined]>
+
+const by = (label: string, counts: Readonly<Record<string, number | undefined>> = {}): Series =>
+  Object.entries(counts).map(([name, count]) => [`,${label}="${escapeLabel(name)}"`, count])
+
 const ofStores: ReadonlyArray<
-  readonly [name: string, help: string, value: (store: StoreStats & AuditStats) => number]
+  readonly [name: string, help: string, value: (store: ReportedStore) => Series | number | undefined]
 > = [
   ["hits", "Keys that were answered from the cache.", (store) => store.hits],
   ["misses", "Keys whose caller waited for a load.", (store) => store.misses],
@@ -235,7 +240,11 @@ const ofStores: ReadonlyArray<
   ["reloads", "Loads that replaced a value because of its age.", (store) => store.reloads],
   ["unchanged", "Reloads that found the same value.", (store) => store.unchanged],
   ["audited", "Hits that were compared with a fresh load.", (store) => store.audited],
-  ["outdated", "Entries that an audit has found outdated.", (store) => store.outdated]
+  ["outdated", "Entries that an audit has found outdated.", (store) => store.outdated],
+  ["failed_audits", "Entries whose audits' loads have failed.", (store) => store.failedAudits],
+  ["gets", "Keys of reads that load nothing.", (store) => by("outcome", { hit: store.getHits, miss: store.getMisses })],
+  ["miss_reasons", "Keys that were missed.", (store) => by("reason", store.missReasons)],
+  ["not_stored", "Keys whose loads have left no entry.", (store) => by("reason", store.notStored)]
 ]
 
 /**
@@ -247,9 +256,12 @@ export const storeExposition = (reports: ReadonlyArray<Report>): string =>
     .flatMap(([what, help, value]) => {
       const name = `ghostdb_client_store_${what}_total`
       const samples = reports.flatMap(({ process, stores }) =>
-        stores.map(
-          (one) => `${name}{store="${escapeLabel(one.store)}",process="${escapeLabel(process)}"} ${value(one)}`
-        )
+        stores.flatMap((one) => {
+          const own = `store="${escapeLabel(one.store)}",process="${escapeLabel(process)}"`
+          const found = value(one)
+          const series: Series = typeof found === "object" ? found : [["", found]]
+          return series.flatMap(([labels, count]) => (count === undefined ? [] : [`${name}{${own}${labels}} ${count}`]))
+        })
       )
       return family(name, "counter", help, samples)
     })

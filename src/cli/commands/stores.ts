@@ -1,11 +1,23 @@
-/** `ghostdb stores`: the numbers that programs report of their stores. */
+/** `ghostdb stores`: the numbers that programs report of their stores, and why the stores load. */
 import * as Effect from "effect/Effect"
 import * as Reports from "../../cache/stats/Reports.js"
 import { GhostDB } from "../../GhostDB.js"
 import { type CacheOptions, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
-import { noReports, summarize } from "../stores.js"
-import { type Column, count, milliseconds, percent, print, printTable, toJson } from "../terminal/output.js"
+import { glossary, loadParts, type Part, readParts } from "../reasons.js"
+import { noReports, type StoreSummary, summarize } from "../stores.js"
+import {
+  type Column,
+  count,
+  milliseconds,
+  painter,
+  percent,
+  print,
+  printNote,
+  printTable,
+  table,
+  toJson
+} from "../terminal/output.js"
 import { storeExposition } from "./prometheus.js"
 
 const columns: ReadonlyArray<Column> = [
@@ -17,6 +29,36 @@ const columns: ReadonlyArray<Column> = [
   { title: "CONCLUSION" }
 ]
 
+const rowOf = (one: StoreSummary): ReadonlyArray<string> => [
+  one.store,
+  percent(one.hitRate ?? Number.NaN),
+  ...[one.hits, one.misses, one.loads, one.reloads, one.unchanged].map(count),
+  milliseconds(one.savedMillis),
+  ...[one.audited, one.outdated].map(count),
+  one.conclusion
+]
+
+const listed = (parts: ReadonlyArray<Part>): string =>
+  parts.map((part) => `${part.name} ${count(part.count)} (${percent(part.share)})`).join(", ")
+
+const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
+  Object.entries({
+    reads: listed(readParts(one)),
+    loads: listed(loadParts(one)),
+    audits: (one.failedAudits ?? 0) > 0 ? `failed ${count(one.failedAudits ?? 0)}` : ""
+  })
+    .filter(([, outcomes]) => outcomes !== "")
+    .map((row) => [one.store, ...row])
+
+/** Prints a further table, unless it has no rows. It goes to standard error, because scripts expect one row for a store. */
+const printMore = (titles: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>) => {
+  const columns = titles.map((title) => ({ title }))
+  return rows.length === 0 ? Effect.void : printNote(["", ...table(columns, rows, painter(false))].join("\n"))
+}
+
+const meanings = (of: string, parts: ReadonlyArray<Part>) =>
+  glossary(parts).map(({ meaning, name }) => [of, name, meaning])
+
 /** `ghostdb stores` */
 export const stores = Effect.fnUntraced(function* (options: {
   readonly connection: CacheOptions
@@ -27,17 +69,13 @@ export const stores = Effect.fnUntraced(function* (options: {
   if (json && prometheus) return yield* new UsageError({ message: "--json and --prometheus exclude each other" })
   const reports = yield* withClient(connection, Effect.flatMap(GhostDB, Reports.read))
   if (prometheus) return yield* print(storeExposition(reports))
-  if (json) return yield* print(toJson({ stores: summarize(reports) }))
+  const all = summarize(reports)
+  if (json) return yield* print(toJson({ stores: all }))
   if (reports.length === 0) return yield* new NegativeAnswer({ message: noReports })
-  const rows = summarize(reports).map(
-    ({ audited, conclusion, hitRate, hits, loads, misses, outdated, reloads, savedMillis, store, unchanged }) => [
-      store,
-      percent(hitRate ?? Number.NaN),
-      ...[hits, misses, loads, reloads, unchanged].map(count),
-      milliseconds(savedMillis),
-      ...[audited, outdated].map(count),
-      conclusion
-    ]
+  yield* printTable(columns, all.map(rowOf))
+  yield* printMore(["STORE", "OF", "OUTCOMES"], all.flatMap(outcomesOf))
+  yield* printMore(
+    ["OF", "OUTCOME", "MEANING"],
+    [...meanings("reads", all.flatMap(readParts)), ...meanings("loads", all.flatMap(loadParts))]
   )
-  yield* printTable(columns, rows)
 })

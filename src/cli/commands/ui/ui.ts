@@ -26,7 +26,7 @@ import { noReports, summarize } from "../../stores.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import { print, printNote, toJson } from "../../terminal/output.js"
 import * as Server from "./server.js"
-import type { AssumedReplicas, KeyLookup, Plan, Stores, StreamStart } from "./wire.js"
+import type { AssumedReplicas, KeyLookup, Memories, Plan, Stores, StreamStart } from "./wire.js"
 
 /** The options of `ghostdb ui`. */
 export interface UiOptions {
@@ -176,6 +176,21 @@ const readStores = (db: GhostDBService): Effect.Effect<Stores> =>
     })
   })
 
+const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>
+  Effect.gen(function* () {
+    const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
+    const told = yield* Effect.forEach(
+      live,
+      ({ node }) =>
+        Effect.match(probe.memory(node), {
+          onFailure: (): Memories => [],
+          onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
+        }),
+      { concurrency: "unbounded" }
+    )
+    return told.flat()
+  })
+
 const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const writeHandlers = (db: GhostDBService): Readonly<Record<string, Server.PageHandler>> => ({
@@ -208,6 +223,7 @@ export const ui = (options: UiOptions) =>
       const started: StreamStart = { nodes: NodesFile.redact(connection.nodes), writes: options.write }
       const write = options.write ? writeHandlers(yield* GhostDB) : { put: refused, delete: refused, flush: refused }
       const stores = yield* Effect.cachedWithTTL(readStores(yield* GhostDB), options.interval)
+      const memories = yield* Effect.cachedWithTTL(readMemories(monitor, probe), options.interval)
       const assumed = () => assumedReplicas(connection, listed())
       let latest = ""
       let lastRing = ""
@@ -218,6 +234,7 @@ export const ui = (options: UiOptions) =>
         handlers: {
           ...write,
           stores: () => stores,
+          memory: () => memories,
           ring: planHandler(monitor, assumed),
           lookup: lookupHandler(monitor, probe, () => assumed().replicas)
         },

@@ -1,4 +1,5 @@
 /** The messages between the page and the server of `ghostdb ui`, besides snapshots. */
+import type { NodeMemory } from "../../../model/NodeMemory.js"
 import type { Placement } from "../../../model/Topology.js"
 import type { Change, Evenness } from "../../../operator/RingPlan.js"
 import type { Starved } from "../../starved.js"
@@ -35,6 +36,9 @@ export interface Stores {
   /** A sentence that explains the numbers, or says why there are none. */
   readonly note: string
 }
+
+/** How full the nodes are that tell it. */
+export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
 /** The result of looking up a key. */
 export interface KeyLookup {

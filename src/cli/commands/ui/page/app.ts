@@ -1,6 +1,7 @@
 /** The page of `ghostdb ui`: events from the server, forms, and the theme. */
+import type { NodeMemory } from "../../../../model/NodeMemory.js"
 import type { Snapshot } from "../../../Snapshot.js"
-import type { KeyLookup, Plan, Stores, StreamStart } from "../wire.js"
+import type { KeyLookup, Memories, Plan, Stores, StreamStart } from "../wire.js"
 import { showCharts } from "./charts.js"
 import { address, byId, type Child, element, setText } from "./dom.js"
 import { showNodes } from "./nodes.js"
@@ -91,6 +92,16 @@ const followStores = async (): Promise<void> => {
 }
 void followStores()
 
+// How full the nodes are, which is shown with the next snapshot
+
+let memories = new Map<string, NodeMemory>()
+
+const followMemories = async (): Promise<void> => {
+  memories = new Map(await post<Memories>("memory", {}).catch(() => memories))
+  setTimeout(followMemories, 2000)
+}
+void followMemories()
+
 // A key
 
 const answer = (...children: ReadonlyArray<Child>): void => byId("answer").replaceChildren(...children)
@@ -180,7 +191,7 @@ source.addEventListener("snapshot", ({ data }) => {
   byId("summary").className = snapshot.live < snapshot.nodes.length ? "dead" : "live"
   document.title =
     snapshot.live < snapshot.nodes.length ? `${snapshot.nodes.length - snapshot.live} dead · GhostDB` : "GhostDB"
-  showNodes(snapshot)
+  showNodes(snapshot, memories)
   showEvents(snapshot)
   showCharts(snapshot)
 })

@@ -1,8 +1,9 @@
 /** The table of nodes: those that need attention come first. */
+import type { NodeMemory } from "../../../../model/NodeMemory.js"
 import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../Snapshot.js"
 import { highlights, linePath } from "./charts.js"
 import { address, byId, element, setText, svg } from "./dom.js"
-import { count, duration, millis, share } from "./format.js"
+import { bytes, count, duration, millis, share } from "./format.js"
 import { evenly } from "./series.js"
 
 const stateText = (node: NodeSnapshot): string =>
@@ -10,12 +11,13 @@ const stateText = (node: NodeSnapshot): string =>
 
 interface TableRow {
   readonly element: HTMLElement
-  readonly update: (node: NodeSnapshot, time: number, high: number) => void
+  readonly update: (node: NodeSnapshot, memory: NodeMemory | undefined, time: number, high: number) => void
 }
 
 const makeRow = (name: string): TableRow => {
   const [state, since, time, p99, entries, hits] = ["state", "", "", "", "", ""].map((name) => element("span", name))
-  const why = element("small", "")
+  const [taken, evictions] = [element("span", ""), element("span", "")]
+  const [why, maxEntries, maxBytes] = [element("small", ""), element("small", ""), element("small", "")]
   const path = svg("path", {})
   const spark = svg("svg", {
     class: "spark",
@@ -30,16 +32,18 @@ const makeRow = (name: string): TableRow => {
     element("td", "", address(name)),
     element("td", "", state!, why),
     element("td", "wide", since!),
-    element("td", "number", time!),
-    element("td", "wide number", p99!),
-    element("td", "wide", spark),
-    element("td", "number", entries!),
+    element("td", "wide number", time!),
+    element("td", "widest number", p99!),
+    element("td", "widest", spark),
+    element("td", "number", entries!, maxEntries),
+    element("td", "number", taken, maxBytes),
+    element("td", "number", evictions),
     element("td", "wide number", hits!)
   )
   highlights(row, name)
   return {
     element: row,
-    update: (node, now, high) => {
+    update: (node, memory, now, high) => {
       state!.className = `state ${node.status}`
       setText(state!, stateText(node))
       setText(why, node.detail ?? (node.dialect === null ? "" : `protocol ${node.dialect}`))
@@ -47,6 +51,12 @@ const makeRow = (name: string): TableRow => {
       setText(time!, millis(node.lastMillis))
       setText(p99!, millis(node.p99Millis))
       setText(entries!, count(node.entries))
+      // Most nodes fill their memory long before they have their most entries.
+      const isNear = memory !== undefined && (node.entries ?? 0) >= memory.maxEntries / 2
+      setText(maxEntries, isNear ? `of ${count(memory.maxEntries)}` : "")
+      setText(taken, bytes(memory?.bytes ?? null))
+      setText(maxBytes, memory === undefined ? "" : `of ${bytes(memory.maxBytes)}`)
+      setText(evictions, count(memory?.evictions ?? null))
       setText(hits!, node.hitRate === null ? "–" : share(node.hitRate))
       path.setAttribute("d", linePath(evenly(node.roundTrips), high, 160, 24))
     }
@@ -56,7 +66,7 @@ const makeRow = (name: string): TableRow => {
 const rows = new Map<string, TableRow>()
 
 /** Shows each node; a row moves only when its place among the others has changed. */
-export const showNodes = ({ nodes, time }: Snapshot): void => {
+export const showNodes = ({ nodes, time }: Snapshot, memories: ReadonlyMap<string, NodeMemory>): void => {
   const body = byId("nodes").querySelector("tbody")!
   const names = new Set(nodes.map(({ node }) => node))
   for (const [name, row] of rows) {
@@ -70,6 +80,6 @@ export const showNodes = ({ nodes, time }: Snapshot): void => {
     rows.set(node.node, row)
     const there = body.children[i]
     if (there !== row.element) body.insertBefore(row.element, there ?? null)
-    row.update(node, time, high)
+    row.update(node, node.status === "dead" ? undefined : memories.get(node.node), time, high)
   })
 }

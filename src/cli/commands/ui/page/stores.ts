@@ -1,26 +1,74 @@
-/** The table of stores. */
+/** The table of stores: a row of numbers for each, and a row that shows why it loads. */
+import { glossary, loadParts, type Part, readParts } from "../../../reasons.js"
 import type { StoreSummary } from "../../../stores.js"
 import type { Stores } from "../wire.js"
 import { byId, element, setText } from "./dom.js"
 import { count, duration, millis, share } from "./format.js"
 
-const rowOf = (store: StoreSummary): HTMLElement =>
-  element(
-    "tr",
+const columns: ReadonlyArray<readonly [title: string, text: (store: StoreSummary) => string]> = [
+  ["Hit rate", ({ hitRate }) => (hitRate === null ? "–" : share(hitRate))],
+  ["Hits", ({ hits }) => count(hits)],
+  ["Misses", ({ misses }) => count(misses)],
+  ["Loads", ({ loads }) => count(loads)],
+  ["Mean load", ({ loadMillis, loads }) => millis(loads === 0 ? null : loadMillis / loads)],
+  ["Time saved", ({ savedMillis }) => (savedMillis < 60_000 ? millis(savedMillis) : duration(savedMillis))],
+  ["Reloads", ({ reloads }) => count(reloads)],
+  ["Unchanged", ({ reloads, unchanged }) => (reloads === 0 ? "–" : share(unchanged / reloads))],
+  ["Audited", ({ audited }) => count(audited)],
+  ["Outdated", ({ audited, outdated }) => (audited === 0 ? "–" : count(outdated))],
+  ["Failed audits", ({ failedAudits }) => count(failedAudits)],
+  ["Processes", ({ processes }) => count(processes)]
+]
+
+/** An area in the colour and pattern of a part. The patterns are for readers who cannot tell colours apart. */
+const fill = ({ look }: Part): HTMLElement => element("i", `fill fill${look}`)
+
+/** A bar, and its legend in the same order. */
+const barOf = (title: string, parts: ReadonlyArray<Part>): HTMLElement => {
+  const bar = element("div", "parts")
+  bar.setAttribute("aria-hidden", "true")
+  for (const part of parts) {
+    const segment = bar.appendChild(fill(part))
+    segment.style.flexGrow = String(part.share * 100)
+    segment.title = `${part.name}: ${count(part.count)}`
+  }
+  const legend = parts.map((part) => element("li", "", fill(part), `${part.name} ${share(part.share)}`))
+  return element("div", "why", element("span", "", title), bar, element("ul", "", ...legend))
+}
+
+const rowsOf = (store: StoreSummary): ReadonlyArray<HTMLElement> => {
+  const numbers = columns.map(([title, text]) => {
+    const cell = element("td", "number", text(store))
+    // A narrow window has no row of titles, and shows this one in the cell.
+    cell.dataset.title = title
+    return cell
+  })
+  const [reads, loads] = [readParts(store), loadParts(store)]
+  const why = element(
+    "td",
     "",
-    element("td", "", store.store, element("small", "", store.conclusion)),
-    element("td", "number", store.hitRate === null ? "–" : share(store.hitRate)),
-    element("td", "number", count(store.hits)),
-    element("td", "number", count(store.misses)),
-    element("td", "number", count(store.loads)),
-    element("td", "number", millis(store.loads === 0 ? null : store.loadMillis / store.loads)),
-    element("td", "number", store.savedMillis < 60_000 ? millis(store.savedMillis) : duration(store.savedMillis)),
-    element("td", "number", count(store.reloads)),
-    element("td", "number", store.reloads === 0 ? "–" : share(store.unchanged / store.reloads)),
-    element("td", "number", count(store.audited)),
-    element("td", "number", store.audited === 0 ? "–" : count(store.outdated)),
-    element("td", "number", count(store.processes))
+    ...(reads.length > 0 ? [barOf("Reads", reads)] : []),
+    ...(loads.length > 0 ? [barOf("Loads", loads)] : []),
+    ...(store.conclusion === "" ? [] : [element("p", "conclusion", store.conclusion)])
   )
+  why.setAttribute("colspan", String(columns.length + 1))
+  return [element("tr", "numbers", element("td", "", store.store), ...numbers), element("tr", "reasons", why)]
+}
+
+const termsOf = (title: string, parts: ReadonlyArray<Part>): ReadonlyArray<HTMLElement> => {
+  const terms = glossary(parts).map((part) =>
+    element("li", "", fill(part), element("b", "", part.name), `: ${part.meaning}`)
+  )
+  return terms.length === 0 ? [] : [element("div", "", element("h3", "", title), element("ul", "", ...terms))]
+}
+
+byId("stores-titles").append(
+  ...columns.map(([title]) => {
+    const cell = element("th", "number", title)
+    cell.setAttribute("scope", "col")
+    return cell
+  })
+)
 
 export const showStores = ({ note, stores }: Stores): void => {
   setText(byId("stores-note"), note)
@@ -28,5 +76,9 @@ export const showStores = ({ note, stores }: Stores): void => {
   // If programs report their stores, this section moves to the top of the page.
   const [section, place] = [byId("stores-section"), stores.length === 0 ? byId("ring-section") : byId("nodes-section")]
   if (section.nextElementSibling !== place) place.before(section)
-  byId("stores-rows").replaceChildren(...stores.map(rowOf))
+  byId("stores-rows").replaceChildren(...stores.flatMap(rowsOf))
+  byId("stores-reasons").replaceChildren(
+    ...termsOf("Why reads missed", stores.flatMap(readParts)),
+    ...termsOf("Why loads stored nothing", stores.flatMap(loadParts))
+  )
 }

@@ -1,0 +1,152 @@
+/** What `ghostdb stores` tells of why stores load, on nodes and on Redis. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, Layer, Logger, LogLevel } from "effect"
+import { Gateway, GhostDB, Stats } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import { backendOf } from "../../src/backend/Service.js"
+import type { ReportedStore } from "../../src/cache/stats/Reports.js"
+import { summarize } from "../../src/cli/stores.js"
+import { isInstalled } from "../redis/programs.js"
+import { shared } from "../redis/shared.js"
+import { clientOf } from "../support/clients.js"
+import { type Cause, causes, sixStores, traffic } from "./causes.js"
+import { cliFor, cluster, live } from "./scene.js"
+
+const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+
+const onNodes = Effect.map(cluster(), ({ ghostdb, servers }) => ({
+  ghostdb,
+  client: clientOf(servers, { ...patient, maxRequestBytes: 2 ** 16 })
+}))
+
+const onRedis = Effect.gen(function* () {
+  const url = `redis://127.0.0.1:${(yield* shared("server"))[0]}`
+  const client = Redis.layer({ ...patient, url, prefix: `${crypto.randomUUID()}:` })
+  const { address } = yield* Effect.provide(Gateway.make(), yield* Layer.build(client))
+  return { ghostdb: cliFor(address).ghostdb, client }
+})
+
+/** Runs 30 rounds in each store, and returns the command once their numbers are reported. */
+const reported = Effect.fnUntraced(function* (
+  start: typeof onNodes | typeof onRedis,
+  stores: Readonly<Record<string, Cause>>
+) {
+  const { client, ghostdb } = yield* start
+  const context = yield* Layer.build(client)
+  yield* traffic(stores, 30).pipe(Logger.withMinimumLogLevel(LogLevel.None), Effect.provide(context))
+  yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
+  const ended = yield* Effect.repeat(ghostdb(["stores"]), { until: ({ code }) => code === 0 })
+  return { ...ended, context, ghostdb }
+})
+
+const conclusions: Readonly<Record<keyof typeof causes, string>> = {
+  uniqueKeys: "Most lookups found no entry",
+  deletedKey: "Most lookups found no entry",
+  shortTtl: "Most misses found an expired entry",
+  expiredTag: "Most misses found an invalidated entry",
+  clearedStore: "Most misses found an invalidated entry",
+  unfitValue: "Most loaded values did not fit the schema",
+  failingLoad: "Most loads failed",
+  unfitKey: "Most misses had a key that does not fit",
+  transaction: "Most misses were reads in a transaction",
+  missingRow: "Most loads found nothing for their key",
+  writeDuringLoad: "Most loads were overtaken",
+  largeValue: "Most loaded values were too large",
+  zeroTtl: "Most loaded values had a TTL of 0",
+  newVersions: "Most misses found another version's entry",
+  none: "$"
+}
+
+for (const [name, start, isSkipped] of [
+  ["nodes", onNodes, false],
+  ["Redis", onRedis, !isInstalled]
+] as const) {
+  describe.skipIf(isSkipped)(`on ${name}`, () => {
+    live("six stores show six reasons, with their meanings, and standard output has one row for each", () =>
+      Effect.gen(function* () {
+        const { stderr, stdout } = yield* reported(start, sixStores)
+        const rows = stdout.trimEnd().split("\n")
+        assert.deepStrictEqual(
+          rows.map((row) => row.split(" ")[0]),
+          ["STORE", ...Object.keys(sixStores)]
+        )
+        for (const row of [
+          /^amber +loads +failed 30 \(100\.0%\)$/m,
+          /^birch +reads +invalidated 29 \(96\.7%\), absent 1 \(3\.3%\)$/m,
+          /^cedar +reads +transaction 30 /m,
+          /^delta +reads +absent 30 \(100\.0%\)\nember/m,
+          /^ember +loads +unfit 30 /m,
+          /^fjord +reads +expired 29 /m,
+          /^reads +expired +the entry's TTL had passed$/m,
+          /^loads +failed +the load failed$/m
+        ]) {
+          assert.match(stderr, row, stderr)
+        }
+      })
+    )
+
+    live("each cause of misses gets its conclusion", () =>
+      Effect.gen(function* () {
+        // Only the client of nodes has a limit that this value exceeds.
+        const { largeValue: _, ...common } = causes
+        const stores = name === "nodes" ? causes : common
+        const { stdout } = yield* reported(start, stores)
+        for (const [store, conclusion] of Object.entries(conclusions).filter(([store]) => store in stores)) {
+          assert.match(stdout, new RegExp(`^${store} .* 0 +0 *${conclusion}`, "m"), stdout)
+        }
+      })
+    )
+  })
+}
+
+const usual = { hits: 900, misses: 100, loads: 100, loadMillis: 900, savedMillis: 0, reloads: 0, unchanged: 0 }
+
+live("a report of release 0.4.0 is summed with those that have reasons, and names stay text", () =>
+  Effect.gen(function* () {
+    const store = "a\u001b[2J"
+    const { context, ghostdb } = yield* reported(onNodes, { [store]: causes.failingLoad })
+    const stores = [{ store, ...usual, audited: 0, outdated: 0 }]
+    const backend = backendOf(yield* Effect.provide(GhostDB, context))
+    yield* backend.put([
+      { key: ReservedKeys.report("earlier"), value: { process: "earlier", until: 2 ** 52, stores }, ttl: 3600 },
+      { key: ReservedKeys.report(""), value: ["earlier"], ttl: 3600 }
+    ])
+    const { stderr } = yield* Effect.repeat(ghostdb(["stores"]), {
+      until: ({ stdout }) => stdout.includes(" 130 ")
+    })
+    assert.match(stderr, /^a\\u001b\[2J +reads +hit 900 .*, unknown 100 .*, absent 30 /m)
+    assert.match(stderr, /^a\\u001b\[2J +loads +unknown 100 .*, failed 30 /m)
+    assert.deepInclude(JSON.parse((yield* ghostdb(["stores", "--json"])).stdout).stores[0], {
+      misses: 130,
+      processes: 2,
+      missReasons: { absent: 30 },
+      notStored: { failed: 30 },
+      unexplained: { misses: 100, loads: 100 }
+    })
+    const { stdout } = yield* ghostdb(["stores", "--prometheus"])
+    assert.match(stdout, /^ghostdb_client_store_not_stored_total\{.*,reason="failed"\} 30$/m)
+    assert.notMatch(stdout, /(reasons|gets|failed_audits)_total.*"earlier"/)
+  })
+)
+
+const often = { hits: 10, missReasons: { absent: 100 } }
+
+it.each<readonly [Partial<ReportedStore>, RegExp]>([
+  [{ reloads: 50, unchanged: 49 }, /^Reloads hardly ever found a new value: a longer TTL would do/],
+  [{ reloads: 50, unchanged: 1 }, /^Reloads hardly ever found the same value/],
+  [{ audited: 9, outdated: 1 }, /^An invalidation is missing/],
+  [{ audited: 9, failedAudits: 30 }, /^Most audits checked nothing/],
+  [{ hits: 10 }, /^Most misses were in processes that report no reasons/],
+  [{ ...often, notStored: { failed: 40 } }, /^Most lookups found no entry/],
+  [{ ...often, notStored: { failed: 40, unfit: 40 } }, /^$/],
+  [{ hits: 10, missReasons: { absent: 34, expired: 33, outage: 33 } }, /^$/],
+  [{ hits: 10, missReasons: { ofLaterRelease: 100 } }, /^$/],
+  [{ missReasons: { invalidated: 100 } }, /^$/],
+  [{ hits: 0, misses: 5, missReasons: { expired: 5 } }, /^$/],
+  [{ reloads: 3, unchanged: 3 }, /^$/],
+  [{ hits: 0, misses: 0 }, /^$/]
+])("concludes from %j", (numbers, conclusion) => {
+  const stores = [{ store: "a", ...usual, audited: 0, outdated: 0, ...numbers }]
+  assert.match(summarize([{ process: "p", until: 0, stores }])[0]!.conclusion, conclusion)
+})

@@ -1,0 +1,35 @@
+/**
+ * Runs six stores that miss for six reasons, and reports them until Ctrl-C, for a look at `ghostdb stores` and `ui`:
+ * `npx tsx test/cli/sixStores.ts [REDIS_URL]`. Without a URL, it starts three nodes. It prints the commands' options.
+ */
+import process from "node:process"
+import { Console, Effect, Layer, Logger, LogLevel } from "effect"
+import { NodeServer, Stats } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { clientOf } from "../support/clients.js"
+import { sixStores, traffic } from "./causes.js"
+
+const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
+
+const onNodes = Effect.map(NodeServer.cluster({ nodes: 3 }), (servers) => ({
+  client: clientOf(servers, patient),
+  options: `--nodes ${servers.map(({ address }) => address).join(",")}`
+}))
+
+const onRedis = (url: string) => {
+  const prefix = `six-${process.pid}:`
+  return { client: Redis.layer({ ...patient, url, prefix }), options: `--store ${url} --prefix ${prefix}` }
+}
+
+const main = Effect.gen(function* () {
+  const [url] = process.argv.slice(2)
+  const { client, options } = url === undefined ? yield* onNodes : onRedis(url)
+  const context = yield* Layer.build(client)
+  yield* Effect.provide(traffic(sixStores, 76), context)
+  yield* Effect.provide(Layer.build(Stats.layer({ interval: "1 second" })), context)
+  yield* Console.log(`ghostdb stores ${options}\nghostdb ui ${options}`)
+  return yield* Effect.never
+})
+
+// The warnings would give the reasons away.
+await main.pipe(Effect.scoped, Logger.withMinimumLogLevel(LogLevel.None), Effect.runPromise)
