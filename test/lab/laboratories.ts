@@ -3,6 +3,7 @@ export const laboratories: ReadonlyArray<{ readonly name: string; readonly file:
   { name: "bench", file: "bench/main.ts", purpose: "speed, beside other libraries and servers" },
   { name: "replay", file: "bench/replay.ts", purpose: "a node's hits on traces of keys, beside LRU" },
   { name: "pauses", file: "bench/pauses.ts", purpose: "the longest pauses of a full node" },
+  { name: "points", file: "bench/points.ts", purpose: "what more points on the ring gain and cost" },
   { name: "editions", file: "effect4/ratios.ts", purpose: "the speed on Effect 4 beside that on Effect 3" },
   { name: "stampede", file: "stampede/main.ts", purpose: "20 processes read a key that keeps expiring" },
   { name: "simulate", file: "simulation/main.ts", purpose: "thousands of worlds of clients, nodes and faults" },
