@@ -316,18 +316,22 @@ const ring = define({
   examples: [
     "ring",
     "ring AMZN",
+    "ring user:7 --namespace acme",
     "ring --add 10.0.0.4",
     "ring --remove 10.0.0.1 --add 10.0.0.4,10.0.0.5",
     "ring --live"
   ],
   table: {
     key: argument(optional("[KEY]", "The key", text)),
+    namespace,
     live: flag("live", "leave out the nodes that do not answer a ping"),
     add: nodeList("add", "nodes to add: the shares before and after, and which keys move"),
     remove: nodeList("remove", "nodes to remove, with the same output"),
     json,
     connection
   },
+  warning: (_, { key, namespace }) =>
+    key._tag === "None" && namespace._tag === "Some" ? "--namespace has no effect without KEY" : undefined,
   load: async () => (await import("./commands/ring.js")).ring
 })
 
@@ -406,7 +410,7 @@ const serve = define({
   ],
   examples: [
     "serve",
-    "serve --replicas 40",
+    "serve --replicas 500",
     "serve --nodes 5 --port 0 --dialect v1 --file nodes.conf",
     "serve --nodes 4 --host 0.0.0.0 --memory 4g --data /var/lib/ghostdb --token @/etc/ghostdb/token",
     "serve --store redis://localhost:6379 --prefix shop:"
@@ -424,7 +428,7 @@ const serve = define({
     file: optional("file FILE", "the nodes file to write (default ./gdb.conf; none for production)", text),
     replicas: optional(
       "replicas N",
-      "points of each node on the ring, which clients read from that file; 40 spreads the keys evenly (default: the file has no number, which means 1)",
+      "points of each node on the ring, which clients read from that file; 500 spreads the keys evenly (default: the file has no number, which means 1)",
       whole(1, maxReplicas)
     ),
     force: flag("force", "overwrite the file, even if something else wrote it"),

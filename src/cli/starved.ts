@@ -1,12 +1,9 @@
 /** Finds the nodes that a ring gives hardly any keys, for `ghostdb ring` and `ghostdb ui`. */
-import { replicasLine } from "../model/NodeList.js"
+import { advisedReplicas as advised, replicasLine } from "../model/NodeList.js"
 import * as Ring from "../ring/Ring.js"
 
-/** The number of points for each node that the guide advises. */
-const advised = 40
-
 /** The numbers of points that a ring's own is compared with. */
-export const replicasTried: ReadonlyArray<number> = [1, 10, advised, 50, 100, 200]
+export const replicasTried: ReadonlyArray<number> = [1, 10, 40, 50, 100, 200, advised]
 
 export interface Starved {
   /** The nodes with less than half of an even share, the smallest share first. */
@@ -27,7 +24,7 @@ export const starved = (ring: Ring.Ring, percent: (share: number) => string): St
   const remedy =
     ring.replicas < advised
       ? `Set replicas: ${advised} by the line "${replicasLine(advised)}" in the nodes file, or by ghostdb serve --replicas ${advised}, unless other GhostDB SDKs share the cluster.`
-      : "A higher number of replicas evens the shares out."
+      : "Another number of replicas may even the shares out."
   return {
     nodes: small.map(([node]) => node),
     advice: `${node} is starved: it gets ${percent(share)} of the keys, and an even share is ${percent(even)}.${others} ${remedy}`

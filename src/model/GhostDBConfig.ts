@@ -49,7 +49,7 @@ export interface GhostDBOptions {
   readonly protocol?: "http" | "https" | undefined
   /**
    * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster, so it
-   * is best set in the nodes file, by a line such as `# ghostdb: replicas=40`. The option overrides that line. Default 1.
+   * is best set in the nodes file, by a line such as `# ghostdb: replicas=500`. The option overrides that line. Default 1.
    */
   readonly replicas?: number | undefined
   /**

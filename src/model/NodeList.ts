@@ -1,7 +1,7 @@
 /** The list of nodes with its number of points, which together make a ring. */
 
 /**
- * The addresses of nodes. If their file has a line such as `# ghostdb: replicas=40`, the array also has that number,
+ * The addresses of nodes. If their file has a line such as `# ghostdb: replicas=500`, the array also has that number,
  * so that a client gets both in one step. A copy of the array lacks it.
  *
  * @category models
@@ -17,6 +17,9 @@ export const equals = (self: NodeList, that: NodeList): boolean =>
 
 /** The most points that a node may have. More would block the process for seconds. */
 export const maxReplicas = 65536
+
+/** The number of points that is advised for a new cluster. `npm run lab -- points` measures its gain and cost. */
+export const advisedReplicas = 500
 
 export const isReplicas = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= maxReplicas
 

@@ -1,5 +1,6 @@
 import { assert, describe } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Schema } from "effect"
+import { GhostDB, GhostDBLive } from "effect-ghostdb"
 import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.js"
 import { runHere } from "./support.js"
 
@@ -26,12 +27,37 @@ describe("ring", () => {
   live("points at a starved node, and the number of replicas that it advises evens the shares out", () =>
     Effect.gen(function* () {
       const { ghostdb, json } = cliFor(fileOf("10.0.0.1\n10.0.0.2\n10.0.0.3"))
-      const advice = /^(\S+) is starved: it gets 3\.7% of the keys, and an even share is 33\.3%\. Set replicas: 40 /m
+      const advice = /^(\S+) is starved: it gets 3\.7% of the keys, and an even share is 33\.3%\. Set replicas: 500 /m
       const [, node] = advice.exec((yield* ghostdb(["ring"])).stdout) ?? assert.fail("no advice")
       assert.deepInclude((yield* json(["ring"])).document, { starved: [node] })
       assert.include((yield* ghostdb(["ring", "--add", "10.0.0.4"])).stdout, "is starved")
-      assert.notInclude((yield* ghostdb(["ring", "--replicas", "40"])).stdout, "starved")
-      assert.deepInclude((yield* json(["ring", "--replicas", "40"])).document, { starved: [] })
+      assert.notInclude((yield* ghostdb(["ring", "--replicas", "500"])).stdout, "starved")
+      assert.deepInclude((yield* json(["ring", "--replicas", "500"])).document, { starved: [] })
+    })
+  )
+
+  live("with --namespace, names the node that holds the tenant's entry", () =>
+    Effect.gen(function* () {
+      const { addresses, servers } = yield* cluster()
+      const file = fileOf(["# ghostdb: replicas=500", ...addresses].join("\n"))
+      const { ghostdb, json } = cliFor(file)
+      const tenants = Array.from({ length: 12 }, (_, i) => `acme:${i}`)
+      const users = GhostDB.store("user", Schema.String, { ttl: "1 hour" })
+      const write = (tenant: string, i: number) => GhostDB.withNamespace(users.put("7", `<${i}>`), tenant)
+      yield* Effect.provide(
+        Effect.forEach(tenants, write),
+        GhostDBLive(file, { attemptTimeout: "1 minute", deadline: "1 minute" })
+      )
+      const held = yield* Effect.forEach(servers, ({ node }) => node.entries)
+      for (const [i, tenant] of tenants.entries()) {
+        const owner =
+          addresses[held.findIndex((entries) => entries.some(({ value }) => JSON.stringify(value).includes(`<${i}>`)))]
+        const live = i % 2 === 0 ? [] : ["--live", "--timeout", "1m"]
+        const { document } = yield* json(["ring", "user:7", "--namespace", tenant, ...live])
+        assert.deepInclude(document, { key: "user:7", owner })
+      }
+      expectEnd(2, "", "ghostdb: --namespace is empty\n")(yield* ghostdb(["ring", "user:7", "--namespace", ""]))
+      assert.include((yield* ghostdb(["ring", "--namespace", "acme"])).stderr, "--namespace has no effect without KEY")
     })
   )
 

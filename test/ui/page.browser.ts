@@ -191,7 +191,7 @@ describe("the page", () => {
       yield* run(() => page.getByLabel("Remove nodes").fill(nodes.join()))
       yield* run(() => page.getByLabel("Add nodes").fill("10.0.0.1,10.0.0.2,10.0.0.3"))
       yield* whatIf
-      yield* run(() => page.getByText(/^10\.0\.0\.3 is starved: .* replicas: 40/).waitFor())
+      yield* run(() => page.getByText(/^10\.0\.0\.3 is starved: .* replicas: 500/).waitFor())
       assert.strictEqual(yield* run(() => page.locator("#shares tr.slow").count()), 1)
       yield* run(() => page.getByLabel("Replicas").fill("40"))
       yield* whatIf

@@ -13,6 +13,7 @@ import * as Ring from "../../ring/Ring.js"
 import { type ConnectionOptions, ringOf, withProbe } from "../connection.js"
 import { NoAnswer, UsageError } from "../exit.js"
 import { noteSameServer, readNodes } from "../nodes.js"
+import { keyOf, ownerOf } from "../owner.js"
 import { noteOverride } from "../ringNotes.js"
 import { replicasTried, starved } from "../starved.js"
 import {
@@ -32,6 +33,7 @@ export interface RingOptions {
   readonly connection: ConnectionOptions
   readonly json: boolean
   readonly key: Option.Option<string>
+  readonly namespace: Option.Option<string>
   readonly live: boolean
   /** Addresses, separated by commas or line feeds. */
   readonly add: Option.Option<string>
@@ -96,7 +98,7 @@ const groupOf = ({ nodeSize }: Ask, pongs: ReadonlyArray<AnsweredPing>): Effect.
 }
 
 /** Only the nodes that answer, for `--live`. */
-const liveNodes = ({ connection, key }: RingOptions) =>
+const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
   withProbe(connection, (probe, { nodes }, compare) =>
     Effect.gen(function* () {
       const pongs = yield* pingAll(asking(probe), nodes)
@@ -171,14 +173,17 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
 /** `ghostdb ring` and `ghostdb ring KEY` */
 export const ring = (options: RingOptions) =>
   Effect.gen(function* () {
+    const tenant = yield* ownerOf(options.namespace)
+    const stored = Option.map(options.key, (key) => keyOf(tenant, key))
     const { nodes, note, raft } = yield* options.live
-      ? liveNodes(options)
-      : Option.match(options.key, { onNone: () => allNodes(options), onSome: (key) => nodesWithKey(options, key) })
+      ? liveNodes(options, stored)
+      : Option.match(stored, { onNone: () => allNodes(options), onSome: (key) => nodesWithKey(options, key) })
     const ring = ringOf(options.connection, nodes)
     const after = yield* changed(ring, options)
     if (Option.isSome(options.key) && raft !== undefined)
       yield* showReplicatedKey(raft, options.key.value, options.json)
-    else if (Option.isSome(options.key)) yield* showKey(after ?? ring, options.key.value, options.json)
+    else if (Option.isSome(options.key) && Option.isSome(stored))
+      yield* showKey(options.key.value, Ring.owners(after ?? ring, stored.value), options.json)
     else if (after !== undefined) yield* showChange(ring, after, options.json)
     else yield* showShares(ring, options.json)
     if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
@@ -198,15 +203,14 @@ const showReplicatedKey = ({ leader, members }: AnsweringGroup, key: string, jso
     )
   })
 
-const showKey = (ring: Ring.Ring, key: string, json: boolean) =>
+const showKey = (key: string, [owner, next]: ReadonlyArray<string>, json: boolean) =>
   Effect.gen(function* () {
     const paint = yield* outputPaint
-    const [owner = null, next = null] = Ring.owners(ring, key)
     yield* print(
       json
-        ? toJson({ key, owner, next })
+        ? toJson({ key, owner: owner ?? null, next: next ?? null })
         : `${toJson(key)} is on ${paint("green", owner ?? "")}; ${
-            next === null ? "no other node takes over" : `if it dies, ${paint("yellow", next)} takes over`
+            next === undefined ? "no other node takes over" : `if it dies, ${paint("yellow", next)} takes over`
           }`
     )
   })
