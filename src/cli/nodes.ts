@@ -2,14 +2,14 @@
 import { isIP } from "node:net"
 import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import * as FileSystem from "@effect/platform/FileSystem"
-import type * as Path from "@effect/platform/Path"
 import * as NodeStream from "@effect/platform-node/NodeStream"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import { sameServer } from "../discovery/Lines.js"
+import { misspellings, sameServer } from "../discovery/Lines.js"
+import { watchLocal } from "../discovery/LocalFile.js"
 import * as NodesFile from "../discovery/NodesFile.js"
 import { decodeText } from "../discovery/Source.js"
 import { defaults } from "../model/GhostDBConfig.js"
@@ -31,6 +31,10 @@ const isList = (source: string): boolean =>
 
 const unchanging = ({ nodes }: NodesFile.Parsed): NodesFile.Watched => ({ nodes, changes: Stream.empty })
 
+/** Says on standard error if the line for `replicas` is misspelled. */
+const onWarnings = (warnings: ReadonlyArray<NodesFile.Warning>) =>
+  Effect.forEach(misspellings(warnings), (text) => printNote(`ghostdb: nodes file, line ${text}`), { discard: true })
+
 const fromInput = Effect.gen(function* () {
   const { input } = yield* Standard
   if (input.isTTY === true)
@@ -39,7 +43,9 @@ const fromInput = Effect.gen(function* () {
     maxBytes: 1024 * 1024,
     onFailure: () => new UsageError({ message: "standard input cannot be read, or is over 1 MiB" })
   })
-  return unchanging(yield* NodesFile.parse("standard input", decodeText(bytes)))
+  const parsed = yield* NodesFile.parse("standard input", decodeText(bytes))
+  yield* onWarnings(parsed.warnings)
+  return unchanging(parsed)
 })
 
 const firstSteps =
@@ -58,7 +64,7 @@ const fromFile = (file: string, timeout: Duration.Duration) =>
     const fs = yield* FileSystem.FileSystem
     const exists = yield* Effect.orElseSucceed(fs.exists(file), () => true)
     return exists
-      ? yield* NodesFile.watchFile(file, { timeout })
+      ? yield* watchLocal(file, { timeout, onWarnings })
       : yield* new UsageError({
           message: `there is no nodes file ${file === "" ? '""' : NodesFile.redact(file)}${meant(file)}: ${firstSteps}`
         })
@@ -68,10 +74,10 @@ const fromFile = (file: string, timeout: Duration.Duration) =>
 export const watchNodes = (
   source: string,
   timeout: Duration.Duration
-): Effect.Effect<NodesFile.Watched, NodesFileError | UsageError, FileSystem.FileSystem | Path.Path> => {
+): Effect.Effect<NodesFile.Watched, NodesFileError | UsageError, FileSystem.FileSystem> => {
   if (source === standardInput) return fromInput
   if (NodesFile.isUrl(source)) {
-    return Effect.provide(NodesFile.watchUrl(source, { timeout }), FetchHttpClient.layer)
+    return Effect.provide(NodesFile.watchUrl(source, { timeout, onWarnings }), FetchHttpClient.layer)
   }
   return isList(source)
     ? Effect.map(NodesFile.validate(source.split(","), "--nodes"), unchanging)

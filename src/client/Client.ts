@@ -156,8 +156,7 @@ const validate = Effect.fnUntraced(function* (
   replicas: number | undefined
 ) {
   const { nodes, warnings } = yield* fromEither(Parse.validate(addresses))
-  const dropped = Lines.summary(warnings)
-  if (dropped !== undefined) yield* Effect.logWarning(`GhostDB nodes:${dropped}`)
+  for (const dropped of Lines.summaries(warnings)) yield* Effect.logWarning(`GhostDB nodes:${dropped}`)
   const same = Lines.sameServer(nodes, port)
   if (same !== undefined) yield* Effect.logWarning(`GhostDB nodes: ${same}`)
   yield* RingWarnings.ofOption(nodes, replicas)

@@ -16,6 +16,7 @@ import { type Directory, directoriesOf } from "./directories.js"
 import type { Changes, Files, Paths } from "./Files.js"
 import type { Parsed } from "./Parse.js"
 import { nodesFileError } from "./Parse.js"
+import { maxFileBytes, TooLarge, tooLarge } from "./Size.js"
 import { mistaken, redact } from "./Source.js"
 import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.js"
 
@@ -71,17 +72,21 @@ const readPipe = (fs: Files, file: string) =>
     )
   })
 
-/** The text of a file, or of a named pipe. */
-const readAny = (fs: Files, file: string) =>
-  fs.stat(file).pipe(
-    Effect.map(({ type }) => type === "FIFO"),
-    Effect.orElseSucceed(() => false),
-    Effect.flatMap((isPipe) => (isPipe ? readPipe(fs, file) : readText(fs, file)))
-  )
+/** The text of a file, or of a named pipe. The size is checked twice, because a pipe has none until it is read. */
+const readAny = Effect.fnUntraced(function* (fs: Files, file: string): Effect.fn.Return<string, Error> {
+  const { size, type } = yield* Effect.orElseSucceed(fs.stat(file), () => ({ size: 0, type: "Unknown" }))
+  if (size > maxFileBytes) return yield* Effect.fail(new TooLarge())
+  const text = yield* type === "FIFO" ? readPipe(fs, file) : readText(fs, file)
+  return text.length > maxFileBytes ? yield* Effect.fail(new TooLarge()) : text
+})
 
 const readContent = (fs: Files, file: string, timeout: number): Effect.Effect<string, NodesFileError> =>
   readAny(fs, file).pipe(
-    Effect.mapError((error) => nodesFileError(redact(file), { reason: `cannot be read: ${reasonOf(file, error)}` })),
+    Effect.mapError((error) =>
+      nodesFileError(redact(file), {
+        reason: error instanceof TooLarge ? tooLarge : `cannot be read: ${reasonOf(file, error)}`
+      })
+    ),
     (read) => Fibers.timeoutOption(read, timeout),
     Effect.flatMap((content) => {
       if (Option.isSome(content)) return Effect.succeed(content.value)

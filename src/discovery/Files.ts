@@ -8,10 +8,13 @@ export interface Files {
   readonly readFileString: (file: string, encoding?: string) => Effect.Effect<string, Error>
   readonly readLink: (file: string) => Effect.Effect<string, Error>
   /** `type` is `"FIFO"` for a named pipe. */
-  readonly stat: (
-    file: string
-  ) => Effect.Effect<
-    { readonly type: string; readonly dev: number | bigint; readonly ino: Option.Option<number | bigint> },
+  readonly stat: (file: string) => Effect.Effect<
+    {
+      readonly type: string
+      readonly size: number | bigint
+      readonly dev: number | bigint
+      readonly ino: Option.Option<number | bigint>
+    },
     Error
   >
   readonly open: (file: string, options: { readonly flag: "r+" }) => Effect.Effect<unknown, Error, Scope.Scope>

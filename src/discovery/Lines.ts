@@ -2,9 +2,10 @@
 import { addressProblem, serverOf } from "../model/NodeAddress.js"
 import * as NodeList from "../model/NodeList.js"
 import { shorten } from "../model/shown.js"
+import { resemblesReplicas } from "./Misspelling.js"
 
 /**
- * A line that was dropped from the list, and the reason.
+ * A line that has no effect, and the reason: it repeats an address, or misspells the comment that sets `replicas`.
  *
  * @category models
  * @since 0.1.0
@@ -54,11 +55,19 @@ const refused = (line: number, text: string, reason: string): Result => ({
   problem: { line, text: shorten(withoutSecrets(text)), reason }
 })
 
-const replicasForm = `replicas must be a whole number between 1 and ${NodeList.maxReplicas}, in a line such as "${NodeList.replicasLine(40)}"`
+const example = /* @__PURE__ */ NodeList.replicasLine(NodeList.advisedReplicas)
 
-const collect = (entries: ReadonlyArray<NodeLine>, replicas: number | undefined): Result => {
+const replicasForm = `replicas must be a whole number between 1 and ${NodeList.maxReplicas}, in a line such as "${example}"`
+
+const misspelled = `this comment does not set replicas, which takes the form "${example}"`
+
+const collect = (
+  entries: ReadonlyArray<NodeLine>,
+  replicas: number | undefined,
+  ofComments: ReadonlyArray<Warning> = []
+): Result => {
   const lines = new Map<string, number>()
-  const warnings: Array<Warning> = []
+  const warnings = [...ofComments]
   for (const { address, line, text } of entries) {
     const reason = addressProblem(address)
     if (reason !== undefined) return refused(line, text, /\breplicas[\s=:]/i.test(address) ? replicasForm : reason)
@@ -81,9 +90,13 @@ export const ofContent = (content: string): Result => {
     .split(/\r\n|\n|\r/)
     .map((text, i) => ({ line: i + 1, text, address: text.replace(/#.*$/s, "").trim() }))
   let first: { readonly line: number; readonly replicas: number } | undefined
+  const warnings: Array<Warning> = []
   for (const { line, text } of entries) {
     const value = replicasComment.exec(text)?.[1]?.trim()
-    if (value === undefined) continue
+    if (value === undefined) {
+      if (resemblesReplicas(text)) warnings.push({ line, text, reason: misspelled })
+      continue
+    }
     const replicas = Number(value)
     if (!/^\d+$/.test(value) || !NodeList.isReplicas(replicas)) return refused(line, text, replicasForm)
     first ??= { line, replicas }
@@ -92,7 +105,8 @@ export const ofContent = (content: string): Result => {
   }
   return collect(
     entries.filter(({ address }) => address !== ""),
-    first?.replicas
+    first?.replicas,
+    warnings
   )
 }
 
@@ -105,13 +119,26 @@ export const ofList = (addresses: Iterable<string> & Pick<NodeList.NodeList, "re
       )
     : { ok: false, problem: { reason: replicasForm } }
 
-/** All warnings in one line: a file that a script appends to repeats its addresses thousands of times. */
-export const summary = (warnings: ReadonlyArray<Warning>): string | undefined => {
-  const [first, ...others] = warnings
-  if (first === undefined) return undefined
-  const more = others.length === 0 ? "" : `; ${others.length} more lines repeat an address`
-  return `${first.line}: ${first.reason}: ${JSON.stringify(shorten(first.text))}${more}`
+const firstOf = ([first, ...others]: ReadonlyArray<Warning>, alike: string): ReadonlyArray<string> => {
+  if (first === undefined) return []
+  const more = others.length === 0 ? "" : `; ${others.length} more lines ${alike}`
+  return [`${first.line}: ${first.reason}: ${JSON.stringify(shorten(first.text))}${more}`]
 }
+
+const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled
+
+/** One line about the comments that fail to set `replicas`, if there are any. */
+export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> =>
+  firstOf(warnings.filter(isMisspelling), "have such a comment")
+
+/** One line for each kind of warning: a file that a script appends to repeats its lines thousands of times. */
+export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> => [
+  ...misspellings(warnings),
+  ...firstOf(
+    warnings.filter((warning) => !isMisspelling(warning)),
+    "repeat an address"
+  )
+]
 
 /** The addresses that name one server, or undefined if none do. */
 export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): string | undefined => {

@@ -12,6 +12,7 @@ import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import type { Changes, Files } from "./Files.js"
 import * as FileWatch from "./FileWatch.js"
+import { maxFileBytes, TooLarge } from "./Size.js"
 import type { Watched } from "./Watched.js"
 
 const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
@@ -32,14 +33,38 @@ const changesIn = Effect.fnUntraced(function* (directory: string, matters: (chan
   return Stream.mapEffect(Stream.fromQueue(events), (event) => event)
 })
 
+/** Stops at the limit, because a pipe or a device does not tell its size beforehand. */
+const readText = async (file: string, encoding: string | undefined, signal: AbortSignal): Promise<string> => {
+  const handle = await fs.open(file)
+  try {
+    const decoder = new TextDecoder(encoding)
+    const chunk = new Uint8Array(64 * 1024)
+    let text = ""
+    for (let size = 0; size <= maxFileBytes; ) {
+      signal.throwIfAborted()
+      const { bytesRead } = await handle.read(chunk, 0, chunk.length, null)
+      if (bytesRead === 0) return text + decoder.decode()
+      text += decoder.decode(chunk.subarray(0, bytesRead), { stream: true })
+      size += bytesRead
+    }
+    throw new TooLarge()
+  } finally {
+    await handle.close()
+  }
+}
+
 const files: Files = {
-  readFileString: (file, encoding) =>
-    attempt(async (signal) => new TextDecoder(encoding).decode(await fs.readFile(file, { signal }))),
+  readFileString: (file, encoding) => attempt((signal) => readText(file, encoding, signal)),
   readLink: (file) => attempt(() => fs.readlink(file)),
   stat: (file) =>
     Effect.map(
       attempt(() => fs.stat(file)),
-      (info) => ({ type: info.isFIFO() ? "FIFO" : "Unknown", dev: info.dev, ino: Option.some(info.ino) })
+      (info) => ({
+        type: info.isFIFO() ? "FIFO" : "Unknown",
+        size: info.size,
+        dev: info.dev,
+        ino: Option.some(info.ino)
+      })
     ),
   open: (file, { flag }) =>
     Effect.acquireRelease(

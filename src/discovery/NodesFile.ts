@@ -4,10 +4,13 @@
  * An address is an IPv4 address, a host name or an IPv6 address in brackets, each with an optional `:port`. It is kept
  * exactly as written, because the ring hashes it: `10.0.0.1` and `10.0.0.1:7991` are two nodes to the ring.
  *
- * The comment `# ghostdb: replicas=40` sets the number of points that each node has on the ring.
+ * The comment `# ghostdb: replicas=500` sets the number of points that each node has on the ring.
+ *
+ * A file of more than 4 MiB is refused without being read. A pipe or a device has no size, so `readFile` and `watchFile`
+ * refuse it only after the program's `FileSystem` has read it.
  *
  * GhostDB's Python and JavaScript SDKs take each line for a node: a file that they share has no comments and no blank
- * lines.
+ * lines, and for the JavaScript SDK no final newline.
  */
 import type * as FileSystem from "@effect/platform/FileSystem"
 import type * as HttpClient from "@effect/platform/HttpClient"

@@ -10,8 +10,8 @@ import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as NodeList from "../model/NodeList.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
-import { summary } from "./Lines.js"
-import { nodesFileError, type Parsed, parse } from "./Parse.js"
+import { summaries } from "./Lines.js"
+import { nodesFileError, type Parsed, parse, type Warning } from "./Parse.js"
 import * as Removals from "./Removals.js"
 
 /**
@@ -48,6 +48,8 @@ export interface RemovalOptions {
    * removed: a file that is being written is shorter for a while. Default 2 seconds.
    */
   readonly confirmRemovals?: DurationLike | ShortText | undefined
+  /** @internal Gets the parser's warnings about the first reading, for the command, which hides the log. */
+  readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
 }
 
 // -----------------------------------------------------------------------------
@@ -56,10 +58,9 @@ export interface RemovalOptions {
 
 /** Parses what was read and logs the parser's warnings. */
 export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>
-  Effect.tap(fromEither(parse(file, content)), ({ warnings }) => {
-    const text = summary(warnings)
-    return text === undefined ? Effect.void : Effect.logWarning(`${file}:${text}`)
-  })
+  Effect.tap(fromEither(parse(file, content)), ({ warnings }) =>
+    Effect.forEach(summaries(warnings), (text) => Effect.logWarning(`${file}:${text}`))
+  )
 
 /** One reading of a source: its content, or why there is none. */
 export type Reading = Either.Either<string, NodesFileError>
@@ -122,7 +123,8 @@ export const watched = Effect.fnUntraced(function* (
   { content, doubt, file, readings }: Source,
   options?: RemovalOptions
 ): Effect.fn.Return<Watched, NodesFileError> {
-  const { nodes } = yield* load(file, content)
+  const { nodes, warnings } = yield* load(file, content)
+  if (options?.onWarnings !== undefined) yield* options.onWarnings(warnings)
   const confirmAfter = durationMillis("confirmRemovals", options?.confirmRemovals ?? "2 seconds")
   const initial: WatchState = {
     reading: Either.right(content),

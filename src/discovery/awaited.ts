@@ -5,6 +5,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as Fibers from "../runtime/Fibers.js"
+import { tooLarge } from "./Size.js"
 import { monotonicMillis, type Watched } from "./Watched.js"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
@@ -23,8 +24,8 @@ const shortest = 100
 
 const longest = 1000
 
-/** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line. */
-const isAbsent = ({ line }: NodesFileError): boolean => line === undefined
+/** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line or a huge file. */
+const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefined && reason !== tooLarge
 
 /** The source as soon as it can be used. Each new reason to wait is logged. `name` names it there. */
 export const awaited = Effect.fnUntraced(function* (

@@ -4,6 +4,7 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { GhostDB, GhostDBLive, NodesFile, Ring } from "effect-ghostdb"
+import { listen } from "../discovery/listen.js"
 import { recorder } from "../support/recorder.js"
 import { runHere, startHere, until } from "./support.js"
 
@@ -74,6 +75,22 @@ it.scopedLive("a command with another ring than the programs says so on standard
     }
     for (const line of [`put ${key} 1 --replicas 40`, `size --nodes ${nodes[0]}`, "ping"]) {
       expect((yield* run(line)).stderr).toBe("")
+    }
+  })
+)
+
+it.scopedLive("a command warns of a misspelled line beside a repeated address, in each kind of source", () =>
+  Effect.gen(function* () {
+    const { file } = yield* serving([])
+    const input = "a\na\n# ghostdb: replica=500\n"
+    writeFileSync(file, input)
+    const url = `http://${yield* listen((_, response) => response.end(input))}`
+    for (const nodes of [file, "-", url]) {
+      const { code, stderr, stdout } = yield* runHere(["ring", "--json"], { nodes, input })
+      expect([code, JSON.parse(stdout).replicas]).toEqual([0, 1])
+      expect(stderr).toContain(
+        'line 3: this comment does not set replicas, which takes the form "# ghostdb: replicas=500"'
+      )
     }
   })
 )

@@ -35,13 +35,44 @@ describe("the line with replicas in a nodes file", () => {
     (comment) => expect(Object.entries(listIn(`${comment}\na`))).toEqual([["0", "a"]])
   )
 
+  const warnedLines = (content: string) => {
+    const result = Lines.ofContent(content)
+    return result.ok ? result.parsed.warnings.map(({ line }) => line) : result.problem
+  }
+
+  it.each([
+    "# ghostdb replicas=40",
+    "# ghostdb: replica=40",
+    "# ghostdb: replcias = 40",
+    "# ghostbd: replicas=40",
+    "# ghost-db: replicas 40",
+    "# ghostdb.replicas=40",
+    "# GHOSTDB_REPLICAS=40",
+    "# replicas=40",
+    "#replicas: 40 # since May",
+    "b # gostdb: replikas=40"
+  ])("is not set by %j, which gets a warning", (line) => {
+    expect([listIn(`a\n${line}`).replicas, warnedLines(`a\n${line}`)]).toEqual([undefined, [2]])
+  })
+
+  it.each([
+    "# ghostdb: replicas=40",
+    "# # ghostdb: replicas=40",
+    "# GhostDB: replicas in Paris",
+    "# ghostdb: version=2",
+    "# replica 2",
+    "# replaced: 2024",
+    "# postgres replicas: 2",
+    "b # replica: 2"
+  ])("is no reason for a warning about %j", (line) => expect(warnedLines(`a\n${line}`)).toEqual([]))
+
   it.each(["", "0", "-1", "4.5", "4 0", "1e2", "forty", "65537"])("is refused with the number %j", (number) => {
     expect(() => listIn(`a\n# ghostdb: replicas=${number}`)).toThrow(/^2: replicas must be a whole number/)
   })
 
   it("is refused if another line has another number, or if it is no comment", () => {
     expect(() => listIn("# ghostdb: replicas=40\na\n# ghostdb: replicas=4")).toThrow("3: line 1 sets replicas to 40")
-    expect(() => listIn("replicas=40\na")).toThrow("# ghostdb: replicas=40")
+    expect(() => listIn("replicas=40\na")).toThrow("# ghostdb: replicas=500")
   })
 
   it("changes the number only when the file has been stable, because it may be half written", () => {
@@ -99,6 +130,16 @@ describe("a program", () => {
       yield* Effect.provide(placesBy(40), GhostDBLive(file, { ...patient, replicas: undefined }))
       yield* Effect.provide(placesBy(40), GhostDBLive(url, patient))
       yield* Effect.provide(placesBy(40), Layer.provide(configured, SocketTransport.layer))
+    })
+  )
+
+  it.scopedLive("warns of a misspelled line, and keeps one point for each node", () =>
+    Effect.gen(function* () {
+      const { file, placesBy, write } = yield* scene
+      const { layer, lines } = recorder()
+      write("# ghostdb replicas=40")
+      yield* Effect.provide(Effect.provide(placesBy(1), GhostDBLive(file, patient)), layer)
+      expect(JSON.stringify(lines).match(/gdb\.conf:1: this comment does not set replicas/g)).toHaveLength(1)
     })
   )
 

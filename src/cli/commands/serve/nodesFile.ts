@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
+import { maxFileBytes } from "../../../discovery/Size.js"
 import { type NodeList, replicasLine } from "../../../model/NodeList.js"
 import { UsageError } from "../../exit.js"
 
@@ -44,10 +45,11 @@ const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean =>
 export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
   Effect.gen(function* () {
     const fs = yield* FileSystem.FileSystem
-    // Only a regular file is read, because reading a named pipe would block.
-    const isFile = Effect.map(fs.stat(file), ({ type }) => type === "File")
-    const isOurs = Effect.map(fs.readFileString(file), (content) => isLeftOver(content, addresses))
-    if (!force && (yield* fs.exists(file)) && !((yield* isFile) && (yield* isOurs))) {
+    // The text is empty for what this command cannot have written: a named pipe would block, a huge file fill the heap.
+    const found = Effect.flatMap(fs.stat(file), ({ size, type }) =>
+      type === "File" && size <= maxFileBytes ? fs.readFileString(file) : Effect.succeed("")
+    )
+    if (!force && (yield* fs.exists(file)) && !isLeftOver(yield* found, addresses)) {
       return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
     }
     const content = contentOf(process.pid, addresses, addresses.replicas)
@@ -59,7 +61,7 @@ export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
         Effect.tapError(() => Effect.ignore(fs.remove(whole)))
       ),
       () =>
-        fs.readFileString(file).pipe(
+        found.pipe(
           Effect.flatMap((now) => (now === content ? fs.remove(file) : Effect.void)),
           Effect.ignore
         )
