@@ -2,7 +2,7 @@
 #
 #   npm ci && npm run build
 #   docker compose --file examples/compose.yaml up
-#   printf '127.0.0.1:7991\n127.0.0.1:7992\n127.0.0.1:7993\n' > gdb.conf
+#   printf '# ghostdb: replicas=500\n127.0.0.1:7991\n127.0.0.1:7992\n127.0.0.1:7993\n' > gdb.conf
 #
 # They keep values only in memory. For production see deploy/compose.yaml.
 x-node: &node

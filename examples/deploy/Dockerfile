@@ -1,9 +1,11 @@
-# A node of GhostDB: docker build --tag ghostdb:0.5.0 examples/deploy
+# A node of GhostDB. In a clone:
+#
+#   npm ci && npm pack --pack-destination examples/deploy
+#   docker build --tag ghostdb:0.5.0 examples/deploy
 FROM node:22-slim
 ARG VERSION=0.5.0
-# The package comes from npm, unless its file is in this folder: npm pack --pack-destination examples/deploy
-COPY Dockerfile *.tgz /tmp/package/
-RUN npm install --global "$(ls /tmp/package/effect-ghostdb-$VERSION.tgz 2>/dev/null || echo effect-ghostdb@$VERSION)"
+COPY effect-ghostdb-$VERSION.tgz /tmp/package.tgz
+RUN npm install --global /tmp/package.tgz
 RUN mkdir --mode 0700 /data && chown node /data
 USER node
 VOLUME /data

@@ -1,10 +1,13 @@
 # Three nodes that keep their entries, for programs in the same network. Their nodes file is
 #
-#   # ghostdb: replicas=40
+#   # ghostdb: replicas=500
 #   node1
 #   node2
 #   node3
 #
+# In a clone:
+#
+#   npm ci && npm pack --pack-destination examples/deploy
 #   GHOSTDB_TOKEN=$(openssl rand -hex 24) docker compose --file examples/deploy/compose.yaml up --detach
 x-node: &node
   build: .

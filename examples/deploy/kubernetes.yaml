@@ -1,8 +1,12 @@
-# Three nodes with names that stay: clients place keys by them, whichever machine a node runs on. For the namespace `cache`, which may
-# demand the "restricted" standard of pods:
+# Three nodes with names that stay: clients place keys by them, whichever machine a node runs on. No image is published, so build
+# one in a clone, and push it to the registry that $REGISTRY names. For the namespace `cache`, which may demand the "restricted"
+# standard of pods:
 #
+#   npm ci && npm pack --pack-destination examples/deploy
+#   docker build --tag $REGISTRY/ghostdb:0.5.0 examples/deploy && docker push $REGISTRY/ghostdb:0.5.0
+#   kubectl create namespace cache
 #   kubectl --namespace cache create secret generic ghostdb --from-literal=token=$(openssl rand -hex 24)
-#   sed s/NAMESPACE/cache/ examples/deploy/kubernetes.yaml | kubectl apply --filename -
+#   sed "s|NAMESPACE|cache|; s|REGISTRY|$REGISTRY|" examples/deploy/kubernetes.yaml | kubectl apply --filename -
 #
 # To change the token, see "Changing the token" in examples/guide/security.md. Pods see a changed secret after about a minute; then, for each:
 #
@@ -15,8 +19,9 @@ metadata:
 data:
   # Programs mount it, and name it in GhostDBLive. Those of other namespaces need a copy there, with the same names.
   # Its first line spreads the keys evenly, and has nothing to do with the number of pods. Changing it moves most keys.
+  # The shares also depend on the names, so look at them with `ghostdb ring`.
   gdb.conf: |
-    # ghostdb: replicas=40
+    # ghostdb: replicas=500
     ghostdb-0.ghostdb.NAMESPACE
     ghostdb-1.ghostdb.NAMESPACE
     ghostdb-2.ghostdb.NAMESPACE
@@ -95,8 +100,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ghostdb
-          # Built from the Dockerfile beside this file, and pushed to your registry.
-          image: ghostdb:0.5.0
+          image: REGISTRY/ghostdb:0.5.0
           args: ["--memory", "1g", "--token", "@/etc/ghostdb/token"]
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,7 +1,8 @@
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { NodesFile } from "effect-ghostdb"
+import { NodesFile, Ring } from "effect-ghostdb"
+import { advisedReplicas } from "../../src/model/NodeList.js"
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
 
@@ -10,9 +11,9 @@ const { version } = JSON.parse(read("package.json"))
 describe("the files in examples/deploy", () => {
   it("install this version, and no later one that nobody has tried", () => {
     const named = {
-      "ghostdb.service": /effect-ghostdb@(\S+)/g,
+      "ghostdb.service": /effect-ghostdb-(\S+)\.tgz/g,
       Dockerfile: /(?:VERSION=|ghostdb:)([\d.]+)/g,
-      "kubernetes.yaml": /image: ghostdb:(\S+)/g
+      "kubernetes.yaml": /\/ghostdb:(\S+)/g
     }
     for (const [file, pattern] of Object.entries(named)) {
       const found = new Set([...read(`examples/deploy/${file}`).matchAll(pattern)].map(([, version]) => version))
@@ -32,6 +33,14 @@ describe("the files in examples/deploy", () => {
     expect(mebibytes(limit)).toBeGreaterThanOrEqual(256 + (9 / 8) * mebibytes(/--memory[", ]+(\d+)(\w)/))
   })
 
+  it.each(["deploy/Dockerfile", "deploy/ghostdb.service", "guide/running-nodes.md"])(
+    "install a packed file, since the package is not on npm: %s",
+    (file) => {
+      const installed = [...read(`examples/${file}`).matchAll(/npm install --global (.*)/g)].map(([, name]) => name)
+      expect(installed).toEqual([expect.stringMatching(/^\.?\/\S+\.tgz$/)])
+    }
+  )
+
   it("let a node see the boot id, by which it keeps its entries when it is killed", () => {
     expect(read("examples/deploy/ghostdb.service")).not.toMatch(/^ProcSubset=pid/m)
   })
@@ -40,9 +49,26 @@ describe("the files in examples/deploy", () => {
     Effect.gen(function* () {
       const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S.*\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
       const { nodes } = yield* NodesFile.parse("gdb.conf", text)
-      expect(nodes.replicas).toBe(40)
+      expect(nodes.replicas).toBe(advisedReplicas)
       expect([...nodes]).toEqual([0, 1, 2].map((i) => `ghostdb-${i}.ghostdb.NAMESPACE`))
       expect(read("examples/guide/running-nodes.md")).toContain(`\`${nodes[0]}\``)
     })
   )
 })
+
+it.effect.each([
+  ["deploy/kubernetes.yaml", /gdb\.conf: \|\n((?: {4}\S.*\n)+)/],
+  ["deploy/compose.yaml", /((?:# {3}\S.*\n){4})/],
+  ["compose.yaml", /printf '(.*)'/]
+] as const)("the nodes file of an example gives each node an even share, give or take a fifth: %s", ([file, pattern]) =>
+  Effect.gen(function* () {
+    const [, text = ""] = pattern.exec(read(`examples/${file}`)) ?? []
+    const content = text
+      .replaceAll("NAMESPACE", "cache")
+      .replaceAll("\\n", "\n")
+      .replace(/^# {3}/gm, "")
+    const { nodes } = yield* NodesFile.parse(file, content)
+    expect([nodes.length, nodes.replicas]).toEqual([3, advisedReplicas])
+    for (const share of Ring.shares(Ring.make(nodes, nodes)).values()) expect(Math.abs(3 * share - 1)).toBeLessThan(0.2)
+  })
+)
