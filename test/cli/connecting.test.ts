@@ -1,8 +1,9 @@
 import { createServer } from "node:http"
 import { fileURLToPath } from "node:url"
-import { assert, describe } from "@effect/vitest"
+import { afterAll, assert, beforeAll, describe, vi } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import { mockResolver } from "../support/mockResolver.js"
 import { freePort } from "../support/ports.js"
 import * as RawServer from "../support/RawServer.js"
 import { inUtf16, pem, serverTls } from "../support/tls.js"
@@ -13,6 +14,9 @@ const tlsFile = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}
 
 /** A node that accepts connections and never answers. */
 const frozen = RawServer.listen(() => undefined)
+
+beforeAll(() => mockResolver())
+afterAll(() => void vi.restoreAllMocks())
 
 describe.concurrent("ping", () => {
   live("tells nodes that refuse the request from nodes that do not answer", () =>
@@ -47,7 +51,7 @@ describe.concurrent("ping", () => {
         /connection refused: nothing listens there$/,
         /accepts, but does not answer in time$/,
         /answers, but not as a GhostDB node/,
-        /unknown host|no connection in time|unreachable/,
+        /unknown host/,
         /it speaks TLS alone: see --tls and --ca$/
       ]
       expected.forEach((pattern, i) => assert.match(lines[i] ?? "", pattern))

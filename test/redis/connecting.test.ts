@@ -1,10 +1,10 @@
 /** What a new connection depends on may be slow, hang or fail: the function that gives the password, and names. */
-import dns from "node:dns"
 import { setTimeout as sleep } from "node:timers/promises"
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "@effect/vitest"
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "@effect/vitest"
 import { Data, Effect, Exit, Redacted, Scope } from "effect"
 import type * as Redis from "effect-ghostdb/Redis"
 import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
+import { mockResolver } from "../support/mockResolver.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { call, freePort, type Group, masters, moveSlot, type Server, sentinelOf, start } from "./servers.js"
@@ -64,6 +64,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
   })
   beforeAll(() => Effect.runPromise(Scope.extend(prepare, scope)))
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
+  beforeEach(() => mockResolver())
   afterEach(() => void vi.restoreAllMocks())
 
   const open = Effect.fnUntraced(function* (kind: Kind, given: Redis.RedisOptions) {
@@ -145,10 +146,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
 
     it.scopedLive("is made although each lookup of the name takes longer than attemptTimeout", () =>
       Effect.gen(function* () {
-        const { lookup } = dns
-        vi.spyOn(dns, "lookup").mockImplementation((_, ...args: Array<unknown>) => {
-          setTimeout(() => Reflect.apply(lookup, dns, ["localhost", ...args]), 600)
-        })
+        mockResolver(600)
         // Clients share their lookups, so each test has a name of its own.
         const url = `redis://slow${kinds.indexOf(kind)}.localhost:${groups[kind].servers[0]!.port}`
         const { write } = yield* open(kind, { url, ...tokens().login, attemptTimeout: "200 millis" })
