@@ -129,7 +129,8 @@ export const decode = (document: unknown): Message | Malformed => {
   }
   if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
   if (Known !== undefined) {
-    // COMPAT(0.1.0, requests): Its clients send one age for all peers, whether they have answered or not.
+    // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does not
+    // say which peers it has reached, so they count as a single peer that was reached.
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
     return { _tag: "Settle", peers, away }
   }

@@ -71,7 +71,10 @@ export const start = <A, E, R>(
 
 /** One audit. Its rounds are tasks of the client, which `awaitIdle` waits for, and its pauses are not. */
 class Audit<A, E, R> {
-  /** When the rounds that have not begun are due. It is undefined until the first round ends, and empty in the last. */
+  /**
+   * The times at which the remaining rounds are due. They are set when the first round ends, and each later round
+   * removes its own, so the list is empty during the last one.
+   */
   #due: Array<number> | undefined
 
   constructor(

@@ -20,7 +20,7 @@ export const shuffled = (addresses: ReadonlyArray<Address>): ReadonlyArray<Addre
     .sort((a, b) => a.order - b.order)
     .map(({ address }) => address)
 
-/** A master. One of a Cluster is listed once for each range of its slots. */
+/** A master that a discovery has found. In a Cluster, a master with several ranges of slots appears once for each. */
 export interface Master {
   readonly name: string
   readonly address: Address

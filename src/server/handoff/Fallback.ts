@@ -12,7 +12,10 @@ import { HintStore } from "./HintStore.js"
 import type { Past } from "./Past.js"
 import { fallbackPrefix, type Place, Terms } from "./Terms.js"
 
-/** The most owners with hints that are named to near caches, which are sent that list again and again. */
+/**
+ * The maximum length of the list that tells near caches which owners have not yet got their hints. It is kept short,
+ * because the node sends it repeatedly.
+ */
 const maxAnnounced = 50
 
 export class Fallback {
