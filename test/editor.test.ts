@@ -1,0 +1,71 @@
+/** What an editor shows for a store: its type, and the help of its constructors and options. */
+import { join } from "node:path"
+import { assert, it } from "@effect/vitest"
+import ts from "typescript"
+import * as Defaults from "../src/cache/options/Defaults.js"
+import { root } from "./support/compiler.js"
+
+const options = `ttl: 60, prefix: "a:", version: 1, inheritTags: true, onDecodeError: "miss", readTimeout: "1 second"`
+
+const program = `
+import { Effect, Schema } from "effect"
+import { GhostDB } from "./GhostDB.js"
+import * as functions from "./GhostDB.js"
+declare const args: Schema.Schema<readonly [number]>
+const load = (_: number) => Effect.succeed("")
+const names = GhostDB.store("name", Schema.String, { ${options} })
+const nameOf = GhostDB.memoize("name", load, { args, schema: Schema.String, ${options} })
+GhostDB.forSchema; GhostDB.cached; GhostDB.cachedFunction
+functions.forSchema; functions.cached; functions.cachedFunction
+`
+
+const file = join(root, "src", "in-the-editor.ts")
+
+const service = ts.createLanguageService({
+  getScriptFileNames: () => [file],
+  getScriptVersion: () => "1",
+  getScriptSnapshot: (name) => ts.ScriptSnapshot.fromString(name === file ? program : (ts.sys.readFile(name) ?? "")),
+  getCurrentDirectory: () => root,
+  getCompilationSettings: () => ({ strict: true, types: [], module: ts.ModuleKind.NodeNext }),
+  getDefaultLibFileName: ts.getDefaultLibFilePath,
+  fileExists: ts.sys.fileExists,
+  readFile: ts.sys.readFile
+})
+
+/** What the editor shows for the first `name` that follows the text `after`. */
+const hover = (after: string, name: string) => {
+  const info = service.getQuickInfoAtPosition(file, program.indexOf(name, program.indexOf(after) + after.length))
+  const type = ts.displayPartsToString(info?.displayParts).replace("functions.", "")
+  return { type, help: ts.displayPartsToString(info?.documentation) }
+}
+
+it("the types of a store and of a memoized function are short", () => {
+  assert.strictEqual(
+    hover("const load", "names").type,
+    "const names: NamedStore<string, string, never, never, Written>"
+  )
+  assert.match(hover("const names", "nameOf").type, /^const nameOf: Memoized<readonly \[number\], string(, never)*>$/)
+})
+
+it.each(["GhostDB.store(", "GhostDB.memoize("])("the help of the options of %s…) gives its own defaults", (call) => {
+  const { expiry, name, prefix, ttl, ...defaults }: Record<string, unknown> = {
+    ...Defaults.ofNamedStore("name", { ttl: 60 })
+  }
+  assert.isNotEmpty(defaults)
+  for (const [option, value] of Object.entries(defaults))
+    assert.include(hover(call, option).help, `Default \`${JSON.stringify(value)}\``, option)
+  assert.include(hover(call, "prefix").help, "Default: the name and a colon")
+  assert.include(hover(call, "ttl").help, "It is required")
+})
+
+it.each([
+  ["forSchema", "store"],
+  ["cached", "store"],
+  ["cachedFunction", "memoize"]
+])("the help of %s begins by naming %s", (older, newer) => {
+  for (const owner of ["GhostDB.", "functions."]) {
+    const at = program.indexOf(`${owner}${older}`) + owner.length
+    const [first] = ts.displayPartsToString(service.getQuickInfoAtPosition(file, at)?.documentation).split("\n")
+    assert.match(first ?? "", new RegExp(`^Prefer .*\\{@link (GhostDB\\.)?${newer}\\b`), owner)
+  }
+})
