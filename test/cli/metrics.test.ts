@@ -41,7 +41,7 @@ const lint = (text: string) => {
       )
     } else {
       const [, sample = "", value = ""] =
-        /^([\w:]+)\{(?:(?:node|store|process)="(?:[^"\\\n]|\\["\\n])*",?)+\} (\S+)$/.exec(line) ?? []
+        /^([\w:]+)\{(?:(?:node|store|process|outcome|reason)="(?:[^"\\\n]|\\["\\n])*",?)+\} (\S+)$/.exec(line) ?? []
       assert.isTrue(families.has(sample), line)
       assert.isFalse(Number.isNaN(Number(value)), line)
     }
@@ -85,11 +85,19 @@ describe("metrics --prometheus", () => {
       reloads: 1,
       unchanged: 1,
       audited: 0,
-      outdated: 0
+      outdated: 0,
+      getHits: 1,
+      getMisses: 0,
+      failedAudits: 0,
+      missReasons: { absent: 1 },
+      notStored: { failed: 1 }
     }
     const families = lint(`${nodes}\n${storeExposition([{ process: "p", until: 0, stores: [store] }])}`)
     const used = new Set(dashboard.match(/ghostdb_[a-z_]+/g))
-    assert.isAbove(used.size, 5)
+    assert.includeMembers(
+      [...used],
+      ["miss_reasons", "not_stored", "failed_audits"].map((name) => `ghostdb_client_store_${name}_total`)
+    )
     for (const name of used) assert.isTrue(families.has(name), name)
   })
 
