@@ -58,11 +58,16 @@ const sumOf = (parts: ReadonlyArray<Part>): number => parts.reduce((sum, { count
 const fromLoads = (loads: ReadonlyArray<Part>): string | undefined =>
   ofLoads.get(loads.find(({ count, share }) => count >= enough && share > 0.5)?.name ?? "")
 
-const fromMisses = (reads: ReadonlyArray<Part>, loads: ReadonlyArray<Part>): string | undefined => {
+const reloadsInVain = ({ reloads, unchanged }: Numbers): boolean => reloads >= enough && unchanged >= 0.9 * reloads
+
+const longerTtl = "Reloads hardly ever found a new value: a longer TTL would do"
+
+const fromMisses = (numbers: Numbers, reads: ReadonlyArray<Part>, loads: ReadonlyArray<Part>): string | undefined => {
   const misses = reads.filter(({ name }) => name !== "hit")
   const [first] = misses
   if (first === undefined || first.count < enough || first.count <= sumOf(misses) / 2) return undefined
   if (ofSkippedReads.has(first.name)) return ofSkippedReads.get(first.name)
+  if (first.name === "expired" && reloadsInVain(numbers)) return longerTtl
   // A load that stores nothing causes the next miss too, so that share of the misses says nothing about the entries.
   const tried = loads.filter(({ name }) => name !== "bypassed" && name !== "unknown")
   const stored = tried.length === 0 ? 1 : sumOf(tried.filter(({ name }) => name === "stored")) / sumOf(tried)
@@ -71,10 +76,9 @@ const fromMisses = (reads: ReadonlyArray<Part>, loads: ReadonlyArray<Part>): str
   return first.count * stored > among / 2 ? ofEntries.get(first.name) : undefined
 }
 
-const fromReloads = ({ reloads, unchanged }: Numbers, missesOften: boolean): string | undefined => {
-  if (reloads < enough) return undefined
-  if (unchanged >= 0.9 * reloads) return "Reloads hardly ever found a new value: a longer TTL would do"
-  return unchanged <= 0.1 * reloads && !missesOften
+const fromReloads = (numbers: Numbers, missesOften: boolean): string | undefined => {
+  if (reloadsInVain(numbers)) return longerTtl
+  return numbers.reloads >= enough && numbers.unchanged <= 0.1 * numbers.reloads && !missesOften
     ? "Reloads hardly ever found the same value: if old ones matter, shorten the TTL or use tags"
     : undefined
 }
@@ -91,7 +95,7 @@ export const conclusionOf = (numbers: Numbers): string => {
   const missesOften = (reads.find(({ name }) => name === "hit")?.share ?? 0) < 1 - usualMisses
   return (
     fromLoads(loads) ??
-    (missesOften ? fromMisses(reads, loads) : undefined) ??
+    (missesOften ? fromMisses(numbers, reads, loads) : undefined) ??
     fromReloads(numbers, missesOften) ??
     fromAudits(numbers) ??
     ""

@@ -74,4 +74,8 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
   )
 }
 
-export const noReports = "No process reports its stores: add Stats.layer() to your program's layers"
+/** Says that there are no reports. `where` is empty, or words such as those of `underPrefix`. */
+export const noReportsAt = (where: string): string =>
+  `No process reports its stores${where}: add Stats.layer() to your program's layers`
+
+export const noReports = noReportsAt("")

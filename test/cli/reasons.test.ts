@@ -1,7 +1,7 @@
 /** What `ghostdb stores` tells of why stores load, on nodes and on Redis. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer, Logger, LogLevel } from "effect"
-import { Gateway, GhostDB, Stats } from "effect-ghostdb"
+import { GhostDB, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import { backendOf } from "../../src/backend/Service.js"
@@ -22,9 +22,9 @@ const onNodes = Effect.map(cluster(), ({ ghostdb, servers }) => ({
 
 const onRedis = Effect.gen(function* () {
   const url = `redis://127.0.0.1:${(yield* shared("server"))[0]}`
-  const client = Redis.layer({ ...patient, url, prefix: `${crypto.randomUUID()}:` })
-  const { address } = yield* Effect.provide(Gateway.make(), yield* Layer.build(client))
-  return { ghostdb: cliFor(address).ghostdb, client }
+  const prefix = `${crypto.randomUUID()}:`
+  const ghostdb = (args: ReadonlyArray<string>) => cliFor(url).ghostdb([...args, "--prefix", prefix])
+  return { ghostdb, client: Redis.layer({ ...patient, url, prefix }) }
 })
 
 /** Runs 30 rounds in each store, and returns the command once their numbers are reported. */
@@ -100,6 +100,17 @@ for (const [name, start, isSkipped] of [
   })
 }
 
+describe.skipIf(!isInstalled)("without reports", () => {
+  live("the message names the prefix on Redis only", () =>
+    Effect.gen(function* () {
+      const said = (start: typeof onNodes | typeof onRedis) =>
+        Effect.flatMap(start, ({ ghostdb }) => ghostdb(["stores"]))
+      assert.match((yield* said(onRedis)).stderr, /reports its stores under the prefix "[-\w]+:": add Stats/)
+      assert.match((yield* said(onNodes)).stderr, /reports its stores: add Stats/)
+    })
+  )
+})
+
 const usual = { hits: 900, misses: 100, loads: 100, loadMillis: 900, savedMillis: 0, reloads: 0, unchanged: 0 }
 
 live("a report of release 0.4.0 is summed with those that have reasons, and names stay text", () =>
@@ -135,6 +146,7 @@ const often = { hits: 10, missReasons: { absent: 100 } }
 it.each<readonly [Partial<ReportedStore>, RegExp]>([
   [{ reloads: 50, unchanged: 49 }, /^Reloads hardly ever found a new value: a longer TTL would do/],
   [{ reloads: 50, unchanged: 1 }, /^Reloads hardly ever found the same value/],
+  [{ hits: 10, missReasons: { expired: 100 }, reloads: 99, unchanged: 99 }, /^Reloads hardly ever found a new value/],
   [{ audited: 9, outdated: 1 }, /^An invalidation is missing/],
   [{ audited: 9, failedAudits: 30 }, /^Most audits checked nothing/],
   [{ hits: 10 }, /^Most misses were in processes that report no reasons/],

@@ -1,6 +1,7 @@
 /**
  * Runs six stores that miss for six reasons, and reports them until Ctrl-C, for a look at `ghostdb stores` and `ui`:
- * `npx tsx test/cli/sixStores.ts [REDIS_URL]`. Without a URL, it starts three nodes. It prints the commands' options.
+ * `npx tsx test/cli/sixStores.ts [REDIS_URL | HOST:PORT,…]`. Without an argument, it starts three nodes. It prints
+ * both commands with their options.
  */
 import process from "node:process"
 import { Console, Effect, Layer, Logger, LogLevel } from "effect"
@@ -11,19 +12,22 @@ import { sixStores, traffic } from "./causes.js"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
-const onNodes = Effect.map(NodeServer.cluster({ nodes: 3 }), (servers) => ({
+const onNodes = (servers: ReadonlyArray<{ readonly address: string }>) => ({
   client: clientOf(servers, patient),
   options: `--nodes ${servers.map(({ address }) => address).join(",")}`
-}))
+})
 
 const onRedis = (url: string) => {
   const prefix = `six-${process.pid}:`
   return { client: Redis.layer({ ...patient, url, prefix }), options: `--store ${url} --prefix ${prefix}` }
 }
 
+const on = (target: string) =>
+  /^rediss?:/.test(target) ? onRedis(target) : onNodes(target.split(",").map((address) => ({ address })))
+
 const main = Effect.gen(function* () {
-  const [url] = process.argv.slice(2)
-  const { client, options } = url === undefined ? yield* onNodes : onRedis(url)
+  const [target] = process.argv.slice(2)
+  const { client, options } = target === undefined ? onNodes(yield* NodeServer.cluster({ nodes: 3 })) : on(target)
   const context = yield* Layer.build(client)
   yield* Effect.provide(traffic(sixStores, 76), context)
   yield* Effect.provide(Layer.build(Stats.layer({ interval: "1 second" })), context)
