@@ -1,6 +1,7 @@
 /**
  * Takes the README's pictures of `ghostdb ui`, light and dark: `npm run lab -- picture`. It needs Chromium, at
- * `$CHROMIUM` or /usr/bin/chromium. The page shows three nodes under the load of a small shop. Run it on a quiet machine.
+ * `$CHROMIUM` or /usr/bin/chromium. The page shows three nodes under the load of a small shop, whose stores miss for
+ * different reasons. Run it on a quiet machine.
  */
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
@@ -16,20 +17,28 @@ const root = fileURLToPath(new URL("../../..", import.meta.url))
 const built = join(root, "build", "picture")
 const replicas = 40
 
-/** Reads keys of which a few are popular. A load takes `millis`, and `valueOf` gives its value. */
-const readers = (name: string, ttl: number, keys: number, millis: number, valueOf: Effect.Effect<number>) => {
-  const store = GhostDB.store(name, Schema.Number, { ttl })
+/** Reads keys of which a few are popular. A load takes `millis`, and `valueOf` gives its value. The name is a tag too. */
+const readers = (name: string, ttl: number, keys: number, millis: number, valueOf: Effect.Effect<number, string>) => {
+  const store = GhostDB.store(name, Schema.Number, { ttl, tags: [name] })
   const read = Effect.flatMap(Random.next, (chance) =>
     store.getOrElse(String(Math.floor(keys * chance ** 4)), Effect.delay(valueOf, millis))
   )
-  return Effect.forever(Effect.delay(read, 10))
+  return Effect.forever(Effect.delay(Effect.ignore(read), 10))
 }
+
+const mostlyFailing = Effect.filterOrFail(
+  Random.next,
+  (chance) => chance < 0.1,
+  () => "no answer"
+)
 
 const shop = Effect.all(
   [
     readers("products", 300, 400, 25, Effect.succeed(1)),
-    readers("prices", 5, 20, 12, Random.next),
-    readers("users", 300, 150, 6, Effect.succeed(1))
+    readers("prices", 2, 60, 12, Random.next),
+    readers("stock", 300, 40, 6, Effect.succeed(1)),
+    Effect.forever(Effect.delay(GhostDB.expireTags(["stock"]), 700)),
+    readers("shipping", 300, 150, 30, mostlyFailing)
   ],
   { concurrency: "unbounded" }
 )
@@ -63,7 +72,7 @@ const main = Effect.gen(function* () {
 
   yield* Effect.promise(async () => {
     await page.reload()
-    await page.locator("#stores-rows tr").nth(2).waitFor()
+    await page.locator("#stores-rows .reasons").nth(3).waitFor()
     await page.locator("#charts path[d^=M]").first().waitFor({ state: "attached" })
     // The picture ends above the ring's section, so that it fits on a screen.
     const ring = await page.locator("#ring-section").boundingBox()
