@@ -43,15 +43,14 @@ describe("ring", () => {
       const { ghostdb, json } = cliFor(file)
       const tenants = Array.from({ length: 12 }, (_, i) => `acme:${i}`)
       const users = GhostDB.store("user", Schema.String, { ttl: "1 hour" })
-      const write = (tenant: string, i: number) => GhostDB.withNamespace(users.put("7", `<${i}>`), tenant)
+      const write = (tenant: string, i: number) => GhostDB.withNamespace(users.put("7", `(${i})`), tenant)
       yield* Effect.provide(
         Effect.forEach(tenants, write),
         GhostDBLive(file, { attemptTimeout: "1 minute", deadline: "1 minute" })
       )
       const held = yield* Effect.forEach(servers, ({ node }) => node.entries)
       for (const [i, tenant] of tenants.entries()) {
-        const owner =
-          addresses[held.findIndex((entries) => entries.some(({ value }) => JSON.stringify(value).includes(`<${i}>`)))]
+        const owner = addresses[held.findIndex((entries) => entries.some(({ value }) => value.includes(`(${i})`)))]
         const live = i % 2 === 0 ? [] : ["--live", "--timeout", "1m"]
         const { document } = yield* json(["ring", "user:7", "--namespace", tenant, ...live])
         assert.deepInclude(document, { key: "user:7", owner })
