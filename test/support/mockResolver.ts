@@ -21,5 +21,5 @@ export const mockResolver = (millis = 0): void => {
     if (typeof onAnswer === "function") setTimeout(() => onAnswer(...answer), family === 0 ? millis : 0)
   })
   for (const question of ["resolve4", "resolve6"] as const)
-    vi.spyOn(dns.promises.Resolver.prototype, question).mockImplementation((name) => Promise.reject(notFound(name)))
+    vi.spyOn(dns.promises.Resolver.prototype, question).mockRejectedValue(notFound("any name"))
 }
