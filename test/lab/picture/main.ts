@@ -15,7 +15,7 @@ import { chromium } from "playwright-core"
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 const built = join(root, "build", "picture")
-const replicas = 40
+const replicas = 500
 
 /** Reads keys of which a few are popular. A load takes `millis`, and `valueOf` gives its value. The name is a tag too. */
 const readers = (name: string, ttl: number, keys: number, millis: number, valueOf: Effect.Effect<number, string>) => {
