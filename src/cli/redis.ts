@@ -8,6 +8,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import { defaults, type TlsOptions } from "../model/GhostDBConfig.js"
+import type { GhostDBService } from "../model/GhostDBService.js"
 import type { RedisOptions } from "../redis/Redis.js"
 import * as ServerUrl from "../redis/ServerUrl.js"
 import { problemIn } from "../server/production/Certificates.js"
@@ -74,6 +75,10 @@ export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: R
   return { Redis, options, isCluster }
 })
 
+/** Waits until a new client knows its servers. A ping does not say why none answers, but a read does. */
+const reach = (db: GhostDBService) =>
+  Effect.flatMap(db.ping, (servers) => (servers.length > 0 ? Effect.void : db.get(ReservedKeys.report(""))))
+
 /** A client that has reached its server. Each of its commands may take `timeout`. */
 export const connect = Effect.fnUntraced(function* (
   { isCluster, options: given, Redis }: Effect.Effect.Success<ReturnType<typeof prepare>>,
@@ -82,11 +87,10 @@ export const connect = Effect.fnUntraced(function* (
   const options = { ...given, deadline: timeout, attemptTimeout: Duration.min(timeout, defaults.attemptTimeout) }
   // The question about a Cluster waits for ever, and only a command says why a server does not answer.
   const whyNot = Effect.gen(function* () {
-    const db = yield* Redis.make(options)
-    if ((yield* db.ping).length === 0) yield* db.get(ReservedKeys.report(""))
+    yield* Effect.flatMap(Redis.make(options), reach)
     yield* Effect.sleep(timeout)
     return yield* new NoAnswer({ message: "the server does not say in time whether it belongs to a Cluster" })
   })
   const cluster = yield* Effect.raceFirst(isCluster, Effect.scoped(whyNot))
-  return yield* Redis.make({ ...options, cluster })
+  return yield* Effect.tap(Redis.make({ ...options, cluster }), reach)
 })

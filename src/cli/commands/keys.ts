@@ -54,7 +54,10 @@ export const get = Effect.fnUntraced(function* (options: GetOptions) {
     const owner = yield* ownerOf(options.namespace)
     return yield* explain(connection, owner, options.key, Option.getOrUndefined(clearable), options.json)
   }
-  if (Option.isSome(options.clearable)) return yield* new UsageError({ message: "--clearable goes with --explain" })
+  if (Option.isSome(clearable)) {
+    const name = Option.isSome(options.clearable) ? "--clearable" : "--prefix"
+    return yield* new UsageError({ message: `${name} goes with --explain` })
+  }
   yield* printValue(options)
 })
 
