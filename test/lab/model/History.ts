@@ -140,6 +140,8 @@ export interface Disturbance {
   readonly strikes?: Strikes | undefined
   /** The client uses a fallback node meanwhile, and the others use the owner. */
   readonly isPartition?: boolean
+  /** The clients that write to a fallback node meanwhile. */
+  readonly fallingBack?: ReadonlyArray<number>
   /** Redis stops at this time, and returns without what was written since `from`. */
   readonly rollsBackAt?: number | undefined
   /** The clients cannot be sure that Redis still has their last writes. */

@@ -163,12 +163,16 @@ export interface Write {
 export interface Expire {
   readonly do: "expireTags"
   readonly tags: ReadonlyArray<string>
+  /** It is made as `ghostdb expire` makes it. */
+  readonly byOperator?: true
   readonly keepStale?: true
 }
 
 export interface Clear {
   readonly do: "clear" | "expireAll"
   readonly store: number
+  /** It is made as `ghostdb clear` makes it. */
+  readonly byOperator?: true
   readonly keepStale?: true
 }
 

@@ -3,6 +3,7 @@ import { Cause, Effect, Exit, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import * as Audits from "./audits.js"
 import * as H from "./History.js"
+import * as Operator from "./operator.js"
 import {
   type Action,
   type Expire,
@@ -381,6 +382,22 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
   })
 }
 
+/** Nobody retries an operator's command, which tells of its failure. */
+const byOperator = (
+  scene: Scene,
+  name: string,
+  tags: ReadonlyArray<string>,
+  effect: Effect.Effect<unknown, unknown, GhostDB>
+): Act => {
+  const full = `ghostdb ${name}${scene.namespace ? ` in ${scene.namespace}` : ""}`
+  const targets = tags.map((tag) => ({ tag }))
+  const { end } = begin(scene, full, targets, false, false)
+  return call(scene, full, effect, (exit) => {
+    end(Exit.isSuccess(exit), Exit.isSuccess(exit))
+    return "done"
+  })
+}
+
 /** Whether an action has the form of an `invalidating`, and is sent when the others of its pipeline are. */
 const fitsPipeline = (scene: Scene, action: Action): action is Write | Expire => {
   if (!isRemoval(action)) return false
@@ -465,6 +482,7 @@ const act = (scene: Scene, action: Action): Act => {
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {
       const { keepStale = false, tags } = action
+      if (action.byOperator) return byOperator(scene, `expire ${tags.join(", ")}`, tags, Operator.expire(scene, tags))
       return sweep(
         scene,
         `expireTags ${tags.join(", ")}`,
@@ -478,6 +496,8 @@ const act = (scene: Scene, action: Action): Act => {
     case "expireAll": {
       const entry = scene.entryOf(action.store, 0, scene.namespace)
       if (!entry.options.clearable) return Effect.void
+      if (action.byOperator)
+        return byOperator(scene, `clear s${action.store}`, [tagOfStore(action.store)], Operator.clear(scene, entry))
       const { plain } = scene.stores[action.store]!
       const keepStale = action.do === "expireAll" && action.keepStale === true
       const effect = action.do === "clear" ? plain.clear : plain.expireAll({ keepStale })

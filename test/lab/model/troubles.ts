@@ -114,7 +114,7 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
       return
     case "cut": {
       const isPartition = program.server.isCluster === true && program.clients[client]?.failover === undefined
-      disturbs({ client, isPartition, isRepaired })
+      disturbs({ client, isPartition, isRepaired, fallingBack: isPartition ? [client] : [] })
       loop.at(at, () => loop.at(ends, servers.cut(process, node)))
       return
     }
@@ -125,7 +125,8 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
         disturbs({ from, isRepaired: true, rollsBackAt: isLossy ? at : undefined })
         if (isLossy) loop.at(from, () => servers.save?.())
       } else {
-        disturbs({})
+        const fallingBack = program.clients.flatMap(({ failover }, client) => (failover === "none" ? [] : client))
+        disturbs(program.server.isCluster ? { fallingBack } : {})
         if (isLossy) loses({}, ends)
       }
       loop.at(at, () => servers.stop(node))

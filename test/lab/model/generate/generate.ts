@@ -14,10 +14,22 @@ const inOneProcess = (program: Program): Program => ({
   troubles: []
 })
 
+/** Gives an operator the invalidations that the command has, where one is a step of its own. */
+const withOperator = (program: Program): Program => ({
+  ...program,
+  steps: program.steps.map((step) => {
+    const [action, ...others] = step.actions
+    if (action?.do !== "expireTags" && action?.do !== "clear") return step
+    const isCommand = others.length === 0 && !action.keepStale && !program.clients[step.client]?.isReleased
+    return isCommand ? { ...step, actions: [{ ...action, byOperator: true }] } : step
+  })
+})
+
 /** One program in four is a random mix of calls. The others are made of races, which such a mix seldom has. */
 export const generate = (seed: number, choices: Choices): Program => {
   const random = Random.make(seed, "model")
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
   const program = withNamespaces(random, { seed, ...draw(random, settingOf(random, choices)) })
-  return isInProcess(program.server) ? inOneProcess(program) : program
+  if (isInProcess(program.server)) return inOneProcess(program)
+  return seed % 3 === 0 ? withOperator(program) : program
 }
