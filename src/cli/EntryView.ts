@@ -32,7 +32,7 @@ const causeOf = (cause: Explain.EndedBy, now: number, isGuess: boolean): Line =>
   const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
   const when =
     cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
-  const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --clearable)" : ""
+  const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --clearable to get --explain)" : ""
   return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
 }
 
@@ -44,17 +44,24 @@ const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>):
 }
 
 /**
- * All that there is to say of an entry. A line without text is to be left out. `isGuess` says that nobody has named the
- * entry's store.
+ * All that there is to say of an entry. `isGuess` says that nobody has named the entry's store, and `indent` is that of
+ * the value's JSON.
  */
-export const linesOf = (entry: ReturnType<typeof documentOf>, now: number, isGuess: boolean): ReadonlyArray<Line> => [
-  ["version", entry.version ?? ""],
-  [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value)],
-  ["state", states[entry.state]],
-  ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
-  ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
-  ["time left", timeLeft(entry)],
-  ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
-]
+export const linesOf = (
+  entry: ReturnType<typeof documentOf>,
+  now: number,
+  { indent, isGuess }: { readonly isGuess: boolean; readonly indent?: number }
+): ReadonlyArray<Line> => {
+  const lines: ReadonlyArray<Line> = [
+    ["version", entry.version ?? ""],
+    [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value, indent)],
+    ["state", states[entry.state]],
+    ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
+    ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
+    ["time left", timeLeft(entry)],
+    ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
+  ]
+  return lines.filter(([, text]) => text !== "")
+}
 
 export const missing = "missing: never stored, or deleted, expired or evicted"

@@ -294,7 +294,8 @@ const stores = define({
   details: [
     "Programs report them with Stats.layer(). They are summed over the processes, each since its start. RELOADS replaced",
     "a value because of its age, and SAME found it unchanged: stores of plain JSON cannot count these.",
-    "AUDITED hits were compared with a fresh load, by the option audit. An OUTDATED entry has missed an invalidation."
+    "AUDITED hits were compared with a fresh load, by the option audit. An OUTDATED entry has missed an invalidation.",
+    "Why reads missed, and why loads stored nothing, goes to standard error. CONCLUSION is empty if nothing follows."
   ],
   examples: ["stores", "stores --prometheus > /var/lib/node_exporter/stores.prom"],
   table: {
@@ -373,12 +374,17 @@ const top = define({
 
 const ui = define({
   name: "ui",
-  summary: "The cluster in a browser: nodes, events, load, stores, the ring, a key",
+  summary: "The cache in a browser: stores, entries, nodes, events, load, the ring",
   details: [
     "Prints the address of the page, which contains a random token: anyone who has it may view the page. Nothing is",
     "loaded from the network. The nodes are polled once, however many pages are open. Ctrl-C ends it."
   ],
-  examples: ["ui", "ui --write --listen 8080", "ui --host 10.0.0.9"],
+  examples: [
+    "ui",
+    "ui --write --listen 8080",
+    "ui --host 10.0.0.9",
+    "ui --store redis://localhost:6379 --prefix shop:"
+  ],
   table: {
     host: setting(
       "host HOST",
@@ -388,8 +394,8 @@ const ui = define({
     ),
     port: setting("listen PORT", "the port of the page (default: any free port)", whole(0, maxPort), 0),
     interval,
-    write: flag("write", "let the page put, delete and flush"),
-    connection: probing
+    write: flag("write", "let the page put, delete, expire, clear and flush"),
+    connection: { ...probing, ...onRedis }
   },
   endsItself: true,
   warning: (given) =>

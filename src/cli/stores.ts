@@ -75,7 +75,5 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
 }
 
 /** Says that there are no reports. `where` is empty, or words such as those of `underPrefix`. */
-export const noReportsAt = (where: string): string =>
+export const noReports = (where: string): string =>
   `No process reports its stores${where}: add Stats.layer() to your program's layers`
-
-export const noReports = noReportsAt("")

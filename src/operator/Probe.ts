@@ -20,6 +20,7 @@ import * as Dialects from "../protocol/Dialects.js"
 import { memory } from "../protocol/Memory.js"
 import * as Protocol from "../protocol/Protocol.js"
 import { Transport } from "../transport/Transport.js"
+import { type Located, locate } from "./Locate.js"
 
 /**
  * The connection options of a {@link Probe}. The defaults are those of `GhostDBOptions`.
@@ -66,6 +67,8 @@ export interface Probe {
   readonly get: (node: string, dialect: Dialect, key: string) => Effect.Effect<Option.Option<Json>, Fault>
   /** @internal How full the node is; none if it does not tell. */
   readonly memory: (node: string) => Effect.Effect<Option.Option<NodeMemory>, Fault>
+  /** @internal What only the node knows of an entry. */
+  readonly locate: (node: string, key: string) => Effect.Effect<Located>
   /** Closes the connection to a node. */
   readonly release: (node: string) => Effect.Effect<void>
 }
@@ -143,6 +146,7 @@ export const make = Effect.fnUntraced(function* ({
     watchdogMetrics: asking((protocol) => protocol.getWatchdogMetrics),
     get: (node, dialect, key) => Effect.map(ask(node, Dialects.protocols[dialect].get(key)), toOption),
     memory: (node) => ask(node, memory),
+    locate: (node, key) => locate(connections, node, key),
     release: connections.release
   }
 })

@@ -1,4 +1,5 @@
 /** What the command tells of stores and their entries, on every kind of server. */
+import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Layer, Schema, TestClock } from "effect"
 import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
@@ -124,6 +125,24 @@ live("stores shows what audits have found, beside a report of release 0.3.0, whi
     const { stdout } = yield* ghostdb(["stores", "--prometheus"])
     assert.match(stdout, /_audited_total\{store="user",process="earlier"\} 0\n.*\} 2$/m)
     assert.match(stdout, /_outdated_total\{store="user",process="earlier"\} 0\n.*\} 1$/m)
+  })
+)
+
+live("get finds entries by the keys that the guide spells", () =>
+  Effect.gen(function* () {
+    const { ghostdb, servers } = yield* cluster({ nodes: 1 })
+    const options = { ttl: "1 hour", readTimeout: "1 minute" } as const
+    const key = Schema.Struct({ user: Schema.Number, path: Schema.String })
+    const args = Schema.Tuple(Schema.String, Schema.Number)
+    yield* Effect.all([
+      GhostDB.store("user", Schema.Number, { ...options, key: Schema.Number }).put(7, 1),
+      GhostDB.store("page", Schema.Number, { ...options, key }).put({ user: 7, path: "/" }, 1),
+      GhostDB.memoize("rate", () => Effect.succeed(1), { ...options, args, schema: Schema.Number })("EUR", 2)
+    ]).pipe(Effect.provide(clientOf(servers, { attemptTimeout: "1 minute", deadline: "1 minute" })))
+    const page = readFileSync(new URL("../../examples/guide/keys-and-values.md", import.meta.url), "utf8")
+    const keys = Array.from(page.matchAll(/\| `(\w+:\S+)` +\|$/gm), ([, key = ""]) => key)
+    assert.lengthOf(keys, 3)
+    for (const key of keys) assert.match((yield* ghostdb(["get", key, "--explain"])).stdout, /^value +1$/m)
   })
 )
 

@@ -83,6 +83,16 @@ describe("a request of the page", () => {
     })
   )
 
+  live("changes nothing without --write", () =>
+    Effect.gen(function* () {
+      const { post } = yield* ui((yield* cluster({ nodes: 1 })).file)
+      for (const path of ["put", "delete", "flush", "expire", "clear"]) {
+        const answer: unknown = yield* post(path, { key: "k", value: "1", tag: "t", store: "s" })
+        assert.deepStrictEqual(answer, { status: 422, document: { error: "writing needs ghostdb ui --write" } })
+      }
+    })
+  )
+
   live("shows characters that would be interpreted or are invisible", () =>
     Effect.gen(function* () {
       const { file, ghostdb } = yield* cluster({ nodes: 1 })

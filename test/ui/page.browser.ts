@@ -3,10 +3,13 @@ import { createServer, get } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, Logger, LogLevel, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
 import { type Browser, chromium, type Page } from "playwright-core"
 import { causes, sixStores, traffic } from "../cli/causes.js"
 import { fileOf, folder } from "../cli/scene.js"
 import { build, start, until } from "../cli/support.js"
+import { isInstalled } from "../redis/programs.js"
+import * as Servers from "../redis/servers.js"
 import { clientOf } from "../support/clients.js"
 import * as RawServer from "../support/RawServer.js"
 
@@ -61,7 +64,7 @@ const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]
       if (message.type() === "error") problems.push(message.text())
     })
     yield* run(() => page.goto(url))
-    yield* run(() => page.waitForSelector("#nodes tbody tr"))
+    yield* run(() => page.waitForSelector("#nodes tbody tr, [data-servers=redis]"))
     return { page, problems, context }
   })
 
@@ -459,6 +462,87 @@ describe("who may read and write", () => {
 
       running.child.kill("SIGINT")
       assert.strictEqual((yield* running.ended).code, 0)
+    })
+  )
+})
+
+const onNodes = Effect.map(NodeServer.cluster({ nodes: 2 }), (servers) => ({
+  addresses: servers.map(({ address }) => address),
+  args: [],
+  client: clientOf(servers, { attemptTimeout: "1m", deadline: "1m" })
+}))
+
+const onRedis = Effect.map(Effect.flatMap(Servers.freePort, Servers.start), (server) => ({
+  server,
+  addresses: [Servers.urlOf(server)],
+  args: ["--prefix", "shop:"],
+  client: Redis.layer({ url: Servers.urlOf(server), prefix: "shop:", attemptTimeout: "1m", deadline: "1m" })
+}))
+
+for (const [name, servers, isSkipped] of [
+  ["nodes", onNodes, false],
+  ["Redis", onRedis, !isInstalled]
+] as const) {
+  describe.skipIf(isSkipped)(`a store's entry on ${name}`, () => {
+    live("is shown as its store sees it, and is ended by its tag or its store; all names stay text", () =>
+      Effect.gen(function* () {
+        const { addresses, args, client } = yield* servers
+        const [tag, tenant] = ["<img src=x onerror=document.title=1>\u202e", "<img src=y>"]
+        const options = { ttl: "1h", tags: [tag], clearable: true, namespace: "required", readTimeout: "1m" } as const
+        const quotes = GhostDB.store("quote", Schema.Number, options)
+        const read = (value: number, namespace = tenant) =>
+          quotes.getOrElse("AMZN", Effect.succeed(value)).pipe(GhostDB.withNamespace(namespace), Effect.provide(client))
+        yield* Effect.all([read(1), read(1, "other")])
+        const { page, problems } = yield* open((yield* ui(addresses, ...args, "--write", "--timeout", "1m")).url)
+        const fill = (name: string, text: string) =>
+          run(() => page.getByRole("textbox", { name, exact: true }).fill(text))
+        /** Presses buttons in turn, and gives the answer. */
+        const press = (...names: ReadonlyArray<string>) =>
+          run(async () => {
+            await page.evaluate("document.getElementById('answer').replaceChildren()")
+            for (const name of names) await page.getByRole("button", { name, exact: true }).click()
+            await page.locator("#answer:not(:empty)").waitFor()
+            return (await page.locator("#answer").allInnerTexts()).join().replace(/\s+/g, " ")
+          })
+        yield* fill("Key", "quote:AMZN")
+        assert.match(yield* press("Look up"), /^Not found on /)
+        yield* fill("Namespace, if any", tenant)
+        assert.match(
+          yield* press("Look up"),
+          /^Found on .* value 1 state fresh age .* time left (59m|1h).* tags "<img src=x .*>\\u202e" As it is stored$/
+        )
+        yield* fill("Tag", "typo")
+        assert.match(
+          yield* press("Expire", "Do it"),
+          /NOT_FOUND no valid entry had the tag "typo" in the namespace "<img/
+        )
+        yield* fill("Tag", tag)
+        assert.match(yield* press("Expire", "Do it"), /: EXPIRED$/)
+        assert.match(yield* press("Look up"), /^A miss for its store.* state ended.* ended by the tag "<img/)
+        assert.deepStrictEqual([yield* read(2), yield* read(2, "other")], [2, 1])
+        yield* fill("Clearable store", "quote")
+        assert.strictEqual(yield* press("Clear", "Do it"), '"quote": CLEARED')
+        assert.deepStrictEqual([yield* read(3), yield* read(3, "other")], [3, 1])
+        assert.strictEqual(yield* press("Delete"), '"quote:AMZN": REMOVED')
+        assert.deepStrictEqual([yield* read(4), yield* read(4, "other")], [4, 1])
+        assert.deepStrictEqual([yield* run(() => page.locator("img").count()), problems], [0, []])
+      })
+    )
+  })
+}
+
+describe.skipIf(!isInstalled)("on Redis", () => {
+  live("the page leaves out what only nodes have, and says when the server stops answering", () =>
+    Effect.gen(function* () {
+      const { addresses, args, server } = yield* onRedis
+      const { page, problems } = yield* open((yield* ui(addresses, ...args)).url)
+      yield* run(() => page.getByText("Redis answers").waitFor())
+      assert.deepStrictEqual(yield* run(() => page.locator("h2:visible").allTextContents()), ["Stores", "Entries"])
+      yield* run(() => page.locator("#stores-note").getByText('under the prefix "shop:"').waitFor())
+      assert.isFalse(yield* run(() => page.locator("#writes").isVisible()))
+      server.child.kill("SIGKILL")
+      yield* run(() => page.getByText("Redis does not answer").waitFor())
+      assert.deepStrictEqual(problems, [])
     })
   )
 })

@@ -5,7 +5,7 @@ import { GhostDB } from "../../GhostDB.js"
 import { type CacheOptions, underPrefix, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { glossary, loadParts, type Part, readParts } from "../reasons.js"
-import { noReportsAt, type StoreSummary, summarize } from "../stores.js"
+import { noReports, type StoreSummary, summarize } from "../stores.js"
 import {
   type Column,
   count,
@@ -71,7 +71,7 @@ export const stores = Effect.fnUntraced(function* (options: {
   if (prometheus) return yield* print(storeExposition(reports))
   const all = summarize(reports)
   if (json) return yield* print(toJson({ stores: all }))
-  if (reports.length === 0) return yield* new NegativeAnswer({ message: noReportsAt(yield* underPrefix(connection)) })
+  if (reports.length === 0) return yield* new NegativeAnswer({ message: noReports(yield* underPrefix(connection)) })
   yield* printTable(columns, all.map(rowOf))
   yield* printMore(["STORE", "OF", "OUTCOMES"], all.flatMap(outcomesOf))
   yield* printMore(

@@ -7,9 +7,11 @@ import type { StoreSummary } from "../../stores.js"
 
 /** The first event of a stream. */
 export interface StreamStart {
-  /** Where the nodes come from, without secrets. */
-  readonly nodes: string
-  /** Whether keys may be written. */
+  /** Where the nodes come from, or the Redis servers, without secrets. */
+  readonly source: string
+  /** It is false on Redis. */
+  readonly hasNodes: boolean
+  /** Whether entries may be written and invalidated. */
   readonly writes: boolean
 }
 
@@ -35,22 +37,35 @@ export interface Stores {
   readonly stores: ReadonlyArray<StoreSummary>
   /** A sentence that explains the numbers, or says why there are none. */
   readonly note: string
+  /** Whether the servers have failed to give the reports. */
+  readonly isUnread: boolean
 }
 
 /** How full the nodes are that tell it. */
 export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
+/** An entry as its store sees it. */
+export interface ShownEntry {
+  readonly state: "fresh" | "stale" | "ended"
+  readonly lines: ReadonlyArray<readonly [name: string, text: string]>
+}
+
 /** The result of looking up a key. */
 export interface KeyLookup {
-  /** Null in a raft cluster, where every node holds every key. */
-  readonly owner: string | null
-  /** The node that takes the owner's keys while it is dead; null if there is none. */
-  readonly standIn: string | null
-  /** The leader of a raft cluster; null if there is none. */
-  readonly leader: string | null
-  /** The node that was asked. */
-  readonly asked: string
   readonly found: boolean
-  /** JSON text, indented; empty where nothing was found. */
+  /** The words that follow "Found" or "Not found". */
+  readonly where: string
+  /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
+  /** Whether that differs from the value that a store gives. */
+  readonly isEnvelope?: boolean
+  /** A key has an entry for each version of its store's schema. */
+  readonly entries: ReadonlyArray<ShownEntry>
+}
+
+/** The result of a write or an invalidation. */
+export interface Written {
+  readonly result: string
+  /** Why an invalidation is no success. */
+  readonly note?: string | null
 }

@@ -3,6 +3,15 @@ import type { Snapshot } from "../../../Snapshot.js"
 import type { Stores } from "../wire.js"
 import { count, share } from "./format.js"
 
+const hitRateOf = (stores: Stores["stores"]): string => {
+  const hits = stores.reduce((sum, store) => sum + store.hits, 0)
+  const lookups = stores.reduce((sum, store) => sum + store.misses, hits)
+  return lookups === 0 ? "" : `${share(hits / lookups)} of the stores' lookups hit`
+}
+
+export const summaryOnRedis = ({ isUnread, stores }: Stores): string =>
+  isUnread ? "Redis does not answer" : hitRateOf(stores) || "Redis answers"
+
 /**
  * Leads with the hit rate of the stores if any report, since that is what programs see. The nodes' own rate is another
  * one: they count entries that a store takes for expired or invalidated, and the reads of tags. `stores` is undefined
@@ -12,14 +21,13 @@ export const summary = (
   { entries, hitRate, live, nodes, placement, requestsPerSecond }: Snapshot,
   stores: Stores["stores"] | undefined
 ): string => {
-  const hits = (stores ?? []).reduce((sum, store) => sum + store.hits, 0)
-  const lookups = (stores ?? []).reduce((sum, store) => sum + store.misses, hits)
+  const ofStores = hitRateOf(stores ?? [])
   return [
-    lookups === 0 ? "" : `${share(hits / lookups)} of the stores' lookups hit`,
+    ofStores,
     `${live} of ${nodes.length} live`,
     `${count(entries)} entries`,
     requestsPerSecond === null ? "" : `${count(requestsPerSecond)} requests a second`,
-    stores === undefined || lookups > 0 || hitRate === null ? "" : `${share(hitRate)} of gets found an entry`,
+    stores === undefined || ofStores !== "" || hitRate === null ? "" : `${share(hitRate)} of gets found an entry`,
     placement === "ring" ? "" : placement
   ]
     .filter((text) => text !== "")

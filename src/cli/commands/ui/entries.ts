@@ -1,0 +1,75 @@
+/** The page's requests that read, write and invalidate entries. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import { isEnvelope } from "../../../cache/entry/EntryFormat.js"
+import type { GhostDBService } from "../../../model/GhostDBService.js"
+import type { Json } from "../../../model/Json.js"
+import * as View from "../../EntryView.js"
+import * as Expire from "../../Expire.js"
+import * as Explain from "../../Explain.js"
+import { UsageError } from "../../exit.js"
+import { parseValue } from "../../line/value.js"
+import * as values from "../../line/values.js"
+import { keyOf, ownerOf } from "../../owner.js"
+import { toJson } from "../../terminal/output.js"
+import { keyIn, namespaceIn, textIn } from "./request.js"
+import type * as Server from "./server.js"
+import type { KeyLookup, Written } from "./wire.js"
+
+/** What a server has under a key. */
+export interface Found {
+  readonly stored: Option.Option<Json>
+  /** The milliseconds until the server drops it, if the server tells. */
+  readonly keptFor: number | undefined
+  /** The words that follow "Found" or "Not found". */
+  readonly where: string
+}
+
+/** Reads a key as the servers know it. */
+export type Find = (key: string) => Effect.Effect<Found, { readonly message: string }>
+
+const ownKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
+
+export const lookup = (db: GhostDBService, find: Find): Server.PageHandler =>
+  Effect.fnUntraced(function* (body) {
+    const [owner, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
+    const { keptFor, stored, where } = yield* find(keyOf(owner, key))
+    if (Option.isNone(stored)) return { found: false, where, value: "", entries: [] } satisfies KeyLookup
+    const explained = yield* Explain.explain(db, owner, key, stored.value, undefined)
+    const now = yield* Clock.currentTimeMillis
+    const entries = explained.map((one) => ({
+      state: one.state,
+      lines: View.linesOf(View.documentOf(one, keptFor, now), now, { isGuess: true, indent: 2 })
+    }))
+    const value = toJson(stored.value, 2)
+    return { found: true, where, value, isEnvelope: isEnvelope(stored.value), entries } satisfies KeyLookup
+  })
+
+const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
+
+const written = (result: string): Written => ({ result })
+
+/** `where` has the words of `underPrefix`. */
+export const writers = (db: GhostDBService, where: string): Readonly<Record<string, Server.PageHandler>> => {
+  const scopeIn = (body: unknown) =>
+    Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, where }))
+  return {
+    put: Effect.fnUntraced(function* (body) {
+      const key = yield* ownKeyIn(body)
+      const ttl = yield* Either.mapLeft(
+        values.ttl(textIn(body, "ttl") || "-1"),
+        (expected) => new UsageError({ message: `the TTL is ${expected}` })
+      )
+      return written(yield* db.put(key, yield* parseValue(textIn(body, "value"), inQuotes), ttl))
+    }),
+    delete: (body) => Effect.flatMap(ownKeyIn(body), (key) => Effect.map(db.delete(key), written)),
+    flush: () => Effect.map(db.flush, written),
+    expire: (body) =>
+      Effect.flatMap(scopeIn(body), (scope) =>
+        Effect.map(Expire.tags(db, scope, [textIn(body, "tag")]), ([outcome]): Written | undefined => outcome)
+      ),
+    clear: (body) => Effect.flatMap(scopeIn(body), (scope) => Expire.store(db, scope, textIn(body, "store")))
+  }
+}

@@ -1,0 +1,101 @@
+/** What the page shows of nodes, and so lacks on Redis. */
+import * as Clock from "effect/Clock"
+import type * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import * as NodesFile from "../../../discovery/NodesFile.js"
+import type { NodeList } from "../../../model/NodeList.js"
+import * as Monitor from "../../../operator/Monitor.js"
+import type * as Probe from "../../../operator/Probe.js"
+import * as Ring from "../../../ring/Ring.js"
+import { type ConnectionOptions, replicasOf } from "../../connection.js"
+import { UsageError } from "../../exit.js"
+import { takeSnapshot } from "../../takeSnapshot.js"
+import type { Find } from "./entries.js"
+import { planHandler } from "./plan.js"
+import type { Source } from "./Source.js"
+import * as Server from "./server.js"
+import type { AssumedReplicas, Memories } from "./wire.js"
+
+const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): AssumedReplicas => ({
+  replicas: replicasOf(connection, nodes),
+  source: Option.isSome(connection.replicas) ? "option" : nodes.replicas === undefined ? "default" : "file"
+})
+
+/** Which node to ask for a key, and a sentence on the key's place. In a raft cluster, the leader is asked if there is one. */
+const placeOf = (state: Monitor.MonitorState, key: string, replicas: number) => {
+  const owners = Ring.owners(Ring.make(state.nodes.keys(), { replicas }), key)
+  const live = owners.filter((node) => state.nodes.get(node)?.status !== "dead")
+  if (Monitor.placement(state) === "replicated") {
+    const leader = live.find((node) => state.nodes.get(node)?.leads === true)
+    const place = `Every node holds every key; ${leader === undefined ? "no node leads" : `leader: ${leader}`}.`
+    return { asked: leader ?? live[0], place }
+  }
+  const [owner] = owners
+  const fallback = live.find((node) => node !== owner)
+  const place = `Owner: ${owner}${fallback === undefined ? "" : `; if it is down, ${fallback} takes over`}.`
+  return { asked: live[0], place }
+}
+
+const finder = (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: () => number): Find =>
+  Effect.fnUntraced(function* (key) {
+    const { asked, place } = placeOf(yield* monitor.state, key, replicas())
+    if (asked === undefined) return yield* new UsageError({ message: "no node answers" })
+    const stored = yield* Effect.flatMap(probe.ping(asked), ({ dialect }) => probe.get(asked, dialect, key)).pipe(
+      Effect.mapError(({ detail, reason }) => new UsageError({ message: `${asked}: ${reason} ${detail}`.trimEnd() }))
+    )
+    const { keptFor } = yield* probe.locate(asked, key)
+    return { stored, keptFor, where: `on ${asked}. ${place}` }
+  })
+
+const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>
+  Effect.gen(function* () {
+    const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
+    const told = yield* Effect.forEach(
+      live,
+      ({ node }) =>
+        Effect.match(probe.memory(node), {
+          onFailure: (): Memories => [],
+          onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
+        }),
+      { concurrency: "unbounded" }
+    )
+    return told.flat()
+  })
+
+const broadcastEvery = "250 millis"
+
+/** `listed` follows the nodes file. */
+export const make = Effect.fnUntraced(function* (
+  { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
+  monitor: Monitor.Monitor,
+  probe: Probe.Probe,
+  listed: () => NodeList
+) {
+  const memories = yield* Effect.cachedWithTTL(readMemories(monitor, probe), interval)
+  const assumed = () => assumedReplicas(connection, listed())
+  let latest = ""
+  let lastRing = ""
+  const source: Source = {
+    name: NodesFile.redact(connection.nodes),
+    hasNodes: true,
+    find: finder(monitor, probe, () => assumed().replicas),
+    handlers: { memory: () => memories, ring: planHandler(monitor, assumed) },
+    greeting: () => latest,
+    // One poller serves all open pages.
+    follow: (server) =>
+      Stream.runForEach(monitor.changes, (state) =>
+        Effect.gen(function* () {
+          latest = Server.event("snapshot", takeSnapshot(state, yield* Clock.currentTimeMillis))
+          server.broadcast(latest)
+          // This event makes open pages ask for the ring again, after a change of the nodes file.
+          const ring = Server.event("ring", { ...assumed(), nodes: [...state.nodes.keys()] })
+          if (ring !== lastRing) server.broadcast(ring)
+          lastRing = ring
+          yield* Effect.sleep(broadcastEvery)
+        })
+      )
+  }
+  return source
+})

@@ -1,0 +1,87 @@
+/** The page's section on the ring: each node's share, and what a change would move. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as NodesFile from "../../../discovery/NodesFile.js"
+import * as Monitor from "../../../operator/Monitor.js"
+import * as RingPlan from "../../../operator/RingPlan.js"
+import * as Ring from "../../../ring/Ring.js"
+import { UsageError } from "../../exit.js"
+import { replicasTried, starved } from "../../starved.js"
+import { textIn } from "./request.js"
+import type * as Server from "./server.js"
+import type { AssumedReplicas, Plan } from "./wire.js"
+
+const addressesIn = (body: unknown, name: string) => {
+  const text = textIn(body, name)
+  return text === ""
+    ? Either.right<ReadonlyArray<string>>([])
+    : Either.map(
+        NodesFile.validate(
+          text.split(/[,\s]+/).filter((part) => part !== ""),
+          name
+        ),
+        ({ nodes }) => nodes
+      )
+}
+
+/**
+ * The most points of a ring that a page may ask for, unless the cluster itself has more: they take some tenths of a
+ * second.
+ */
+const mostPoints = 200_000
+
+/** The least cost of a node, counted in points of the ring. It covers parsing its address and listing it. */
+const pointsOfNode = 20
+
+const costOf = (nodes: number, replicas: number): number => nodes * Math.max(replicas, pointsOfNode)
+
+/** Writes a share as the page does, whose modules the command does not load. */
+const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
+
+/** The moves that the page shows. */
+const mostMoves = 20
+
+export const planHandler =
+  (monitor: Monitor.Monitor, assumedNow: () => AssumedReplicas): Server.PageHandler =>
+  (body) =>
+    Effect.gen(function* () {
+      const state = yield* monitor.state
+      const assumed = assumedNow()
+      const nodes = [...state.nodes.keys()]
+      const added = yield* addressesIn(body, "add")
+      const removed = new Set(yield* addressesIn(body, "remove"))
+      const stranger = [...removed].find((node) => !state.nodes.has(node))
+      if (stranger !== undefined) return yield* new UsageError({ message: `${stranger} is not among the nodes` })
+      const text = textIn(body, "replicas")
+      const replicas = text === "" ? assumed.replicas : Number(text)
+      if (!Number.isInteger(replicas) || replicas < 1 || replicas > 65536) {
+        return yield* new UsageError({ message: "replicas is a whole number from 1 to 65536" })
+      }
+      const left = [...new Set([...nodes, ...added])].filter((node) => !removed.has(node))
+      if (left.length === 0) return yield* new UsageError({ message: "no node would be left" })
+      const most = Math.max(mostPoints, 2 * costOf(nodes.length, assumed.replicas))
+      if (costOf(left.length, replicas) > most) {
+        return yield* new UsageError({
+          message: `too many to try: ${left.length} nodes with ${replicas} replicas each`
+        })
+      }
+      const before = Ring.make(nodes, { replicas: assumed.replicas })
+      const after = Ring.make(left, { replicas })
+      const change = RingPlan.compare(before, after)
+      const placement = Monitor.placement(state)
+      const plan: Plan = {
+        ...change,
+        moves: change.moves.slice(0, mostMoves),
+        placement,
+        assumed,
+        starved: placement === "ring" ? (starved(after, percent) ?? null) : null,
+        imbalance: RingPlan.imbalance(after),
+        evenness: RingPlan.evenness(
+          left,
+          [...new Set([...replicasTried, assumed.replicas, replicas])]
+            .filter((replicas) => costOf(left.length, replicas) <= most)
+            .sort((a, b) => a - b)
+        )
+      }
+      return plan
+    })
