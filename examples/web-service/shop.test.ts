@@ -2,7 +2,7 @@ import { createServer } from "node:http"
 import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { SqlClient } from "@effect/sql"
-import { expect, layer } from "@effect/vitest"
+import { expect, layer, vi } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -10,6 +10,9 @@ import { Server } from "./Api.js"
 import { Database, tables } from "./Database.js"
 import { Products } from "./Products.js"
 import { Embedded } from "./Sql.js"
+
+// On a busy machine, the embedded database needs more time than vitest gives by default.
+vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
 
 /** Each test has a server and a cache of its own. */
 const Shop = Server.pipe(
