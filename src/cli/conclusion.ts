@@ -4,7 +4,7 @@
  */
 import type { MissReason, NotStoredReason } from "../cache/stats/Reasons.js"
 import { loadParts, type Part, readParts } from "./reasons.js"
-import type { StoreSummary } from "./stores.js"
+import type { StoreSummary } from "./StoreSummary.js"
 
 type Numbers = Omit<StoreSummary, "conclusion">
 

@@ -1,6 +1,6 @@
 /** What each reason for a miss or an unstored load means, and the parts into which they divide a store's counts. Pure. */
 import type { MissReason, NotStoredReason } from "../cache/stats/Reasons.js"
-import type { StoreSummary } from "./stores.js"
+import type { StoreSummary } from "./StoreSummary.js"
 
 const unknown = "the process reports no reasons, as before release 0.5.0"
 

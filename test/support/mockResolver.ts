@@ -2,6 +2,7 @@
 import dns from "node:dns"
 import { isIP } from "node:net"
 import { vi } from "@effect/vitest"
+import { Effect } from "effect"
 
 const notFound = (name: string) => Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), { code: dns.NOTFOUND })
 
@@ -23,3 +24,9 @@ export const mockResolver = (millis = 0): void => {
   for (const question of ["resolve4", "resolve6"] as const)
     vi.spyOn(dns.promises.Resolver.prototype, question).mockRejectedValue(notFound("any name"))
 }
+
+/** {@link mockResolver} until the scope closes. */
+export const mockedResolver = Effect.acquireRelease(
+  Effect.sync(() => mockResolver()),
+  () => Effect.sync(() => vi.restoreAllMocks())
+)

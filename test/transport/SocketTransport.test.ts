@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
 import { Chunk, Effect, Exit, Fiber, Redacted, Scope, TestClock } from "effect"
+import { mockedResolver } from "../support/mockResolver.js"
 import { all, bodiesOf, closing, connect, numbers, outcome } from "../support/posts.js"
 import { echo, http, listen, until } from "../support/RawServer.js"
 
@@ -400,6 +401,7 @@ describe("no connection", () => {
 
   it.scoped("an unknown host name", () =>
     Effect.gen(function* () {
+      yield* mockedResolver
       const connections = yield* connect()
       const fault = yield* Effect.flip(connections.post("ghostdb.invalid", "get", "{}"))
       expect(fault.reason).toBe("UnknownHost")

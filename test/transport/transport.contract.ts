@@ -6,6 +6,7 @@ import { type Fault, GhostDBConfig, Transport } from "effect-ghostdb"
 import { withheld } from "../../src/model/Wire.js"
 import * as Fibers from "../../src/runtime/Fibers.js"
 import * as PostOnly from "../../src/transport/PostOnly.js"
+import { mockedResolver } from "../support/mockResolver.js"
 import { echo, http, listen, type Serve, silent, until } from "../support/RawServer.js"
 
 const attemptTimeout = 1000
@@ -129,6 +130,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
 
     it.scoped("an unknown host name", () =>
       Effect.gen(function* () {
+        yield* mockedResolver
         const { post } = yield* connect()
         expect((yield* Effect.flip(post("ghostdb.invalid", "get", "{}"))).reason).toBe("UnknownHost")
       }).pipe(Effect.provide(layer))

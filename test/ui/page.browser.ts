@@ -137,7 +137,7 @@ describe("the page", () => {
         .filter((cell) => cell.scrollWidth > cell.clientWidth + 1 ||
           cell.getBoundingClientRect().right > Math.min(innerWidth, cell.closest("section").getBoundingClientRect().right))
         .map((cell) => cell.textContent)`
-      for (const width of [360, 641, 901, 1159, 1160, 1280, 1920]) {
+      for (const width of [360, 641, 760, 1000, 1159, 1160, 1280, 1920]) {
         yield* run(() => page.setViewportSize({ width, height: 900 }))
         assert.deepStrictEqual(yield* run(() => page.evaluate(cutOff)), [], `at ${width} pixels`)
       }

@@ -5,7 +5,8 @@ import { GhostDB } from "../../GhostDB.js"
 import { type CacheOptions, underPrefix, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { glossary, loadParts, type Part, readParts } from "../reasons.js"
-import { noReports, type StoreSummary, summarize } from "../stores.js"
+import type { StoreSummary } from "../StoreSummary.js"
+import { noReports, summarize } from "../stores.js"
 import {
   type Column,
   count,

@@ -2,8 +2,8 @@
 import type { NodeMemory } from "../../../model/NodeMemory.js"
 import type { Placement } from "../../../model/Topology.js"
 import type { Change, Evenness } from "../../../operator/RingPlan.js"
+import type { StoreSummary } from "../../StoreSummary.js"
 import type { Starved } from "../../starved.js"
-import type { StoreSummary } from "../../stores.js"
 
 /** The first event of a stream. */
 export interface StreamStart {
