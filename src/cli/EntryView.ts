@@ -3,7 +3,10 @@ import * as Owners from "../cache/context/Owners.js"
 import type * as Explain from "./Explain.js"
 import { span, toJson } from "./terminal/output.js"
 
-/** An entry as `--json` prints it. Null is unknown; the time left is below 0 when the TTL is over. */
+/**
+ * An entry as `--json` prints it. Null is unknown, and the time left is below 0 when the TTL is over. `keptFor` is how long
+ * the server keeps the key, which is the time left of an entry that does not record its own end.
+ */
 export const documentOf = (explained: Explain.Explained, keptFor: number | undefined, now: number) => {
   const { endedBy, entry, isExact, state, version } = explained
   const left = isExact ? entry.expiresAt - now : keptFor
@@ -27,12 +30,13 @@ const states = {
   ended: "ended: a miss for its store"
 }
 
-const causeOf = (cause: Explain.EndedBy, now: number, isGuess: boolean): Line => {
+const causeOf = (cause: Explain.EndedBy, now: number, isStoreGuessed: boolean): Line => {
   const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
   const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
   const when =
     cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
-  const doubt = "prefix" in cause && isGuess ? " (if its store is another, give --clearable to get --explain)" : ""
+  const doubt =
+    "prefix" in cause && isStoreGuessed ? " (if the entry is of another store, give --clearable PREFIX)" : ""
   return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
 }
 
@@ -44,19 +48,19 @@ const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>):
 }
 
 /**
- * All that there is to say of an entry. `isGuess` says that nobody has named the entry's store, and `indent` is that of
+ * All that there is to say of an entry. `isStoreGuessed` says that nobody has named the entry's store, and `indent` is that of
  * the value's JSON.
  */
 export const linesOf = (
   entry: ReturnType<typeof documentOf>,
   now: number,
-  { indent, isGuess }: { readonly isGuess: boolean; readonly indent?: number }
+  { indent, isStoreGuessed }: { readonly isStoreGuessed: boolean; readonly indent?: number }
 ): ReadonlyArray<Line> => {
   const lines: ReadonlyArray<Line> = [
     ["version", entry.version ?? ""],
     [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value, indent)],
     ["state", states[entry.state]],
-    ...entry.endedBy.map((cause) => causeOf(cause, now, isGuess)),
+    ...entry.endedBy.map((cause) => causeOf(cause, now, isStoreGuessed)),
     ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
     ["time left", timeLeft(entry)],
     ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]

@@ -18,21 +18,22 @@ export interface Outcome {
   readonly note: string | null
 }
 
-/** Who is meant, and the words of `underPrefix`. */
+/** The entries that an operator means. */
 export interface Scope {
   readonly namespace: Option.Option<string>
   readonly owner: Owners.Owner
-  readonly where: string
+  /** Words that name the prefix on Redis, for a note. They are empty on nodes. */
+  readonly underPrefix: string
 }
 
-const within = ({ namespace, where }: Scope): string =>
-  `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${where}`
+const within = ({ namespace, underPrefix }: Scope): string =>
+  `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${underPrefix}`
 
-/** Judges the versions that one tag or one store can have. */
+/** The outcome for one tag or store. It has a version for each owner, and `uses` says which of them were in use. */
 const outcomeOf = Effect.fnUntraced(function* (
   db: GhostDBService,
   uses: ReadonlyArray<TagUse.Use | undefined>,
-  words: { readonly success: Outcome["result"]; readonly what: string; readonly unused: string }
+  words: { readonly success: Outcome["result"]; readonly done: string; readonly unused: string }
 ) {
   if (uses.includes("used")) return { result: words.success, note: null } satisfies Outcome
   // A fallback node has not got the versions of a dead one, which programs may still reach.
@@ -47,7 +48,7 @@ const outcomeOf = Effect.fnUntraced(function* (
     dead.length === 0
       ? "the server does not tell whether that ended an entry"
       : `${dead.join(", ")} does not answer, and programs that still reach it have not noticed`
-  return { result: "UNCONFIRMED", note: `${words.what}, but ${why}` } satisfies Outcome
+  return { result: "UNCONFIRMED", note: `${words.done}, but ${why}` } satisfies Outcome
 })
 
 /** Does what `GhostDB.expireTags` does. */
@@ -62,7 +63,7 @@ export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scop
         Owners.expired(scope.owner, [tag]).map((key) => uses.get(key)),
         {
           success: "EXPIRED",
-          what: `the tag ${toJson(tag)} was expired`,
+          done: `the tag ${toJson(tag)} was expired`,
           unused: `no valid entry had the tag ${toJson(tag)}${within(scope)}`
         }
       ),
@@ -80,11 +81,13 @@ export const store = Effect.fnUntraced(function* (db: GhostDBService, scope: Sco
   const prefixes = new Set([prefixOfName(name), `${name}:`, name])
   const keys = new Set(Array.from(prefixes, (prefix) => ReservedKeys.prefix(Owners.keyOf(scope.owner, prefix))))
   const uses = yield* TagUse.expire(Service.backendOf(db), [...keys])
-  const ofCommon = Owners.isTenant(scope.owner) ? ', and one with namespace: "common" only without a namespace' : ""
+  const hintForCommon = Owners.isTenant(scope.owner)
+    ? ', and one with namespace: "common" only without a namespace'
+    : ""
   const outcome: Outcome = yield* outcomeOf(db, [...uses.values()], {
     success: "CLEARED",
-    what: `the store ${toJson(name)} was cleared if it has clearable: true`,
-    unused: `nothing was cleared: no clearable store ${toJson(name)} had valid entries${within(scope)}. A store can be cleared only if it has clearable: true${ofCommon}. If it has the option prefix, give that in place of its name`
+    done: `the store ${toJson(name)} was cleared if it has clearable: true`,
+    unused: `nothing was cleared: no clearable store ${toJson(name)} had valid entries${within(scope)}. A store can be cleared only if it has clearable: true${hintForCommon}. If it has the option prefix, give that in place of its name`
   })
   return outcome
 })

@@ -14,7 +14,7 @@ import { printNote, toJson } from "./terminal/output.js"
 export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
 
 /** What names the Redis servers, if the cache is on Redis. Their URL may also stand in place of the nodes. */
-export const storeOf = ({ nodes, store }: CacheOptions): string | undefined =>
+export const redisUrlsOf = ({ nodes, store }: CacheOptions): string | undefined =>
   Option.getOrElse(store, () => (isRedisUrl(nodes) ? nodes : undefined))
 
 const namesOf = (options: Readonly<Record<string, boolean>>): ReadonlyArray<string> =>
@@ -58,14 +58,14 @@ export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: E
     return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
   }).pipe(Effect.scoped)
 
-/** Runs an effect with a client. A command that names no key is `keyless`, and may be given any of the nodes. */
+/** Runs an effect with a client. A command that names no key is `keyless`, and need not be given the whole ring. */
 export const withClient = <A, E, R>(
   options: CacheOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
   { keyless = false } = {}
 ) =>
   Effect.gen(function* () {
-    const store = storeOf(options)
+    const store = redisUrlsOf(options)
     if (store !== undefined) return yield* withRedis(options, store, self)
     yield* refuseRedisOptions(options)
     return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self)
@@ -76,7 +76,7 @@ export const withClient = <A, E, R>(
  * nodes.
  */
 export const underPrefix = (options: CacheOptions): Effect.Effect<string> =>
-  storeOf(options) === undefined
+  redisUrlsOf(options) === undefined
     ? Effect.succeed("")
     : Effect.map(
         Redis.prefixOf(options),

@@ -1,6 +1,6 @@
 /**
- * What to conclude from a store's numbers. A conclusion states what was counted and names a remedy. A reason that has
- * several possible causes gets them all, and a store without a dominant reason gets no conclusion. Pure.
+ * What to conclude from a store's numbers. A conclusion states what was counted and names a remedy. If a reason has
+ * several possible causes, it lists them. A store without a dominant reason gets no conclusion. Pure.
  */
 import type { MissReason, NotStoredReason } from "../cache/stats/Reasons.js"
 import { loadParts, type Part, readParts } from "./reasons.js"
@@ -68,12 +68,12 @@ const fromMisses = (numbers: Numbers, reads: ReadonlyArray<Part>, loads: Readonl
   if (first === undefined || first.count < enough || first.count <= sumOf(misses) / 2) return undefined
   if (ofSkippedReads.has(first.name)) return ofSkippedReads.get(first.name)
   if (first.name === "expired" && reloadsInVain(numbers)) return longerTtl
-  // A load that stores nothing causes the next miss too, so that share of the misses says nothing about the entries.
+  // A load that stores nothing causes the next miss too, so the misses count only by the share of loads that stored.
   const tried = loads.filter(({ name }) => name !== "bypassed" && name !== "unknown")
   const stored = tried.length === 0 ? 1 : sumOf(tried.filter(({ name }) => name === "stored")) / sumOf(tried)
   // Every key is absent once, so these misses are remarkable only if they are most of all reads.
-  const among = sumOf(first.name === "absent" ? reads : misses)
-  return first.count * stored > among / 2 ? ofEntries.get(first.name) : undefined
+  const compared = sumOf(first.name === "absent" ? reads : misses)
+  return first.count * stored > compared / 2 ? ofEntries.get(first.name) : undefined
 }
 
 const fromReloads = (numbers: Numbers, missesOften: boolean): string | undefined => {

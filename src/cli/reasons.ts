@@ -44,7 +44,7 @@ export interface Part {
   readonly share: number
   /** This is undefined for a reason of a later release. */
   readonly meaning: string | undefined
-  /** A number that a name has in every store, by which the page draws it. It is 0 for hits and stored loads. */
+  /** The number of its colour and pattern on the page, the same in every store. It is 0 for hits and stored loads. */
   readonly look: number
 }
 
@@ -74,7 +74,7 @@ type Counts = Pick<StoreSummary, "hits" | "getHits" | "missReasons" | "loads" | 
 export const readParts = ({ getHits, hits, missReasons, unexplained }: Counts): ReadonlyArray<Part> =>
   partsOf(ofReads, ["hit", hits + (getHits ?? 0)], { ...missReasons, unknown: unexplained.misses })
 
-/** All loads of a store, or nothing if none is known to have stored nothing. */
+/** All loads of a store. The list is empty if all have stored their values, as far as is known. */
 export const loadParts = ({ loads, notStored, unexplained }: Counts): ReadonlyArray<Part> => {
   if (total(notStored) === 0) return []
   // The count `loads` lacks the interrupted loads and the failures of `refresh`.

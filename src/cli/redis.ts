@@ -51,7 +51,7 @@ const needsPackage = new UsageError({
   message: "Redis needs the package ioredis beside this one: npm install ioredis"
 })
 
-/** Loads the module, and checks the options. A password in the URL wins over that of the environment. */
+/** Loads the Redis client, which needs the optional `ioredis`, and checks the options. A password in the URL wins over that of the environment. */
 export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: ReadonlyArray<string>, tls: TlsOptions) {
   const hasPassword = Either.getOrUndefined(ServerUrl.parse(urls[0]))?.password !== undefined
   const password = hasPassword ? Option.none() : yield* variable(passwordVariable)
@@ -75,7 +75,7 @@ export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: R
   return { Redis, options, isCluster }
 })
 
-/** Waits until a new client knows its servers. A ping does not say why none answers, but a read does. */
+/** Waits until a new client knows its servers. A ping does not say why none answers, but a read of any key does. */
 const reach = (db: GhostDBService) =>
   Effect.flatMap(db.ping, (servers) => (servers.length > 0 ? Effect.void : db.get(ReservedKeys.report(""))))
 
@@ -85,12 +85,12 @@ export const connect = Effect.fnUntraced(function* (
   timeout: Duration.Duration
 ) {
   const options = { ...given, deadline: timeout, attemptTimeout: Duration.min(timeout, defaults.attemptTimeout) }
-  // The question about a Cluster waits for ever, and only a command says why a server does not answer.
-  const whyNot = Effect.gen(function* () {
+  // `isCluster` waits for ever for a server that does not answer. So it races with a client that fails, and says why.
+  const failure = Effect.gen(function* () {
     yield* Effect.flatMap(Redis.make(options), reach)
     yield* Effect.sleep(timeout)
     return yield* new NoAnswer({ message: "the server does not say in time whether it belongs to a Cluster" })
   })
-  const cluster = yield* Effect.raceFirst(isCluster, Effect.scoped(whyNot))
+  const cluster = yield* Effect.raceFirst(isCluster, Effect.scoped(failure))
   return yield* Effect.tap(Redis.make({ ...options, cluster }), reach)
 })

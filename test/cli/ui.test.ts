@@ -127,7 +127,7 @@ describe("a request of the page", () => {
           ({ stderr }) => stderr
         )
       assert.match(yield* stderr("--host", "0.0.0.0"), /^warning: other machines can reach .* may view all data\n/)
-      assert.match(yield* stderr("--host", "0.0.0.0", "--write"), /may view, put, delete and flush all data\n/)
+      assert.match(yield* stderr("--host", "0.0.0.0", "--write"), /may view and change all data\n/)
       assert.notInclude(yield* stderr(), "warning")
     })
   )

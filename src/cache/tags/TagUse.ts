@@ -1,6 +1,9 @@
 /**
- * Expires tags, and tells whether entries had them. No server lists entries, but a valid one needs its tags' versions,
- * and has them renewed if they promise too short a life. So a version that promises none shows that no entry has used it.
+ * Expires tags, and tells whether entries had them.
+ *
+ * No server lists entries, so the answer comes from the tags' versions. A version's `until` is the time up to which it
+ * promises to stay, and a client renews the version if an entry needs it for longer. The versions written here promise no
+ * time at all, so the first entry that uses one renews it. One that is still unrenewed has had no entry.
  */
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError } from "../../backend/Backend.js"
@@ -20,7 +23,7 @@ export const expire = (
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(TagVersions.expireWithoutPromise(backend, keys), (before) => {
     const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-    // A server without fences gets no renewals, so its versions tell nothing.
+    // This fill stores nothing. It only finds out which servers have fences, since the others get no renewals.
     return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
       const useOf = (key: string, state: TagState.TagState): Use => {
         if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"

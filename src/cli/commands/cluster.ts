@@ -7,7 +7,7 @@ import * as Option from "effect/Option"
 import * as NodesFile from "../../discovery/NodesFile.js"
 import { GhostDB } from "../../GhostDB.js"
 import { NoMoreServers } from "../../model/GhostDBError.js"
-import { type CacheOptions, storeOf, underPrefix, withClient } from "../client.js"
+import { type CacheOptions, redisUrlsOf, underPrefix, withClient } from "../client.js"
 import {
   allAnswered,
   type ConnectionOptions,
@@ -43,7 +43,7 @@ export const flush = ({
   readonly yes: boolean
 }) =>
   Effect.gen(function* () {
-    const isOnRedis = storeOf(connection) !== undefined
+    const isOnRedis = redisUrlsOf(connection) !== undefined
     if (!yes) {
       const entries = `all entries${yield* underPrefix(connection)}`
       const { error, input } = yield* Standard
@@ -101,7 +101,7 @@ export const size = ({
   readonly node: Option.Option<string>
 }) =>
   Effect.gen(function* () {
-    const isOnRedis = storeOf(connection) !== undefined
+    const isOnRedis = redisUrlsOf(connection) !== undefined
     const nodes = yield* configuredNodes
     const asked = Option.match(node, { onNone: () => nodes, onSome: (one) => [one] })
     const stranger = asked.find((one) => !nodes.includes(one))

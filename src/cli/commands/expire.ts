@@ -15,7 +15,7 @@ interface Options {
 }
 
 const scopeOf = ({ connection, namespace }: Options) =>
-  Effect.all({ namespace: Effect.succeed(namespace), owner: ownerOf(namespace), where: underPrefix(connection) })
+  Effect.all({ namespace: Effect.succeed(namespace), owner: ownerOf(namespace), underPrefix: underPrefix(connection) })
 
 /** Fails unless all outcomes are successes. A JSON document has the notes itself. */
 const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<Expire.Outcome>, json: boolean) {

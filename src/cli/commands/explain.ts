@@ -6,7 +6,7 @@ import type * as Owners from "../../cache/context/Owners.js"
 import { GhostDB } from "../../GhostDB.js"
 import { type Located, locate } from "../../operator/Locate.js"
 import * as Ring from "../../ring/Ring.js"
-import { type CacheOptions, refuseRedisOptions, storeOf, underPrefix, withRedis } from "../client.js"
+import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../client.js"
 import { replicasOf, topologyNow, withConnections } from "../connection.js"
 import * as View from "../EntryView.js"
 import * as Explain from "../Explain.js"
@@ -68,11 +68,11 @@ export const explain = Effect.fnUntraced(function* (
       ["server", server ?? ""],
       ["state", entries.length > 0 ? "" : View.missing]
     ]
-    const blocks = entries.map((entry) => View.linesOf(entry, now, { isGuess: clearable === undefined }))
+    const blocks = entries.map((entry) => View.linesOf(entry, now, { isStoreGuessed: clearable === undefined }))
     yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
     if (!found) return yield* new NegativeAnswer({ message: "" })
   })
-  const store = storeOf(connection)
+  const store = redisUrlsOf(connection)
   if (store !== undefined) {
     const located = Effect.flatMap(GhostDB, (db) => Explain.locateOnRedis(db, own))
     const onRedis = Effect.map(located, (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))

@@ -8,7 +8,7 @@ import { GhostDB } from "../../GhostDB.js"
 import { defaults } from "../../model/GhostDBConfig.js"
 import type { GhostDBService } from "../../model/GhostDBService.js"
 import { Ttl } from "../../model/Ttl.js"
-import { type CacheOptions, storeOf, underPrefix, withClient } from "../client.js"
+import { type CacheOptions, redisUrlsOf, underPrefix, withClient } from "../client.js"
 import { NegativeAnswer, UsageError } from "../exit.js"
 import { commandLineFrom, isJson, isWindows } from "../line/shell.js"
 import { parseValue } from "../line/value.js"
@@ -47,7 +47,7 @@ interface GetOptions extends OnEntry {
 /** `ghostdb get` */
 export const get = Effect.fnUntraced(function* (options: GetOptions) {
   // COMPAT(0.4.0, programs): On nodes, `--prefix` is that release's name for `--clearable`.
-  const isOnNodes = storeOf(options.connection) === undefined
+  const isOnNodes = redisUrlsOf(options.connection) === undefined
   const clearable = isOnNodes ? Option.orElse(options.clearable, () => options.connection.prefix) : options.clearable
   if (options.explain) {
     const connection = isOnNodes ? { ...options.connection, prefix: Option.none() } : options.connection

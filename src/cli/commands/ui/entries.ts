@@ -27,10 +27,11 @@ export interface Found {
   readonly where: string
 }
 
-/** Reads a key as the servers know it. */
+/** Reads a key, which already has its namespace in it. */
 export type Find = (key: string) => Effect.Effect<Found, { readonly message: string }>
 
-const ownKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
+/** The request's key, with its namespace. */
+const fullKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
 
 export const lookup = (db: GhostDBService, find: Find): Server.PageHandler =>
   Effect.fnUntraced(function* (body) {
@@ -41,30 +42,31 @@ export const lookup = (db: GhostDBService, find: Find): Server.PageHandler =>
     const now = yield* Clock.currentTimeMillis
     const entries = explained.map((one) => ({
       state: one.state,
-      lines: View.linesOf(View.documentOf(one, keptFor, now), now, { isGuess: true, indent: 2 })
+      lines: View.linesOf(View.documentOf(one, keptFor, now), now, { isStoreGuessed: true, indent: 2 })
     }))
     const value = toJson(stored.value, 2)
     return { found: true, where, value, isEnvelope: isEnvelope(stored.value), entries } satisfies KeyLookup
   })
 
+/** The advice for a value that is not JSON, or is a number that would be rounded. */
 const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const written = (result: string): Written => ({ result })
 
-/** `where` has the words of `underPrefix`. */
-export const writers = (db: GhostDBService, where: string): Readonly<Record<string, Server.PageHandler>> => {
+/** The requests that need `--write`. */
+export const writers = (db: GhostDBService, underPrefix: string): Readonly<Record<string, Server.PageHandler>> => {
   const scopeIn = (body: unknown) =>
-    Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, where }))
+    Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, underPrefix }))
   return {
     put: Effect.fnUntraced(function* (body) {
-      const key = yield* ownKeyIn(body)
+      const key = yield* fullKeyIn(body)
       const ttl = yield* Either.mapLeft(
         values.ttl(textIn(body, "ttl") || "-1"),
         (expected) => new UsageError({ message: `the TTL is ${expected}` })
       )
       return written(yield* db.put(key, yield* parseValue(textIn(body, "value"), inQuotes), ttl))
     }),
-    delete: (body) => Effect.flatMap(ownKeyIn(body), (key) => Effect.map(db.delete(key), written)),
+    delete: (body) => Effect.flatMap(fullKeyIn(body), (key) => Effect.map(db.delete(key), written)),
     flush: () => Effect.map(db.flush, written),
     expire: (body) =>
       Effect.flatMap(scopeIn(body), (scope) =>

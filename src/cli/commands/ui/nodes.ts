@@ -1,4 +1,4 @@
-/** What the page shows of nodes, and so lacks on Redis. */
+/** The parts of the page that only nodes have: their state, their memory and the ring. */
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -66,7 +66,7 @@ const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effe
 
 const broadcastEvery = "250 millis"
 
-/** `listed` follows the nodes file. */
+/** The source of a page for nodes. `listed` gives what the nodes file says at the moment. */
 export const make = Effect.fnUntraced(function* (
   { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
   monitor: Monitor.Monitor,

@@ -8,7 +8,7 @@ import * as Reports from "../../../cache/stats/Reports.js"
 import { GhostDB } from "../../../GhostDB.js"
 import type { GhostDBService } from "../../../model/GhostDBService.js"
 import { isLoopback } from "../../../server/NodeServer.js"
-import { type CacheOptions, refuseRedisOptions, storeOf, underPrefix, withRedis } from "../../client.js"
+import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../../client.js"
 import { configuredNodes, withCluster } from "../../connection.js"
 import { locateOnRedis } from "../../Explain.js"
 import { signal, UsageError } from "../../exit.js"
@@ -68,7 +68,7 @@ const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
   })
   if (!isLoopback(options.host)) {
     yield* printNote(
-      `warning: other machines can reach this page, without encryption: who has its address may view${options.write ? ", put, delete and flush" : ""} all data`
+      `warning: other machines can reach this page, without encryption: whoever has its address may view${options.write ? " and change" : ""} all data`
     )
   }
   yield* print(server.url)
@@ -99,7 +99,7 @@ const redisSource = Effect.fnUntraced(function* (connection: CacheOptions) {
 export const ui = (options: UiOptions) =>
   Effect.gen(function* () {
     const { connection, interval } = options
-    const store = storeOf(connection)
+    const store = redisUrlsOf(connection)
     const serving = Effect.flatMap((source: Source) => serve(options, source))
     if (store !== undefined) return yield* withRedis(connection, store, serving(redisSource(connection)))
     yield* refuseRedisOptions(connection)
