@@ -41,7 +41,7 @@ export class Products extends Effect.Service<Products>()("Products", {
       setPrices: (prices: ReadonlyArray<{ readonly id: number; readonly price: number }>) =>
         Effect.forEach(
           // Two requests that lock their rows in the same order cannot deadlock.
-          prices.toSorted((one, other) => one.id - other.id),
+          [...prices].sort((one, other) => one.id - other.id),
           ({ id, price }) => db.setPrice(id, price),
           { discard: true }
         ).pipe(sql.withTransaction, Effect.catchTag("SqlError", Effect.die))

@@ -67,7 +67,7 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
       Effect.suspend(() => {
         if (now() < (nextLog.get(message) ?? -Infinity)) return Effect.void
         nextLog.set(message, now() + 60_000)
-        return log(`GhostDB outbox: ${message}`, detail)
+        return log(`GhostDB outbox: ${message}:`, detail)
       })
     const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
@@ -112,7 +112,7 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
             // With a long `pollInterval`, a running process may learn of a loss long after it.
             for (const rule of rules) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
             const when = new Date(lastLoss.at).toISOString()
-            yield* alarm("a write has left no note", `at ${when}. PostgreSQL's log says why. Flush the cache`)
+            yield* alarm("a write has left no note", `it was at ${when}. PostgreSQL's log says why. Flush the cache`)
           }
           hasChecked = true
           yield* publish(now())
