@@ -30,13 +30,12 @@ const states = {
   ended: "ended: a miss for its store"
 }
 
-const causeOf = (cause: Explain.EndedBy, now: number, isStoreGuessed: boolean): Line => {
+const causeOf = (cause: Explain.EndedBy, now: number, hint: string | undefined): Line => {
   const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
   const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
   const when =
     cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
-  const doubt =
-    "prefix" in cause && isStoreGuessed ? " (if the entry is of another store, give --clearable PREFIX)" : ""
+  const doubt = "prefix" in cause && hint !== undefined ? ` (if the entry is of another store, ${hint})` : ""
   return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
 }
 
@@ -48,19 +47,19 @@ const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>):
 }
 
 /**
- * All that there is to say of an entry. `isStoreGuessed` says that nobody has named the entry's store, and `indent` is that of
+ * All that there is to say of an entry. `hint` says how to name the entry's store, if that was guessed, and `indent` is that of
  * the value's JSON.
  */
 export const linesOf = (
   entry: ReturnType<typeof documentOf>,
   now: number,
-  { indent, isStoreGuessed }: { readonly isStoreGuessed: boolean; readonly indent?: number }
+  { hint, indent }: { readonly hint: string | undefined; readonly indent?: number }
 ): ReadonlyArray<Line> => {
   const lines: ReadonlyArray<Line> = [
     ["version", entry.version ?? ""],
     [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value, indent)],
     ["state", states[entry.state]],
-    ...entry.endedBy.map((cause) => causeOf(cause, now, isStoreGuessed)),
+    ...entry.endedBy.map((cause) => causeOf(cause, now, hint)),
     ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
     ["time left", timeLeft(entry)],
     ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]

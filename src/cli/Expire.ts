@@ -14,9 +14,11 @@ import { toJson } from "./terminal/output.js"
 /** The invalidation was written in each case. The result says whether it is known to have ended entries. */
 export interface Outcome {
   readonly result: "EXPIRED" | "CLEARED" | "NOT_FOUND" | "UNCONFIRMED"
-  /** Why the result is no success, in a sentence without its full stop. It is null for a success. */
+  /** What the operator should know besides, in a sentence without its full stop. A failure always has one. */
   readonly note: string | null
 }
+
+export const isSuccess = ({ result }: Outcome): boolean => result === "EXPIRED" || result === "CLEARED"
 
 /** The entries that an operator means. */
 export interface Scope {
@@ -24,6 +26,8 @@ export interface Scope {
   readonly owner: Owners.Owner
   /** Words that name the prefix on Redis, for a note. They are empty on nodes. */
   readonly underPrefix: string
+  /** Whether a node has told of programs that keep keys on other nodes than the command does. */
+  readonly hasOtherRing: () => boolean
 }
 
 const within = ({ namespace, underPrefix }: Scope): string =>
@@ -32,9 +36,14 @@ const within = ({ namespace, underPrefix }: Scope): string =>
 /** The outcome for one tag or store. It has a version for each owner, and `uses` says which of them were in use. */
 const outcomeOf = Effect.fnUntraced(function* (
   db: GhostDBService,
+  scope: Scope,
   uses: ReadonlyArray<TagUse.Use | undefined>,
   words: { readonly success: Outcome["result"]; readonly done: string; readonly unused: string }
 ) {
+  if (scope.hasOtherRing()) {
+    const note = `${words.done}, but programs with another ring may not notice: check --nodes and --replicas`
+    return { result: "UNCONFIRMED", note } satisfies Outcome
+  }
   if (uses.includes("used")) return { result: words.success, note: null } satisfies Outcome
   // A fallback node has not got the versions of a dead one, which programs may still reach.
   const dead = Option.match(yield* Stream.runHead(db.topology), {
@@ -56,19 +65,17 @@ export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scop
   if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
   const tags = [...new Set(given)]
   const uses = yield* TagUse.expire(Service.backendOf(db), [...new Set(Owners.expired(scope.owner, tags))])
-  return yield* Effect.forEach(tags, (tag) =>
-    Effect.map(
-      outcomeOf(
-        db,
-        Owners.expired(scope.owner, [tag]).map((key) => uses.get(key)),
-        {
-          success: "EXPIRED",
-          done: `the tag ${toJson(tag)} was expired`,
-          unused: `no valid entry had the tag ${toJson(tag)}${within(scope)}`
-        }
-      ),
-      (outcome): Outcome & { readonly tag: string } => ({ tag, ...outcome })
-    )
+  return yield* Effect.forEach(
+    tags,
+    Effect.fnUntraced(function* (tag) {
+      const own = Owners.expired(scope.owner, [tag]).map((key) => uses.get(key))
+      const unused = `no valid entry had the tag ${toJson(tag)}${within(scope)}`
+      const done = `the tag ${toJson(tag)} was expired`
+      const outcome: Outcome = yield* outcomeOf(db, scope, own, { success: "EXPIRED", done, unused })
+      // The first version is the tenant's own. Without this note, common entries would hide a misspelled namespace.
+      const isOnlyCommon = isSuccess(outcome) && own[0] === "unused"
+      return { tag, ...outcome, ...(isOnlyCommon ? { note: `${unused}, but entries of a "common" store had` } : {}) }
+    })
   )
 })
 
@@ -84,10 +91,10 @@ export const store = Effect.fnUntraced(function* (db: GhostDBService, scope: Sco
   const hintForCommon = Owners.isTenant(scope.owner)
     ? ', and one with namespace: "common" only without a namespace'
     : ""
-  const outcome: Outcome = yield* outcomeOf(db, [...uses.values()], {
+  const outcome: Outcome = yield* outcomeOf(db, scope, [...uses.values()], {
     success: "CLEARED",
     done: `the store ${toJson(name)} was cleared if it has clearable: true`,
-    unused: `nothing was cleared: no clearable store ${toJson(name)} had valid entries${within(scope)}. A store can be cleared only if it has clearable: true${hintForCommon}. If it has the option prefix, give that in place of its name`
+    unused: `no clearable store ${toJson(name)} had valid entries${within(scope)}. A store can be cleared only if it has clearable: true${hintForCommon}. If it has the option prefix, give that in place of its name`
   })
   return outcome
 })

@@ -11,6 +11,7 @@ import * as EntryFormat from "../cache/entry/EntryFormat.js"
 import * as Freshness from "../cache/entry/Freshness.js"
 import * as SeenVersions from "../cache/tags/SeenVersions.js"
 import * as TagState from "../cache/tags/TagState.js"
+import * as TagUse from "../cache/tags/TagUse.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
 import { fromEither } from "../model/fromEither.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
@@ -44,10 +45,12 @@ const longestPrefix = 200
 const guessPrefix = Effect.fnUntraced(function* (
   backend: Backend,
   key: string,
+  version: string | null,
   { loadedAt, seen, tags }: EntryFormat.StoredEntry
 ) {
   const record = seen[tags.length]
-  if (!Number.isFinite(loadedAt) || (record === undefined && seen.length > 0)) return undefined
+  // A clearable store records its version in its entries, unless they are of release 0.2.0 or earlier.
+  if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
   const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
   const longest = (fits: (version: TagState.Version) => boolean) =>
@@ -55,9 +58,10 @@ const guessPrefix = Effect.fnUntraced(function* (
       const state = states.get(ReservedKeys.prefix(prefix))
       return state?._tag === "Version" && fits(state)
     })
+  // `ghostdb clear` writes a version even for a store that is not clearable, but then no entry ever uses it.
+  if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.promisesNothing(state))
   const later = longest(({ at }) => at >= loadedAt)
-  if (record === undefined) return later
-  const same = longest((version) => TagState.compare(record, loadedAt, version) !== "invalid")
+  const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
   return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
 })
 
@@ -118,7 +122,7 @@ export const explain = Effect.fnUntraced(function* (
   for (const [version, part] of [[null, json] as const, ...versions]) {
     const entry = Either.getOrUndefined(format.read(part))
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
-    const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, entry))) : undefined
+    const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
     const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])
     all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, prefixes)) })
   }

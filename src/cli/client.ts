@@ -8,6 +8,7 @@ import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacin
 import { UsageError } from "./exit.js"
 import { isRedisUrl, prefixVariable } from "./line/values.js"
 import * as Redis from "./redis.js"
+import type { Noting } from "./ringNotes.js"
 import { printNote, toJson } from "./terminal/output.js"
 
 /** The options of such a command. */
@@ -62,13 +63,13 @@ export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: E
 export const withClient = <A, E, R>(
   options: CacheOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
-  { keyless = false } = {}
+  { keyless = false, role }: { readonly keyless?: boolean; readonly role?: Noting } = {}
 ) =>
   Effect.gen(function* () {
     const store = redisUrlsOf(options)
     if (store !== undefined) return yield* withRedis(options, store, self)
     yield* refuseRedisOptions(options)
-    return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self)
+    return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self, { role })
   })
 
 /**

@@ -30,7 +30,7 @@ import { NegativeAnswer, UsageError } from "./exit.js"
 import { headersVariable } from "./line/values.js"
 import { noteUnusedPort, portOf, watchNodes } from "./nodes.js"
 import { readText } from "./readText.js"
-import { indifferent, noteOverride, noting } from "./ringNotes.js"
+import { indifferent, type Noting, noteOverride, noting } from "./ringNotes.js"
 
 /** The options that all commands on a cluster share. */
 export interface ConnectionOptions {
@@ -164,12 +164,12 @@ const clientOptions = (connection: ConnectionOptions) =>
   }))
 
 /** A client that places keys, and says so if programs or the nodes file place them differently. */
-const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions) =>
+const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions, role = noting()) =>
   Layer.scoped(
     GhostDB,
     Effect.zipRight(
       noteOverride(options.nodes, replicas),
-      Client.makeAs(noting(), { ...options, replicas: Option.getOrUndefined(replicas) })
+      Client.makeAs(role, { ...options, replicas: Option.getOrUndefined(replicas) })
     )
   )
 
@@ -183,10 +183,10 @@ export const withKeylessClient = <A, E, R>(connection: ConnectionOptions, self: 
 export const withPlacingClient = <A, E, R>(
   connection: ConnectionOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
-  options?: Pick<GhostDBOptions, "revive" | "connections">
+  { role, ...options }: Pick<GhostDBOptions, "revive" | "connections"> & { readonly role?: Noting | undefined } = {}
 ) =>
   Effect.flatMap(clientOptions(connection), (own) =>
-    Effect.provide(self, placing(connection, { ...options, ...own }))
+    Effect.provide(self, placing(connection, { ...options, ...own }, role))
   ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
 /** {@link withPlacingClient}, and connections for requests that are not commands. */
@@ -262,24 +262,31 @@ export const withCluster = <A, E, R>(
   use: (
     monitor: Monitor.Monitor,
     probe: Probe.Probe,
-    listed: () => NodeList.NodeList
+    listed: () => NodeList.NodeList,
+    role: Noting
   ) => Effect.Effect<A, E, R | GhostDB>
 ) =>
   Effect.scoped(
     Effect.gen(function* () {
       const { settings, watched } = yield* prepare(connection)
       const { timeout } = connection
+      const role = noting()
       let latest = watched.nodes
       const changes = Stream.tap(watched.changes, (nodes) =>
         Effect.sync(() => {
           latest = nodes
+          role.forget()
         })
       )
       const monitor = yield* Monitor.make({ ...options, ...settings, ...watched, timeout })
       const probe = yield* Probe.make({ ...settings, timeout })
-      const client = placing(connection, { ...settings, ...watched, changes, revive: Schedule.spaced("1 second") })
+      const client = placing(
+        connection,
+        { ...settings, ...watched, changes, revive: Schedule.spaced("1 second") },
+        role
+      )
       return yield* Effect.provide(
-        use(monitor, probe, () => latest),
+        use(monitor, probe, () => latest, role),
         client
       )
     })

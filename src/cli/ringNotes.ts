@@ -19,11 +19,21 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
  */
 export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
 
-/** The role of a command that places keys. It notes each difference once. */
-export const noting = (): RingId.Role => {
+/** The role of a command that places keys. */
+export interface Noting extends RingId.Role {
+  /** Whether a node has told of programs with another ring. */
+  readonly hasNoted: () => boolean
+  /** Forgets the differences, because the command's ring has changed. */
+  readonly forget: () => void
+}
+
+/** It notes each difference once. */
+export const noting = (): Noting => {
   const noted = new Set<string>()
   return {
     claims: false,
+    hasNoted: () => noted.size > 0,
+    forget: () => noted.clear(),
     onDifference: (node, own, others) => {
       const difference = RingId.difference(own, others)
       if (noted.has(difference)) return Effect.void

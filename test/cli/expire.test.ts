@@ -99,7 +99,9 @@ for (const [name, start, isSkipped] of kinds) {
           const { code, stderr, stdout } = yield* scene.ghostdb(["clear", "quote"])
           expect([code, stdout, stderr]).toEqual([1, "NOT_FOUND\n", expect.stringContaining("clearable: true")])
         }
+        expect(yield* says("get quote:k --explain")).toMatch(/^state +fresh$/m)
         expect(yield* says("clear page:html")).toBe("0 CLEARED")
+        expect(yield* says("get page%3Ahtml:k --explain")).toMatch(/^state +ended/m)
         expect(yield* read(2)).toEqual([2, 1, 1])
         for (const [value, name] of [[3, "a:b"] as const, [4, "a:b:"] as const]) {
           expect(yield* says(`clear ${name}`)).toBe("0 CLEARED")
@@ -118,6 +120,10 @@ for (const [name, start, isSkipped] of kinds) {
             run(rates.getOrElse("a", Effect.succeed(value)), "globex")
           ])
         yield* read(1)
+        expect(yield* scene.ghostdb(["expire", "a", "--namespace", "typo"])).toMatchObject({
+          code: 0,
+          stderr: expect.stringMatching(/no valid entry had the tag "a" in the namespace "typo".* "common" store/)
+        })
         expect(yield* says("expire a --namespace ac:me")).toBe("0 EXPIRED")
         expect(yield* read(2)).toEqual([2, 1, 1, 2])
         expect(yield* says("clear page:html --namespace ac:me")).toBe("0 CLEARED")
@@ -154,6 +160,21 @@ live("an expiry that went to a fallback node is not confirmed, and one that no n
     assert.include(stderr, `${addresses[0]} does not answer`)
     yield* servers[1]!.stop
     expect(yield* ghostdb(["expire", "a"])).toMatchObject({ code: 3, stdout: "" })
+  })
+)
+
+live("no invalidation is confirmed if programs have another ring", () =>
+  Effect.gen(function* () {
+    const { ghostdb, servers } = yield* onNodes({ nodes: 2 })
+    // Nodes remember the first ring. The write leaves versions where the command looks for them.
+    yield* Effect.provide(GhostDB.ping, clientOf(servers, { ...patient, replicas: 500 }))
+    yield* Effect.provide(pages.put("a", 1), clientOf(servers, patient))
+    for (const line of [
+      ["expire", "a"],
+      ["clear", "page:html"]
+    ]) {
+      expect(yield* ghostdb(line)).toMatchObject({ code: 1, stdout: "UNCONFIRMED\n" })
+    }
   })
 )
 

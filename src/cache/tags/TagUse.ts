@@ -14,7 +14,9 @@ import * as TagVersions from "./TagVersions.js"
 /** `used` does not prove that an entry was still there, since a version outlives its entries. */
 export type Use = "used" | "unused" | "unknown"
 
-const promisesNothing = (state: TagState.TagState): boolean => state._tag === "Version" && state.until <= state.at
+/** Whether this is a version of {@link expire} that no entry has used. */
+export const promisesNothing = (state: TagState.TagState): boolean =>
+  state._tag === "Version" && state.until <= state.at
 
 /** Gives the use of each version before its expiry. A tag is expired even if it seems unused, since a load may be running. */
 export const expire = (

@@ -2,10 +2,12 @@
 import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import { GhostDB } from "../../GhostDB.js"
+import type { GhostDBService } from "../../model/GhostDBService.js"
 import { type CacheOptions, underPrefix, withClient } from "../client.js"
 import * as Expire from "../Expire.js"
 import { NegativeAnswer } from "../exit.js"
 import { ownerOf } from "../owner.js"
+import { noting } from "../ringNotes.js"
 import { escapeControls, print, printNote, toJson } from "../terminal/output.js"
 
 interface Options {
@@ -14,23 +16,31 @@ interface Options {
   readonly namespace: Option.Option<string>
 }
 
-const scopeOf = ({ connection, namespace }: Options) =>
-  Effect.all({ namespace: Effect.succeed(namespace), owner: ownerOf(namespace), underPrefix: underPrefix(connection) })
+/** Runs an invalidation with a client. */
+const invalidate = Effect.fnUntraced(function* <A, E>(
+  { connection, namespace }: Options,
+  run: (db: GhostDBService, scope: Expire.Scope) => Effect.Effect<A, E>
+) {
+  const role = noting()
+  const owner = yield* ownerOf(namespace)
+  const scope = { namespace, owner, underPrefix: yield* underPrefix(connection), hasOtherRing: role.hasNoted }
+  return yield* withClient(
+    connection,
+    Effect.flatMap(GhostDB, (db) => run(db, scope)),
+    { role }
+  )
+})
 
 /** Fails unless all outcomes are successes. A JSON document has the notes itself. */
 const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<Expire.Outcome>, json: boolean) {
   const notes = outcomes.flatMap(({ note }) => note ?? [])
   if (!json) for (const note of notes) yield* printNote(`ghostdb: ${escapeControls(note)}`)
-  if (notes.length > 0) return yield* new NegativeAnswer({ message: "" })
+  if (!outcomes.every(Expire.isSuccess)) return yield* new NegativeAnswer({ message: "" })
 })
 
 /** `ghostdb expire` */
 export const expire = Effect.fnUntraced(function* (options: Options & { readonly tags: ReadonlyArray<string> }) {
-  const scope = yield* scopeOf(options)
-  const tags = yield* withClient(
-    options.connection,
-    Effect.flatMap(GhostDB, (db) => Expire.tags(db, scope, options.tags))
-  )
+  const tags = yield* invalidate(options, (db, scope) => Expire.tags(db, scope, options.tags))
   const lines = tags.map(({ result, tag }) => (options.tags.length === 1 ? result : `${result} ${toJson(tag)}`))
   yield* print(options.json ? toJson({ tags }) : lines.join("\n"))
   yield* conclude(tags, options.json)
@@ -38,11 +48,7 @@ export const expire = Effect.fnUntraced(function* (options: Options & { readonly
 
 /** `ghostdb clear` */
 export const clear = Effect.fnUntraced(function* (options: Options & { readonly name: string }) {
-  const scope = yield* scopeOf(options)
-  const outcome = yield* withClient(
-    options.connection,
-    Effect.flatMap(GhostDB, (db) => Expire.store(db, scope, options.name))
-  )
+  const outcome = yield* invalidate(options, (db, scope) => Expire.store(db, scope, options.name))
   yield* print(options.json ? toJson({ store: options.name, ...outcome }) : outcome.result)
   yield* conclude([outcome], options.json)
 })

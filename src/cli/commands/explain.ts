@@ -68,7 +68,9 @@ export const explain = Effect.fnUntraced(function* (
       ["server", server ?? ""],
       ["state", entries.length > 0 ? "" : View.missing]
     ]
-    const blocks = entries.map((entry) => View.linesOf(entry, now, { isStoreGuessed: clearable === undefined }))
+    const blocks = entries.map((entry) =>
+      View.linesOf(entry, now, { hint: clearable === undefined ? "give --clearable PREFIX" : undefined })
+    )
     yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
     if (!found) return yield* new NegativeAnswer({ message: "" })
   })

@@ -9,7 +9,7 @@ import type { Scene } from "./Scene.js"
 
 const scopeOf = (name: Namespace | undefined) => {
   const namespace = Option.fromNullable(name)
-  return Effect.map(ownerOf(namespace), (owner) => ({ namespace, owner, underPrefix: "" }))
+  return Effect.map(ownerOf(namespace), (owner) => ({ namespace, owner, underPrefix: "", hasOtherRing: () => false }))
 }
 
 export const expire = ({ namespace }: Scene, tags: ReadonlyArray<string>) =>

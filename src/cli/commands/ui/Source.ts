@@ -7,6 +7,8 @@ export interface Source {
   /** The page's heading, without secrets. */
   readonly name: string
   readonly hasNodes: boolean
+  /** Whether a node has told of programs that keep keys on other nodes. */
+  readonly hasOtherRing: () => boolean
   readonly find: Find
   /** The requests that only this source answers. */
   readonly handlers: Readonly<Record<string, Server.PageHandler>>

@@ -42,7 +42,10 @@ export const lookup = (db: GhostDBService, find: Find): Server.PageHandler =>
     const now = yield* Clock.currentTimeMillis
     const entries = explained.map((one) => ({
       state: one.state,
-      lines: View.linesOf(View.documentOf(one, keptFor, now), now, { isStoreGuessed: true, indent: 2 })
+      lines: View.linesOf(View.documentOf(one, keptFor, now), now, {
+        hint: "ask ghostdb get --explain --clearable PREFIX",
+        indent: 2
+      })
     }))
     const value = toJson(stored.value, 2)
     return { found: true, where, value, isEnvelope: isEnvelope(stored.value), entries } satisfies KeyLookup
@@ -54,9 +57,12 @@ const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 const written = (result: string): Written => ({ result })
 
 /** The requests that need `--write`. */
-export const writers = (db: GhostDBService, underPrefix: string): Readonly<Record<string, Server.PageHandler>> => {
+export const writers = (
+  db: GhostDBService,
+  known: Pick<Expire.Scope, "underPrefix" | "hasOtherRing">
+): Readonly<Record<string, Server.PageHandler>> => {
   const scopeIn = (body: unknown) =>
-    Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, underPrefix }))
+    Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, ...known }))
   return {
     put: Effect.fnUntraced(function* (body) {
       const key = yield* fullKeyIn(body)

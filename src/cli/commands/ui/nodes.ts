@@ -11,6 +11,7 @@ import type * as Probe from "../../../operator/Probe.js"
 import * as Ring from "../../../ring/Ring.js"
 import { type ConnectionOptions, replicasOf } from "../../connection.js"
 import { UsageError } from "../../exit.js"
+import type { Noting } from "../../ringNotes.js"
 import { takeSnapshot } from "../../takeSnapshot.js"
 import type { Find } from "./entries.js"
 import { planHandler } from "./plan.js"
@@ -71,7 +72,8 @@ export const make = Effect.fnUntraced(function* (
   { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
   monitor: Monitor.Monitor,
   probe: Probe.Probe,
-  listed: () => NodeList
+  listed: () => NodeList,
+  role: Noting
 ) {
   const memories = yield* Effect.cachedWithTTL(readMemories(monitor, probe), interval)
   const assumed = () => assumedReplicas(connection, listed())
@@ -80,6 +82,7 @@ export const make = Effect.fnUntraced(function* (
   const source: Source = {
     name: NodesFile.redact(connection.nodes),
     hasNodes: true,
+    hasOtherRing: role.hasNoted,
     find: finder(monitor, probe, () => assumed().replicas),
     handlers: { memory: () => memories, ring: planHandler(monitor, assumed) },
     greeting: () => latest,

@@ -60,7 +60,9 @@ const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
     page: yield* readPage,
     handlers: {
       ...source.handlers,
-      ...Record.map(Entries.writers(db, where), (writer) => (options.write ? writer : refused)),
+      ...Record.map(Entries.writers(db, { underPrefix: where, hasOtherRing: source.hasOtherRing }), (writer) =>
+        options.write ? writer : refused
+      ),
       stores: () => stores,
       lookup: Entries.lookup(db, source.find)
     },
@@ -82,6 +84,7 @@ const redisSource = Effect.fnUntraced(function* (connection: CacheOptions) {
   const source: Source = {
     name: `${(yield* configuredNodes).join(", ")}${where}`,
     hasNodes: false,
+    hasOtherRing: () => false,
     find: (key) =>
       Effect.zipWith(db.get(key), locateOnRedis(db, key), (stored, { keptFor, server = "Redis" }) => ({
         stored,
@@ -103,8 +106,8 @@ export const ui = (options: UiOptions) =>
     const serving = Effect.flatMap((source: Source) => serve(options, source))
     if (store !== undefined) return yield* withRedis(connection, store, serving(redisSource(connection)))
     yield* refuseRedisOptions(connection)
-    yield* withCluster(connection, { interval }, (monitor, probe, listed) =>
-      serving(Nodes.make(options, monitor, probe, listed))
+    yield* withCluster(connection, { interval }, (monitor, probe, listed, role) =>
+      serving(Nodes.make(options, monitor, probe, listed, role))
     )
   }).pipe(
     Effect.raceFirst(signal),

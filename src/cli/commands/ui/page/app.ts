@@ -59,12 +59,14 @@ let lastStores: Stores | undefined
 
 const showSummary = (): void => {
   const line = byId("summary")
+  // Green would seem to praise the stores' hit rate.
+  const healthy = lastStores?.stores.length ? "" : "live"
   if (started?.hasNodes === true && lastSnapshot !== undefined) {
     setText(line, summary(lastSnapshot, lastStores?.stores))
-    line.className = lastSnapshot.live < lastSnapshot.nodes.length ? "dead" : "live"
+    line.className = lastSnapshot.live < lastSnapshot.nodes.length ? "dead" : healthy
   } else if (started?.hasNodes === false && lastStores !== undefined) {
     setText(line, summaryOnRedis(lastStores))
-    line.className = lastStores.isUnread ? "dead" : "live"
+    line.className = lastStores.isUnread ? "dead" : healthy
   }
 }
 
