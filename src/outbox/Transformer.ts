@@ -10,7 +10,7 @@ import * as Traversals from "../cache/context/Traversals.js"
 export const observe: Database["observe"] = (effect, onStatement) =>
   Traversals.apart(
     "statements",
-    (part) =>
+    <B, F, S>(part: Effect.Effect<B, F, S>) =>
       Effect.flatMap(FiberRef.get(Statement.currentTransformer), (outer) =>
         Statement.withTransformer(part, (statement, ...rest) =>
           Effect.tap(Option.isSome(outer) ? outer.value(statement, ...rest) : Effect.succeed(statement), (final) =>

@@ -1,22 +1,25 @@
-/** What `ghostdb expire` and `ghostdb clear` do with their client. */
-import { Effect, Option } from "effect"
+/** What `ghostdb expire` and `ghostdb clear` write. The command itself is not in the edition for Effect 4. */
+import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as Expire from "../../../src/cli/Expire.js"
-import { ownerOf } from "../../../src/cli/owner.js"
+import * as ReservedKeys from "../../../src/backend/ReservedKeys.js"
+import { backendOf } from "../../../src/backend/Service.js"
+import * as Owners from "../../../src/cache/context/Owners.js"
+import * as TagUse from "../../../src/cache/tags/TagUse.js"
 import type { Entry } from "./History.js"
 import { type Namespace, prefixOf } from "./Program.js"
 import type { Scene } from "./Scene.js"
 
-const scopeOf = (name: Namespace | undefined) => {
-  const namespace = Option.fromNullable(name)
-  return Effect.map(ownerOf(namespace), (owner) => ({ namespace, owner, underPrefix: "", hasOtherRing: () => false }))
-}
+const ownerOf = (namespace: Namespace | undefined) =>
+  namespace === undefined ? Owners.nobody : Owners.named(namespace)
+
+const expireVersions = (keys: ReadonlyArray<string>) =>
+  Effect.flatMap(GhostDB, (db) => TagUse.expire(backendOf(db), keys))
 
 export const expire = ({ namespace }: Scene, tags: ReadonlyArray<string>) =>
-  Effect.flatMap(Effect.all([GhostDB, scopeOf(namespace)]), ([db, scope]) => Expire.tags(db, scope, tags))
+  expireVersions(Owners.expired(ownerOf(namespace), tags))
 
 /** A common store is cleared without a namespace. */
-export const clear = ({ namespace }: Scene, { options, owner, store }: Entry) =>
-  Effect.flatMap(Effect.all([GhostDB, scopeOf(owner === "common" ? undefined : namespace)]), ([db, scope]) =>
-    Expire.store(db, scope, prefixOf(store, options))
-  )
+export const clear = ({ namespace }: Scene, { options, owner, store }: Entry) => {
+  const prefix = Owners.keyOf(ownerOf(owner === "common" ? undefined : namespace), prefixOf(store, options))
+  return expireVersions([ReservedKeys.prefix(prefix)])
+}
