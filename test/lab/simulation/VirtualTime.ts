@@ -151,6 +151,12 @@ const uuid = (random: Random.Random): `${string}-${string}-${string}-${string}-$
 const nextTick = (run: (...args: Array<unknown>) => void, ...args: Array<unknown>) =>
   host === undefined ? real.nextTick(run, ...args) : host.nextTick(() => run(...args))
 
+const immediate = Object.assign(
+  (run: (...args: Array<unknown>) => void, ...args: Array<unknown>) =>
+    host === undefined ? real.setImmediate(run, ...args) : host.setImmediate(() => run(...args)),
+  real.setImmediate
+) as typeof setImmediate
+
 let installed = false
 
 /** Hooks are installed once. While no world runs, they call the originals. */
@@ -164,9 +170,6 @@ const install = (): void => {
     // The transport always passes one record of this type.
     host === undefined ? connect(...args) : host.connect(args[0] as Net.TcpNetConnectOpts)
   globalThis.queueMicrotask = (run) => (host === undefined ? real.queueMicrotask(run) : host.nextTick(run))
-  const immediate = (run: (...args: Array<unknown>) => void, ...args: Array<unknown>) =>
-    host === undefined ? real.setImmediate(run, ...args) : host.setImmediate(() => run(...args))
-  globalThis.setImmediate = Object.assign(immediate, real.setImmediate) as typeof setImmediate
   const timeout = (...args: Parameters<typeof setTimeout>) => {
     if (host !== undefined) throw new Error("a real timer in a simulation")
     return real.setTimeout(...args)
@@ -181,8 +184,9 @@ const install = (): void => {
 /** Runs a function while `own` replaces Node.js. */
 export const within = <A>(own: Host, run: () => A): A => {
   install()
-  // Each time, since the test runner puts its own back.
+  // These are set each time, since the test runner puts the originals back, as does `vi.restoreAllMocks` for an old spy.
   process.nextTick = nextTick
+  globalThis.setImmediate = immediate
   const outer = host
   host = own
   try {
