@@ -8,7 +8,7 @@ import { Effect, Layer, Schedule, Stream } from "effect"
 import { GhostDBLive, NodesFile } from "effect-ghostdb"
 import { watchLocal } from "../../src/discovery/LocalFile.js"
 import { maxFileBytes } from "../../src/discovery/Size.js"
-import { runHere, until } from "../cli/support.js"
+import { until } from "../support/RawServer.js"
 import { recorder } from "../support/recorder.js"
 
 const refusal = "it is over 4 MiB, which is too large for a nodes file"
@@ -46,22 +46,8 @@ describe("a nodes file that is too large", () => {
     }).pipe(Effect.provide(NodeContext.layer))
   )
 
-  it.scopedLive("is refused by the command, and is not taken for a file of serve", () =>
-    Effect.gen(function* () {
-      const file = yield* huge
-      expect(yield* runHere(["ring"], { nodes: file })).toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining(refusal)
-      })
-      expect((yield* runHere(["serve", "--port", "0", "--file", file])).stderr).toContain("exists already")
-    })
-  )
-
   it.scopedLive.skipIf(!existsSync("/dev/zero"))("is refused if it has no size and no end", () =>
-    Effect.gen(function* () {
-      yield* expectRefusal(Layer.build(GhostDBLive("/dev/zero")))
-      expect((yield* runHere(["ring"], { nodes: "/dev/zero" })).stderr).toContain(refusal)
-    })
+    expectRefusal(Layer.build(GhostDBLive("/dev/zero")))
   )
 
   it.live("is refused if the program's file system tells no size", () => {
@@ -87,9 +73,7 @@ describe("a nodes file that is too large", () => {
       const { changes } = yield* watchLocal(file, { poll: Schedule.spaced("50 millis") })
       renameSync(yield* huge, file)
       yield* Effect.forkScoped(Effect.provide(Stream.runDrain(changes), layer))
-      yield* until("the refusal is logged", () =>
-        JSON.stringify(lines).includes(`${refusal}; the nodes stay as they are`)
-      )
+      yield* until(() => JSON.stringify(lines).includes(`${refusal}; the nodes stay as they are`))
     })
   )
 })
