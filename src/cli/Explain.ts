@@ -49,7 +49,7 @@ const guessPrefix = Effect.fnUntraced(function* (
   { loadedAt, seen, tags }: EntryFormat.StoredEntry
 ) {
   const record = seen[tags.length]
-  // A clearable store records its version in its entries, unless they are of release 0.2.0 or earlier.
+  // COMPAT(0.2.0, data): Only the entries of those releases belong to a clearable store without recording its version.
   if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
   const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
