@@ -5,6 +5,9 @@ import { Effect, Layer, Logger, LogLevel, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { type Browser, chromium, type Page } from "playwright-core"
+import * as Reports from "../../src/cache/stats/Reports.js"
+import type { StreamStart } from "../../src/cli/commands/ui/wire.js"
+import type { Snapshot } from "../../src/cli/Snapshot.js"
 import { causes, sixStores, traffic } from "../cli/causes.js"
 import { fileOf, folder } from "../cli/scene.js"
 import { build, start, until } from "../cli/support.js"
@@ -70,6 +73,25 @@ const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]
 
 const rowOf = (page: Page, node: string) => page.locator("#nodes tbody tr", { hasText: node })
 
+/** Reports the client's stores, and waits for the first report: a page that finds none asks again after 30 seconds. */
+const report = Effect.zipRight(
+  Layer.build(Stats.layer({ interval: "1s" })),
+  Effect.repeat(Effect.delay(Effect.flatMap(GhostDB, Reports.read), 50), { until: (reports) => reports.length > 0 })
+)
+
+/** Asserts that no cell of the tables is cut off, at widths on both sides of each change of the layout. */
+const assertNothingIsCutOff = Effect.fnUntraced(function* (page: Page) {
+  const cutOff = `[...document.querySelectorAll("#stores td, #stores th, #nodes td, #nodes th")]
+    .filter((cell) => cell.offsetWidth > 0)
+    .filter((cell) => cell.scrollWidth > cell.clientWidth + 1 ||
+      cell.getBoundingClientRect().right > Math.min(innerWidth, cell.closest("section").getBoundingClientRect().right))
+    .map((cell) => cell.textContent)`
+  for (const width of [360, 641, 760, 1000, 1159, 1160, 1280, 1920]) {
+    yield* run(() => page.setViewportSize({ width, height: 900 }))
+    assert.deepStrictEqual(yield* run(() => page.evaluate(cutOff)), [], `at ${width} pixels`)
+  }
+})
+
 /** A process that has reloaded a value 20 times, and then hit it 40 times. It reports until the end. */
 const lookUp = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
@@ -100,7 +122,7 @@ describe("the page", () => {
       const store = GhostDB.forSchema(Schema.Number, { name: "user" })
       const reads = Effect.forEach([1, 1, 2], (row) => store.getOrElse("1", Effect.succeed(row)))
       yield* Effect.provide(Effect.exit(GhostDB.auditAll(reads)), context)
-      yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
+      yield* Effect.provide(report, context)
       const { page } = yield* open((yield* ui([address])).url)
       yield* run(() => page.getByText("An invalidation is missing").waitFor())
       const cells = yield* run(() => page.locator("#stores-rows .numbers td").allTextContents())
@@ -114,7 +136,7 @@ describe("the page", () => {
       const context = yield* Layer.build(clientOf(servers, { attemptTimeout: "1m", deadline: "1m" }))
       const stores = { ...sixStores, [`<img src=x>${"long".repeat(30)}`]: causes.none }
       yield* traffic(stores, 30).pipe(Logger.withMinimumLogLevel(LogLevel.None), Effect.provide(context))
-      yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
+      yield* Effect.provide(report, context)
       const { page, problems } = yield* open((yield* ui(servers.map(({ address }) => address))).url)
       const reasons = page.locator("#stores-rows .reasons")
       yield* run(() => reasons.nth(6).waitFor())
@@ -132,15 +154,7 @@ describe("the page", () => {
       )
       assert.isAbove(hits ?? 0, 15 * (misses ?? Number.NaN))
       assert.strictEqual(yield* run(() => page.locator("img").count()), 0)
-      const cutOff = `[...document.querySelectorAll("#stores td, #stores th, #nodes td, #nodes th")]
-        .filter((cell) => cell.offsetWidth > 0)
-        .filter((cell) => cell.scrollWidth > cell.clientWidth + 1 ||
-          cell.getBoundingClientRect().right > Math.min(innerWidth, cell.closest("section").getBoundingClientRect().right))
-        .map((cell) => cell.textContent)`
-      for (const width of [360, 641, 760, 1000, 1159, 1160, 1280, 1920]) {
-        yield* run(() => page.setViewportSize({ width, height: 900 }))
-        assert.deepStrictEqual(yield* run(() => page.evaluate(cutOff)), [], `at ${width} pixels`)
-      }
+      yield* assertNothingIsCutOff(page)
       assert.deepStrictEqual(problems, [])
     })
   )
@@ -158,6 +172,37 @@ describe("the page", () => {
           .waitFor()
       )
       assert.strictEqual(yield* run(() => page.locator("#nodes td").nth(8).textContent()), "7")
+    })
+  )
+
+  live("the figures of a large node that has run for long are not cut off", () =>
+    Effect.gen(function* () {
+      const { address } = yield* NodeServer.make({ port: 0 })
+      const { page } = yield* open((yield* ui([address])).url)
+      const snapshot: Snapshot = yield* run(() =>
+        page.evaluate(`new Promise((resolve) =>
+          new EventSource("events").addEventListener("snapshot", ({ data }) => resolve(JSON.parse(data))))`)
+      )
+      const started: StreamStart = { source: address, hasNodes: true, writes: false }
+      for (const [entries, shown] of [
+        [99_999, "99,999"],
+        [888_888, "889K"],
+        [88_888_888, "88.9M"]
+      ] as const) {
+        const node = { ...snapshot.nodes[0], entries, since: snapshot.time - 3_599_000, lastMillis: 88.8, hitRate: 1 }
+        const body = Object.entries({ started, snapshot: { ...snapshot, nodes: [node] } })
+          .map(([event, data]) => `retry: 100\nevent: ${event}\ndata: ${JSON.stringify(data)}\n\n`)
+          .join("")
+        const memory = { bytes: 2 ** 29, maxBytes: 1023 * 2 ** 20, maxEntries: entries, evictions: 100 * entries }
+        yield* run(async () => {
+          await page.route("**/events", (route) => route.fulfill({ contentType: "text/event-stream", body }))
+          await page.route("**/memory", (route) => route.fulfill({ json: [[address, memory]] }))
+          await page.reload()
+          await page.locator("#nodes td:nth-child(7) small:not(:empty)").waitFor()
+        })
+        yield* assertNothingIsCutOff(page)
+        assert.strictEqual(yield* run(() => page.locator("#nodes td").nth(6).textContent()), `${shown}of ${shown}`)
+      }
     })
   )
 

@@ -4,6 +4,12 @@ import type { Known } from "../../../Snapshot.js"
 /** A count; `–` if it is not known. */
 export const count = (value: Known): string => (value === null ? "–" : Math.round(value).toLocaleString("en-US"))
 
+const compact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 })
+
+/** A count for a narrow column: from 100,000 on, it is rounded to three digits, as in `1.25M`. */
+export const shortCount = (value: Known): string =>
+  value === null || value < 100_000 ? count(value) : compact.format(value)
+
 /** A latency, given in milliseconds. */
 export const millis = (value: Known): string =>
   value === null

@@ -3,7 +3,7 @@ import type { NodeMemory } from "../../../../model/NodeMemory.js"
 import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../Snapshot.js"
 import { highlights, linePath } from "./charts.js"
 import { address, byId, element, setText, svg } from "./dom.js"
-import { bytes, count, duration, millis, share } from "./format.js"
+import { bytes, duration, millis, share, shortCount } from "./format.js"
 import { evenly } from "./series.js"
 
 const stateText = (node: NodeSnapshot): string =>
@@ -50,13 +50,13 @@ const makeRow = (name: string): TableRow => {
       setText(since!, duration(now - node.since))
       setText(time!, millis(node.lastMillis))
       setText(p99!, millis(node.p99Millis))
-      setText(entries!, count(node.entries))
+      setText(entries!, shortCount(node.entries))
       // Most nodes fill their memory long before they have their most entries.
       const isNear = memory !== undefined && (node.entries ?? 0) >= memory.maxEntries / 2
-      setText(maxEntries, isNear ? `of ${count(memory.maxEntries)}` : "")
+      setText(maxEntries, isNear ? `of ${shortCount(memory.maxEntries)}` : "")
       setText(taken, bytes(memory?.bytes ?? null))
       setText(maxBytes, memory === undefined ? "" : `of ${bytes(memory.maxBytes)}`)
-      setText(evictions, count(memory?.evictions ?? null))
+      setText(evictions, shortCount(memory?.evictions ?? null))
       setText(hits!, node.hitRate === null ? "–" : share(node.hitRate))
       path.setAttribute("d", linePath(evenly(node.roundTrips), high, 160, 24))
     }
