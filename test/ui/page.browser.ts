@@ -179,8 +179,8 @@ describe("the page", () => {
     Effect.gen(function* () {
       const { address } = yield* NodeServer.make({ port: 0 })
       const { page } = yield* open((yield* ui([address])).url)
-      const snapshot: Snapshot = yield* run(() =>
-        page.evaluate(`new Promise((resolve) =>
+      const snapshot = yield* run(() =>
+        page.evaluate<Snapshot>(`new Promise((resolve) =>
           new EventSource("events").addEventListener("snapshot", ({ data }) => resolve(JSON.parse(data))))`)
       )
       const started: StreamStart = { source: address, hasNodes: true, writes: false }
