@@ -1,0 +1,32 @@
+/** The timers of Node.js count whole milliseconds, so one may fire before the monotonic clock has reached its time. */
+import { assert, it } from "@effect/vitest"
+import { Duration, Effect, Fiber, Option, Schema, TestClock } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+
+const withEarlyTimers = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.flatMap(Effect.clock, (clock) => {
+    const sleep = (time: Duration.Duration) => {
+      const millis = Duration.toMillis(time)
+      return clock.sleep(Duration.millis(millis > 1 ? millis - 1 : millis))
+    }
+    return Effect.withClock(effect, Object.create(clock, { sleep: { value: sleep } }))
+  })
+
+const store = GhostDB.store("slow", Schema.Number, { ttl: "1 hour", timeout: { hard: "100 millis" } })
+
+const reads: Record<string, Effect.Effect<unknown, { readonly _tag: string }, GhostDB>> = {
+  getOrElse: store.getOrElse("a", Effect.never),
+  getOrElseMany: store.getOrElseMany(["a"], () => Effect.never)
+}
+
+for (const [name, read] of Object.entries(reads)) {
+  it.effect(`the callers of ${name} time out when their timers fire, and do not ask the cache again`, () =>
+    Effect.gen(function* () {
+      const callers = yield* Effect.fork(withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 })))
+      yield* TestClock.adjust("99 millis")
+      assert.isTrue(Option.isSome(yield* Fiber.poll(callers)))
+      const tags = (yield* Fiber.join(callers)).map(({ _tag }) => _tag)
+      assert.deepStrictEqual(tags, ["LoadTimeout", "LoadTimeout"])
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+}
