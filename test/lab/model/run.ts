@@ -7,7 +7,7 @@ import * as Actions from "./actions.js"
 import * as Audits from "./audits.js"
 import type { Entry, History } from "./History.js"
 import { inProcess } from "./inProcess.js"
-import { Loop } from "./Loop.js"
+import { forgetFibers, Loop } from "./Loop.js"
 import { nodes } from "./nodes.js"
 import {
   type ClientPlan,
@@ -176,6 +176,7 @@ export const run = async (
   { redisPort, released, sources }: Equipment,
   isTraced = false
 ): Promise<History> => {
+  forgetFibers()
   const one = new Run(program, isTraced)
   const codeOf = (isReleased: boolean | undefined) => (isReleased && released) || sources
   if (isInProcess(program.server)) {
