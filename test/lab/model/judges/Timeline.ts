@@ -136,7 +136,10 @@ export class Timeline {
 
   /** By when the retry of a change has succeeded. It waits its turn behind those of other keys (R15). */
   retriedBy(by: Caller, { ended }: Change): number {
-    return this.lastsUntil(by, {}, ended, ended + retryPause + this.margin(by, ended))
+    const soon = ended + retryPause + this.margin(by, ended)
+    const calm = this.lastsUntil(by, {}, ended, soon)
+    // R15: the client first has to reach its servers again, which takes longer on a slow link.
+    return calm === soon ? soon : calm + this.margin(by, calm) - roundTrips.millis
   }
 
   /** By when a change has been sent once more, after the retries that were waiting before it (R15). */
