@@ -20,7 +20,7 @@ const reads: Record<string, Effect.Effect<unknown, { readonly _tag: string }, Gh
 }
 
 for (const [name, read] of Object.entries(reads)) {
-  it.effect(`the callers of ${name} time out when their timers fire, and do not ask the cache again`, () =>
+  it.effect(`the callers of ${name} time out as soon as their timers fire`, () =>
     Effect.gen(function* () {
       const callers = yield* Effect.fork(withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 })))
       yield* TestClock.adjust("99 millis")

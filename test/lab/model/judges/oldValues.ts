@@ -62,8 +62,9 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   if (change.value === value) return false
   const { by, entry, reads } = value
   // V14: in the last release, a common value that is read in a transaction hands on no tags for tenants.
+  const isTenantsTag = change.tag !== undefined && change.namespace !== undefined
   const isUnheard = ({ entry, isInTransaction }: Read) =>
-    isInTransaction && entry.owner === "common" && change.namespace !== undefined && time.isReleased(by)
+    isTenantsTag && isInTransaction && entry.owner === "common" && time.isReleased(by)
   const parts = reads.flatMap((read) => (read.got.length === 1 && !isUnheard(read) ? read.got : []))
 
   // R5: a tag ends what has inherited it, also from a read that got no value.
