@@ -2,7 +2,7 @@
 import type { MissReason, NotStoredReason } from "../cache/stats/Reasons.js"
 import type { StoreSummary } from "./StoreSummary.js"
 
-const unknown = "the process reports no reasons, as before release 0.5.0"
+const unknown = "the process reports no reasons, as before release 0.5.0" // COMPAT(0.4.0, data): Its reports have none.
 
 const ofReads: Readonly<Record<"hit" | MissReason | "unknown", string>> = {
   hit: "the cache has answered",
