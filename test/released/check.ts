@@ -1,6 +1,7 @@
 /** What programs written for a release would miss in the current sources. */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
+import { importingV4 } from "../../src/build/imports.js"
 import { compile, root } from "../support/compiler.js"
 import { entries } from "../support/entries.js"
 import { type Edition, editions, effect4In } from "./editions.js"
@@ -16,10 +17,18 @@ export interface Missing {
   readonly reason: string
 }
 
-/** The programs that are written for Effect 4 alone. The project's own compilation leaves them out. */
-const programsForV4 = readdirSync(join(root, "test/released"))
-  .map((release) => `test/released/${release}/program-v4.ts`)
-  .filter((file) => existsSync(join(root, file)))
+/** The files of this name in the folders of the releases. */
+const ofReleases = (name: string) =>
+  readdirSync(join(root, "test/released"))
+    .map((release) => `test/released/${release}/${name}`)
+    .filter((file) => existsSync(join(root, file)))
+
+/** The objects that programs of releases write themselves, by a name for the compiler. One text serves both editions. */
+const handWritten = (edition: Edition) =>
+  ofReleases("handWritten.ts").map((file, at) => {
+    const text = readFileSync(join(root, file), "utf8")
+    return { file, name: `handWritten${at}.ts`, text: edition === "v4" ? importingV4(text) : text }
+  })
 
 /** The statements of a record, and the programs, that do not hold for an edition whose sources are in this project. */
 const unproven = async (edition: Edition, record: string, project: string): Promise<ReadonlyArray<Missing>> => {
@@ -29,12 +38,15 @@ const unproven = async (edition: Edition, record: string, project: string): Prom
     ),
     ...(edition === "v4" ? effect4In(root) : {})
   }
-  const files = edition === "v4" ? programsForV4 : []
+  // The project's own compilation leaves out the programs that are written for Effect 4 alone.
+  const files = edition === "v4" ? ofReleases("program-v4.ts") : []
+  const written = handWritten(edition)
   const promise = readFileSync(join(root, "test/released/promise.ts"), "utf8")
   const { problems } = await compile(
     new Map([
       ["declarations.ts", record],
-      ["promise.ts", promise]
+      ["promise.ts", promise],
+      ...written.map(({ name, text }) => [name, text] as const)
     ]),
     { files, options: { paths, declaration: false } }
   )
@@ -43,8 +55,8 @@ const unproven = async (edition: Edition, record: string, project: string): Prom
     name: /^ {2}"(.+?)": /.exec(lines[line - 1] ?? "")?.[1] ?? "an export",
     reason: message
   }))
-  const programs = files.flatMap((file) =>
-    (problems.get(file) ?? []).map(({ line, message }) => ({ name: `${file}:${line}`, reason: message }))
+  const programs = [...files.map((file) => ({ file, name: file })), ...written].flatMap(({ file, name }) =>
+    (problems.get(name) ?? []).map(({ line, message }) => ({ name: `${file}:${line}`, reason: message }))
   )
   return [...statements, ...programs]
 }

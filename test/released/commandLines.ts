@@ -68,7 +68,16 @@ export const accepted: ReadonlyArray<string> = [
   `get user:7 --namespace acme --explain --prefix user: --json ${connecting}`,
   `delete user:7 --namespace 7 --json ${connecting}`,
   "serve --replicas 40",
-  "serve --nodes 4 --data /var/lib/ghostdb --file nodes.conf --replicas 65536"
+  "serve --nodes 4 --data /var/lib/ghostdb --file nodes.conf --replicas 65536",
+  // Since 0.5.0.
+  `expire user:7 users --namespace acme --json ${connecting}`,
+  `clear page --namespace acme --json ${connecting}`,
+  "get page:home --explain --clearable page:",
+  "ring user:7 --namespace acme",
+  ...["get a", "put a 1", "add a 1", "delete a", "expire a", "clear a", "stores", "ui"].flatMap((command) => [
+    `${command} --store redis://localhost:6379 --prefix shop:`,
+    `${command} --store redis://10.0.0.1:26379 --sentinel main`
+  ])
 ]
 
 /** Parses a command line, up to where the command would begin its work. */

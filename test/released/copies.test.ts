@@ -19,6 +19,7 @@ const third = await load("0.1.0-7e3bb5f")
 const fourth = await load("0.2.0-8f2ed6e")
 const fifth = await load("0.3.0-7b125c3")
 const sixth = await load("0.4.0-65f182a")
+const seventh = await load("0.5.0-1e3acdd")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
@@ -31,7 +32,9 @@ describe.each([
   { name: "0.3.0-7b125c3, on its client", before: fifth, client: fifth },
   { name: "0.3.0-7b125c3, on the sources' client", before: fifth, client: sources },
   { name: "0.4.0-65f182a, on its client", before: sixth, client: sixth },
-  { name: "0.4.0-65f182a, on the sources' client", before: sixth, client: sources }
+  { name: "0.4.0-65f182a, on the sources' client", before: sixth, client: sources },
+  { name: "0.5.0-1e3acdd, on its client", before: seventh, client: seventh },
+  { name: "0.5.0-1e3acdd, on the sources' client", before: seventh, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -73,7 +76,8 @@ it.effect.each([
   { name: "0.1.0-7e3bb5f", before: third },
   { name: "0.2.0-8f2ed6e", before: fourth },
   { name: "0.3.0-7b125c3", before: fifth },
-  { name: "0.4.0-65f182a", before: sixth }
+  { name: "0.4.0-65f182a", before: sixth },
+  { name: "0.5.0-1e3acdd", before: seventh }
 ])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
     const [one, other] = [storeOf(before), storeOf(sources)]
@@ -119,7 +123,9 @@ describe.each([
   { name: "0.3.0-7b125c3 and the sources, on its client", release: fifth, client: fifth },
   { name: "0.3.0-7b125c3 and the sources, on the sources' client", release: fifth, client: sources },
   { name: "0.4.0-65f182a and the sources, on its client", release: sixth, client: sixth },
-  { name: "0.4.0-65f182a and the sources, on the sources' client", release: sixth, client: sources }
+  { name: "0.4.0-65f182a and the sources, on the sources' client", release: sixth, client: sources },
+  { name: "0.5.0-1e3acdd and the sources, on its client", release: seventh, client: seventh },
+  { name: "0.5.0-1e3acdd and the sources, on the sources' client", release: seventh, client: sources }
 ])("$name", ({ client, release }) => {
   for (const [who, mine, theirs] of [
     ["the release", release, sources],
@@ -161,7 +167,9 @@ describe.each([
   { name: "0.3.0 in one of the sources", outer: sources, inner: fifth },
   { name: "the sources in one of 0.3.0", outer: fifth, inner: sources },
   { name: "0.4.0 in one of the sources", outer: sources, inner: sixth },
-  { name: "the sources in one of 0.4.0", outer: sixth, inner: sources }
+  { name: "the sources in one of 0.4.0", outer: sixth, inner: sources },
+  { name: "0.5.0 in one of the sources", outer: sources, inner: seventh },
+  { name: "the sources in one of 0.5.0", outer: seventh, inner: sources }
 ])("a transaction of $name", ({ inner, outer }) => {
   it.effect("leaves its removals to the outer one", () =>
     Effect.gen(function* () {
@@ -180,7 +188,9 @@ it.effect.each([
   { name: "the sources on a client of 0.3.0", own: sources, client: fifth },
   { name: "0.3.0 on a client of the sources", own: fifth, client: sources },
   { name: "the sources on a client of 0.4.0", own: sources, client: sixth },
-  { name: "0.4.0 on a client of the sources", own: sixth, client: sources }
+  { name: "0.4.0 on a client of the sources", own: sixth, client: sources },
+  { name: "the sources on a client of 0.5.0", own: sources, client: seventh },
+  { name: "0.5.0 on a client of the sources", own: seventh, client: sources }
 ])("awaitIdle waits for a reload of $name", ({ client, own }) =>
   Effect.gen(function* () {
     const store = own.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
@@ -193,7 +203,9 @@ it.effect.each([
 
 describe.each([
   { name: "a store of 0.4.0 in an effect of the sources", outer: sources, inner: sixth },
-  { name: "a store of the sources in an effect of 0.4.0", outer: sixth, inner: sources }
+  { name: "a store of the sources in an effect of 0.4.0", outer: sixth, inner: sources },
+  { name: "a store of 0.5.0 in an effect of the sources", outer: sources, inner: seventh },
+  { name: "a store of the sources in an effect of 0.5.0", outer: seventh, inner: sources }
 ])("$name", ({ inner, outer }) => {
   const named = ({ GhostDB }: Release) =>
     GhostDB.store("n", Schema.Number, { ttl: 60, tags: ["n"], namespace: "required" })

@@ -202,6 +202,10 @@ const changes = {
     ["values after a tenant's expireTags", "tag:\u0001namespace:", "tag:\u0001tenant:"],
     ["values after a tenant's clear", "prefix:\u0001namespace:", "prefix:\u0001tenant:"],
     ["a report of stores", '"audited"', '"checked"']
+  ],
+  "0.5.0-1e3acdd": [
+    ["the failures of a batch and of one key", '"loader"', '"batch"'],
+    ["a report of stores", '"missReasons"', '"reasons"']
   ]
 } as const
 

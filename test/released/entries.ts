@@ -19,7 +19,7 @@ import {
 } from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
-import { ofNamedStores } from "./namedStores.js"
+import { ofNamedStores, patient } from "./namedStores.js"
 import { isSince, type Release } from "./releases.js"
 
 /** One kind of entry. The keys and tags of two kinds differ, since the tests store all kinds side by side. */
@@ -545,11 +545,61 @@ const since65f182a: Kinds = {
   }
 }
 
+const ofBatches = ({ GhostDB }: Release) =>
+  GhostDB.store("batch", User, { ...patient, version: 1, failure: { schema: Schema.String, ttl: "1 hour" } })
+
+const withKeyTags = ({ GhostDB }: Release) =>
+  GhostDB.store("keyed", User, { ...patient, version: 1, tags: (_, id) => [`keyed:${id}`] })
+
+const since1e3acdd: Kinds = {
+  "the failures of a batch and of one key": {
+    write: (from) =>
+      Effect.all([
+        Effect.flip(ofBatches(from).getOrElseMany(["1"], () => Effect.fail("of the batch"))),
+        Effect.flip(ofBatches(from).getOrElse("2", Effect.fail("of the key")))
+      ]),
+    read: (from) =>
+      Effect.forEach(["1", "2"], (key) =>
+        Effect.flip(ofBatches(from).getOrElseMany([key], () => Effect.fail("loaded")))
+      ),
+    expected: ["of the batch", "loaded"]
+  },
+  "values with tags that are made of their keys, after a write": {
+    write: (from) => Effect.forEach(["1", "2", "3"], (id) => withKeyTags(from).getOrElse(id, Effect.succeed(ann))),
+    end: (from) => Effect.void.pipe(withKeyTags(from).invalidating("1"), from.GhostDB.invalidatingTags(["keyed:2"])),
+    read: (from) => Effect.forEach(["1", "2", "3"], (id) => withKeyTags(from).get(id)),
+    expected: [Option.none(), Option.none(), Option.some(ann)]
+  },
+  // This kind adds the reasons, and the counts of reads that load nothing.
+  "a report of stores": {
+    write: ({ GhostDB, Stats }) => {
+      const store = GhostDB.store("reported", User, { ...patient, version: 1 })
+      return Effect.all([
+        Effect.repeatN(store.getOrElse("1", Effect.succeed(ann)), 2).pipe(GhostDB.auditAll),
+        Effect.flip(store.getOrElse("2", Effect.fail("gone"))),
+        store.getSomes(["1", "2"])
+      ]).pipe(Effect.provide(Stats.layer({ interval: "1 hour" })))
+    },
+    read: ({ GhostDB, Reports }) =>
+      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
+        reports.flatMap(({ stores }) =>
+          stores.map((one) => ({
+            ...Struct.pick(one, "store", "hits", "misses", "audited", "getHits", "getMisses"),
+            absent: one.missReasons?.absent,
+            failed: one.notStored?.failed
+          }))
+        )
+      ),
+    expected: [{ store: "reported", hits: 2, misses: 2, audited: 2, getHits: 1, getMisses: 1, absent: 3, failed: 1 }]
+  }
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
   ...(isSince("0.1.0-7e3bb5f", release) ? since7e3bb5f : {}),
   ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {}),
   ...(isSince("0.3.0-7b125c3", release) ? since7b125c3 : {}),
-  ...(isSince("0.4.0-65f182a", release) ? since65f182a : {})
+  ...(isSince("0.4.0-65f182a", release) ? since65f182a : {}),
+  ...(isSince("0.5.0-1e3acdd", release) ? since1e3acdd : {})
 })

@@ -12,6 +12,7 @@ import * as second from "./0.1.0-450521b/program.js"
 import * as fourth from "./0.2.0-8f2ed6e/program.js"
 import * as fifth from "./0.3.0-7b125c3/program.js"
 import * as sixth from "./0.4.0-65f182a/program.js"
+import * as seventh from "./0.5.0-1e3acdd/program.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -29,7 +30,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis)),
   "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis)),
   "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis)),
-  "0.4.0-65f182a": Effect.zipRight(sixth.program, withRedis(sixth.onRedis))
+  "0.4.0-65f182a": Effect.zipRight(sixth.program, withRedis(sixth.onRedis)),
+  "0.5.0-1e3acdd": Effect.zipRight(seventh.program, withRedis(seventh.onRedis))
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

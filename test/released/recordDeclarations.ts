@@ -14,7 +14,7 @@ import { editions, effect4In } from "./editions.js"
  * for words that it does not know. All other results keep their words.
  */
 const growing =
-  /^(FailureReason|KeyError\.reason|Dialect|CacheEvent\.type|Monitor\.MonitorEvent\.kind|GhostDBConfig\.Settings\..*)$/
+  /^(FailureReason|MissReason|NotStoredReason|Outbox\/Kind|KeyError\.reason|Dialect|CacheEvent\.type|Monitor\.MonitorEvent\.kind|GhostDBConfig\.Settings\..*)$/
 
 /** Interfaces that programs fill in. The package gives the others, and may add members to them. */
 const options = /(Options|Tls)$/
@@ -153,9 +153,10 @@ const text = (node: ts.Node): string => {
 const wordsOf = (node: ts.Node): string | undefined => {
   const type = checker.getTypeAtLocation(node)
   const word = ts.TypeFlags.StringLiteral | ts.TypeFlags.TemplateLiteral
-  const areWords = (type.isUnion() ? type.types : [type]).every(({ flags }) => (flags & word) !== 0)
+  const parts = type.isUnion() ? type.types : [type]
+  if (!parts.every(({ flags }) => (flags & word) !== 0)) return undefined
   const format = ts.TypeFormatFlags.InTypeAlias | ts.TypeFormatFlags.NoTruncation
-  return areWords ? checker.typeToString(type, undefined, format) : undefined
+  return parts.map((part) => checker.typeToString(part, undefined, format)).join(" | ")
 }
 
 // Which types the package gives, and which it takes.
@@ -334,7 +335,7 @@ for (const { node, path, symbol } of all) {
     continue
   if (text(node.type).startsWith(`typeof ${path}`)) continue
   const [type, released] = [`${path}${applied(node)}`, wordsOf(node) ?? text(node.type)]
-  const isGiven = ways.get(symbol)?.has("given") === true
+  const isGiven = ways.get(symbol)?.has("given") === true && !growing.test(shown(path))
   if (isGiven) state(`${path}, given`, `Gives<${released}, ${type}>`, node)
   if (!isGiven || ways.get(symbol)?.has("taken") === true) state(`${path}, taken`, `Takes<${type}, ${released}>`, node)
 }

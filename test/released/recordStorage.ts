@@ -1,6 +1,7 @@
 /**
  * Records a release in a folder of its own: its modules, how they store each kind of entry, and the SQL of their outbox.
- * Needs `redis-server`. `npx tsx test/released/recordStorage.ts [FOLDER]`, where the release is checked out and built.
+ * Needs `redis-server` and PostgreSQL.
+ * `npx tsx test/released/recordStorage.ts [FOLDER]`, where the release is checked out and built.
  */
 import { execFileSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -9,7 +10,9 @@ import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { Effect, Schema, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
+import { isolated, run, serverLayer } from "../outbox/support.js"
 import { inProcess } from "../support/clusters.js"
+import * as DeclaredTables from "./declaredTables.js"
 import { editions } from "./editions.js"
 import { kindsOf } from "./entries.js"
 import { isSince, load, nodesOf, type Place, redis } from "./releases.js"
@@ -90,5 +93,17 @@ if (hasNamedStores) {
   const sql = release.Outbox.migration(ofTenants(release).rules, { listen: true })
   const about = `What Outbox.migration of release ${version} gives for the rule of tenantRules.ts, with listen: true.`
   writeFileSync(join(out, "outbox-namespaces.sql"), `-- ${about}\n${sql}\n`)
+}
+if (isSince("0.5.0-1e3acdd", name)) {
+  const sql = release.Outbox.migration(Object.values(DeclaredTables.of(release)))
+  const about = `What Outbox.migration of release ${version} gives for the tables of declaredTables.ts, be they plain or partitioned.`
+  writeFileSync(join(out, "tables.sql"), `-- ${about}\n${sql}\n`)
+  const tags = await run(...DeclaredTables.schemas.plain, sql).pipe(
+    Effect.zipRight(DeclaredTables.storedTags(release)),
+    isolated(),
+    Effect.provide(serverLayer),
+    Effect.runPromise
+  )
+  writeFileSync(join(out, "tables.json"), `${JSON.stringify(tags, undefined, 2)}\n`)
 }
 console.log(`${out}: ${["index", ...others.map(([as]) => as)].join(", ")}`)

@@ -32,7 +32,8 @@ export const releases = [
   "0.1.0-7e3bb5f",
   "0.2.0-8f2ed6e",
   "0.3.0-7b125c3",
-  "0.4.0-65f182a"
+  "0.4.0-65f182a",
+  "0.5.0-1e3acdd"
 ] as const
 
 /** The folder of a release on record. */

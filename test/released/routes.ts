@@ -11,6 +11,8 @@ import type { Scope } from "effect"
 import { Effect, Layer, Schedule, Schema } from "effect"
 import { Client, type Dialect, Gateway, GhostDB, GhostDBTest, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Reports from "../../src/cache/stats/Reports.js"
+import { isInstalled } from "../redis/programs.js"
+import { freePort, start as startRedis } from "../redis/servers.js"
 import { root } from "../support/compiler.js"
 import type { Missing } from "./check.js"
 
@@ -98,6 +100,12 @@ const ringsAndRenewals: ReadonlyArray<Route> = [
   ["handover", { Written: ["\u0001tag:a"], Renews: true }, '"IsBehind":false']
 ]
 
+/** Since 0.5.0, a node passes on that a client has found another node behind its name. */
+const namesakes: ReadonlyArray<Route> = [
+  ["ping", { Replaces: true, Namesake: true }, '"Namesake":true'],
+  ["ping", { Replaces: true, Namesake: false }, '"Namesake":true']
+]
+
 /**
  * A node stands in for an owner until that returns. The owner's address is only a name to it. A node for production
  * is not asked, because its first term is the time of its start instead of 0.
@@ -128,7 +136,8 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...standingIn("v1"),
     ...addedLater("v1"),
     ...fencedAdd("v1"),
-    ...ringsAndRenewals
+    ...ringsAndRenewals,
+    ...namesakes
   ],
   v2: [
     ...gobj("v2", -1),
@@ -136,7 +145,8 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...standingIn("v2"),
     ...addedLater("v2"),
     ...fencedAdd("v2"),
-    ...ringsAndRenewals
+    ...ringsAndRenewals,
+    ...namesakes
   ],
   raft: [
     ...gobj("raft", "-1"),
@@ -156,9 +166,15 @@ export const page: ReadonlyArray<Route> = [
   ["lookup", { key: "a" }, '"found":true'],
   ["delete", { key: "a" }, '"result":"REMOVED"'],
   ["stores", {}, '"store":"user"'],
-  ["flush", {}, '"result":"FLUSHED"'],
   // Since 0.4.0.
-  ["ring", { add: "", remove: "", replicas: "" }, '"assumed":{"replicas":1,"source":"default"}']
+  ["ring", { add: "", remove: "", replicas: "" }, '"assumed":{"replicas":1,"source":"default"}'],
+  // Since 0.5.0.
+  ["lookup", { key: "user:7", namespace: "acme" }, '"state":"ended"'],
+  ["expire", { tag: "users", namespace: "acme" }, '"result":"EXPIRED"'],
+  ["clear", { store: "page", namespace: "" }, '"result":"CLEARED"'],
+  ["stores", {}, '"missReasons":'],
+  // This comes last, since the others need the entries.
+  ["flush", {}, '"result":"FLUSHED"']
 ]
 
 const health: Route = ["health", "GET", '{"Status":"OK"}']
@@ -186,7 +202,10 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ...added("v2"),
     ...addedLater("v2"),
     ...fencedAdd("v2"),
-    ...ringsAndRenewals
+    ...ringsAndRenewals,
+    ...namesakes,
+    // Since 0.5.0.
+    ...["bytes", "maxBytes", "maxEntries", "evictions"].map((name): Route => ["ping", { Memory: true }, `"${name}":`])
   ]
 }
 
@@ -255,7 +274,16 @@ export const outputs: ReadonlyArray<Output> = [
   ["stores --prometheus", ["audited", "outdated"].map((name) => `\nghostdb_client_store_${name}_total{store="user",`)],
   ["get user:7 --namespace acme --explain --json", ['"value":"Bea"', '"tag":"users"']],
   ["delete user:7 --namespace acme --json", ['"REMOVED"']],
-  ["get user:7 --namespace acme --json", ['"found":false']]
+  ["get user:7 --namespace acme --json", ['"found":false']],
+  // Since 0.5.0.
+  ["stores --json", ['"absent":', ...members("getHits", "getMisses", "failedAudits", "missReasons", "notStored")]],
+  [
+    "stores --prometheus",
+    ["failed_audits", "gets", "miss_reasons"].map((name) => `\nghostdb_client_store_${name}_total{store="user",`)
+  ],
+  ["expire users --namespace acme --json", ['"tags":[{', '"tag":"users"', '"result":"EXPIRED"']],
+  ["clear page --json", ['"store":"page"', '"result":"CLEARED"']],
+  ["ring user:7 --namespace acme --json", members("key", "owner", "next")]
 ]
 
 /** What is wrong with the answer, or undefined. Reads no more than it needs: a stream of events does not end. */
@@ -328,7 +356,10 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
     })
   })
 
-/** Starts a node on which a program has left two entries with an expired tag, one of them a tenant's, and a report. Gives its address. */
+/**
+ * Starts a node, and gives its address. A program has left two entries with an expired tag there, one of them a
+ * tenant's, an entry of a clearable store, and a report.
+ */
 const usedNode = Effect.gen(function* () {
   const { address } = yield* NodeServer.make({ port: 0 })
   const users = GhostDB.forSchema(Schema.String, { prefix: "user:", expiry: "exact", tags: ["users"] })
@@ -337,6 +368,7 @@ const usedNode = Effect.gen(function* () {
     yield* users.getOrElse("7", Effect.succeed("Ann"))
     yield* GhostDB.withNamespace(users.getOrElse("7", Effect.succeed("Bea")), "acme")
     yield* GhostDB.expireTags(["users"])
+    yield* GhostDB.store("page", Schema.String, { ttl: "1 hour", clearable: true }).put("home", "Welcome")
     const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
     yield* isReported.pipe(
       Effect.repeat({ until: (is) => is, schedule: Schedule.spaced("20 millis") }),
@@ -405,6 +437,18 @@ const unansweredByProduction = (main: string, { open, token: needToken }: typeof
     ]
   })
 
+/** Since 0.5.0, the commands work on Redis, whose password and prefix may be in the environment. */
+const unusedOnRedis = (main: string) =>
+  Effect.gen(function* () {
+    if (!isInstalled) return []
+    const { client, port } = yield* Effect.flatMap(freePort, startRedis)
+    yield* Effect.promise(() => client.set("shop:a", "7").then(() => client.config("SET", "requirepass", token)))
+    const variables = { GHOSTDB_NODES: `redis://127.0.0.1:${port}`, GHOSTDB_PASSWORD: token, GHOSTDB_PREFIX: "shop:" }
+    const found = yield* start(main, ["get", "a", "--timeout", "1m"], variables)
+    const name = `${Object.keys(variables).join(", ")} on Redis`
+    return found === "7" ? [] : [{ name, reason: `a command does not use them: ${found}` }]
+  })
+
 const unansweredByGateway = ({ open, token: needToken }: typeof gateway) =>
   Effect.gen(function* () {
     const { address } = yield* Gateway.make({ token })
@@ -427,6 +471,7 @@ export const unansweredRoutes = (asked: typeof all = all): Effect.Effect<Readonl
       unansweredByProduction(main, asked.production),
       unansweredByGateway(asked.gateway),
       unprinted(main, asked.outputs),
+      unusedOnRedis(main),
       Effect.sync(() => missingDashboard(main))
     ])
   ).pipe(

@@ -113,7 +113,8 @@ for (const release of [
   "0.1.0-7e3bb5f",
   "0.2.0-8f2ed6e",
   "0.3.0-7b125c3",
-  "0.4.0-65f182a"
+  "0.4.0-65f182a",
+  "0.5.0-1e3acdd"
 ]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)

@@ -1,0 +1,129 @@
+/** The declared tables of each release's `tables.sql`, their readers, and processes that watch them. */
+import { Context, Effect, Layer, Option, Record, Schema } from "effect"
+import type { GhostDB } from "effect-ghostdb"
+import type { Rows } from "effect-ghostdb/Outbox"
+import { noPolls, session } from "../outbox/support.js"
+import { host } from "../support/host.js"
+import { patient } from "./namedStores.js"
+import { type Release, sources } from "./releases.js"
+
+/** The tables, as a program of this release declares them. */
+export const of = ({ Outbox }: Release) => ({
+  todos: Outbox.table("todos", { id: "integer", org: "integer", label: "text", owner: "uuid" }),
+  orgs: Outbox.table("orgs", {}, { schema: "public" }),
+  lines: Outbox.table("lines/é", { "Order=id": "integer" }, { schema: "sales:eu", cache: "shop" })
+})
+
+const todos = "create table todos (id bigint, org int, label text, owner uuid, done bool)"
+const others = [
+  "create table orgs (id int)",
+  'create schema "sales:eu"',
+  'create table "sales:eu"."lines/é" ("Order=id" int)'
+]
+
+/** The statements that make the tables. */
+export const schemas = {
+  plain: [todos, ...others],
+  partitioned: [
+    `${todos} partition by list (org)`,
+    "create table first partition of todos for values in (1)",
+    "create table rest partition of todos default",
+    ...others
+  ]
+}
+
+export const uuid = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+
+export const oddText = "a=b/é %\\N"
+
+/** A tag has only the beginning of this text. */
+export const longText = "x".repeat(201)
+
+interface Reader {
+  readonly rows: (tables: ReturnType<typeof of>) => Rows
+  readonly tenant?: string
+  readonly isCommon?: true
+}
+
+const readers = {
+  all: { rows: ({ todos }) => todos.all },
+  number: { rows: ({ todos }) => todos.where({ org: 1 }) },
+  digits: { rows: ({ todos }) => todos.where({ org: "-2" }) },
+  bigint: { rows: ({ todos }) => todos.where({ id: 2n ** 62n }) },
+  null: { rows: ({ todos }) => todos.where({ org: null }) },
+  text: { rows: ({ todos }) => todos.where({ label: oddText }) },
+  long: { rows: ({ todos }) => todos.where({ label: longText }) },
+  uuid: { rows: ({ todos }) => todos.where({ owner: uuid.toUpperCase() }) },
+  list: { rows: ({ todos }) => todos.where({ org: [3, "4", null] }) },
+  empty: { rows: ({ todos }) => todos.where({ org: [] }) },
+  columns: { rows: ({ todos }) => todos.where({ org: 4, label: "b" }) },
+  doubtful: { rows: ({ todos }) => todos.where({ org: "007" }) },
+  tenant: { rows: ({ todos }) => todos.where({ org: 1 }), tenant: "a:b" },
+  common: { rows: ({ todos }) => todos.where({ org: 1 }), tenant: "a:b", isCommon: true },
+  orgs: { rows: ({ orgs }) => orgs.all },
+  lines: { rows: ({ lines }) => lines.all },
+  order: { rows: ({ lines }) => lines.where({ "Order=id": 7 }) }
+} satisfies Record<string, Reader>
+
+/** The name of a reader, which is also the key of its entry. */
+export type ReaderName = keyof typeof readers
+
+export const readerNames = Record.keys(readers)
+
+/**
+ * Starts a process of a release with its own client, pool and outbox. The outbox does not poll, so the process applies
+ * notes only in `applyNotes`.
+ */
+export const startProcess = (release: Release, node: string) =>
+  Effect.gen(function* () {
+    const { Client, GhostDB, Outbox, SocketTransport } = release
+    const tables = of(release)
+    const client = Client.layer({ nodes: [node], attemptTimeout: "1 minute", deadline: "2 minutes" })
+    const layer = Layer.provideMerge(
+      Outbox.layer(Object.values(tables), noPolls),
+      Layer.provide(client, SocketTransport.layer)
+    )
+    const onOwnPool = yield* session(undefined, {})
+    const db = Context.get(yield* onOwnPool(Layer.build(layer)), GhostDB)
+    const inProcess = <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
+
+    const entryOf = (store: string, name: ReaderName) => {
+      const { isCommon, rows, tenant }: Reader = readers[name]
+      const own = GhostDB.store(store, Schema.String, { ...patient, namespace: isCommon ? "common" : "optional" })
+      const within = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
+        inProcess(tenant === undefined ? effect : GhostDB.withNamespace(effect, tenant))
+      return {
+        load: within(own.getOrElse(name, Effect.as(Outbox.reads(rows(tables)), name))),
+        isMissing: Effect.map(within(own.get(name)), Option.isNone)
+      }
+    }
+    const missingIn = (store: string) => Effect.filter(readerNames, (name) => entryOf(store, name).isMissing)
+    const applyNotes = inProcess(Outbox.awaitApplied)
+    yield* applyNotes
+    return {
+      applyNotes,
+      /** The readers that have no valid entry in the store of this name. */
+      missingIn,
+      /** Gives each reader an entry. A layer may invalidate its tables at its start, so this can take several rounds. */
+      fill: (store: string) =>
+        Effect.forEach(readerNames, (name) => entryOf(store, name).load).pipe(
+          Effect.zipRight(missingIn(store)),
+          Effect.repeat({ until: ({ length }) => length === 0 })
+        )
+    }
+  })
+
+export const startNode = sources.NodeServer.make({ host, port: 0 })
+
+/** The tags that a release stores in the entry of each reader. The test's database must have the triggers. */
+export const storedTags = (release: Release) =>
+  Effect.gen(function* () {
+    const { address, node } = yield* startNode
+    yield* (yield* startProcess(release, address)).fill("reader")
+    const entries = yield* node.entries
+    return Record.map(readers, (_, name): ReadonlyArray<string> => {
+      const { value } = entries.find(({ key }) => key.endsWith(`reader:${name}`))!
+      const versions: Record<string, { readonly tags: Array<string> }> = JSON.parse(value).versions
+      return Object.values(versions).flatMap(({ tags }) => tags)
+    })
+  })
