@@ -20,7 +20,7 @@ const withOperator = (program: Program): Program => ({
   steps: program.steps.map((step) => {
     const [action, ...others] = step.actions
     if (action?.do !== "expireTags" && action?.do !== "clear") return step
-    const isCommand = others.length === 0 && !action.keepStale && !program.clients[step.client]?.isReleased
+    const isCommand = others.length === 0 && !action.keepStale
     return isCommand ? { ...step, actions: [{ ...action, byOperator: true }] } : step
   })
 })

@@ -76,11 +76,6 @@ export class Timeline {
     return needs
   }
 
-  /** V14: a client of the last release follows only that release's rules. */
-  isReleased({ client }: Caller): boolean {
-    return this.history.program.clients[client]?.isReleased === true
-  }
-
   /** The troubles that may disturb a caller's commands for an entry or a tag in that time (R13). */
   troubles(by: Caller, { entry, tag }: Target, from: number, until: number): Array<Disturbance> {
     const needs = entry !== undefined ? this.needsOf(entry) : tag !== undefined ? [{ tag }] : undefined

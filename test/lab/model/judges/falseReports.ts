@@ -26,15 +26,10 @@ const isOutcomeTrue = (time: Timeline, read: Read, value: Value, { outcome }: Re
   )
 }
 
-const isAgeTrue = (time: Timeline, { ended }: Read, value: Value, { age, outcome }: Report): boolean => {
+const isAgeTrue = (_: Timeline, { ended }: Read, value: Value, { age, outcome }: Report): boolean => {
   if (outcome === "miss") return age === 0
   if (age === undefined) return !value.entry.options.isNamed
-  // V14: in the last release, the age counts from the expiry of a tag that the load has inherited afterwards.
-  const isRaised =
-    time.isReleased(value.by) &&
-    value.reads.length > 0 &&
-    threats(time, { value, since: value.askedAt }, value.ended).some(({ tag }) => tag !== undefined)
-  return isBetween(ended - age, value.askedAt, isRaised ? value.ended : value.madeAt)
+  return isBetween(ended - age, value.askedAt, value.madeAt)
 }
 
 const isTimeLeftTrue = (time: Timeline, { ended }: Read, value: Value, { outcome, timeLeft }: Report): boolean => {
@@ -52,7 +47,7 @@ const isTimeLeftTrue = (time: Timeline, { ended }: Read, value: Value, { outcome
 const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }: Report): boolean => {
   const { began, by, ended, entry, isInTransaction } = read
   const { program, values } = time.history
-  if (outcome !== "miss" || time.isReleased(by)) return reason === undefined
+  if (outcome !== "miss") return reason === undefined
   if (program.server.kind === "off") return reason === "off"
   if (isInTransaction) return reason === "transaction"
   const earlier = values.filter((one) => one.entry === entry && one.askedAt < ended && one.read !== read)
@@ -84,7 +79,7 @@ const isNotStoredTrue = (
   value: Value,
   { notStored, outcome, timeLeft }: Report
 ): boolean => {
-  if (outcome !== "miss" || time.isReleased(read.by)) return notStored === undefined
+  if (outcome !== "miss") return notStored === undefined
   if (read.isInTransaction || time.history.program.server.kind === "off") return notStored === "bypassed"
   const isCalm = time.isCalm(value.by, value, value.askedAt, read.ended)
   if (notStored === undefined) return value.ttl > 0 || !isCalm

@@ -61,11 +61,7 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   if (change.value === value) return false
   const { by, entry, reads } = value
-  // V14: in the last release, a common value that is read in a transaction hands on no tags for tenants.
-  const isTenantsTag = change.tag !== undefined && change.namespace !== undefined
-  const isUnheard = ({ entry, isInTransaction }: Read) =>
-    isTenantsTag && isInTransaction && entry.owner === "common" && time.isReleased(by)
-  const parts = reads.flatMap((read) => (read.got.length === 1 && !isUnheard(read) ? read.got : []))
+  const parts = reads.flatMap(({ got }) => (got.length === 1 ? got : []))
 
   // R5: a tag ends what has inherited it, also from a read that got no value.
   if (change.tag !== undefined && entry.options.inheritTags) {
@@ -101,7 +97,7 @@ const repeatedBy = (time: Timeline, change: Change, value: Value): number => {
     one.value === undefined &&
     rollbacksOf(time, one).length === 0 &&
     Number.isFinite(holdsFrom(time, one, value.by))
-  if (by === undefined || time.isReleased(by) || !names(change, value) || !isSure(change)) return Infinity
+  if (by === undefined || !names(change, value) || !isSure(change)) return Infinity
   const isWritten = time.history.changes.some((one) => one.value?.entry === value.entry && one.ended > change.began)
   const mayBeApart = time.history.disturbances.some(({ isPartition, rollsBackAt }) => isPartition || rollsBackAt)
   const ofStore = time.history.program.stores.some(
@@ -146,13 +142,11 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.isUncommitted) return ["R7, a transaction's value", "a transaction has made it"]
   if (read.isInTransaction) return ["R7, a cached value in a transaction", "the store must be empty there"]
 
-  if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load" && !time.isReleased(read.by))
+  if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load")
     return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
 
   // R1: a read heeds its own tags too. V10: that needs their versions, which end, and which a trouble may lose.
-  const heeds =
-    ![read.by, value.by].some((by) => time.isReleased(by)) &&
-    time.history.program.troubles.every(({ is }) => is === "lag")
+  const heeds = time.history.program.troubles.every(({ is }) => is === "lag")
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
     (heeds &&
