@@ -18,6 +18,7 @@ const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "vol
   ["Persistence", []],
   ["tag", ["overwritten"]],
   ["prefix", ["overwritten"]],
+  ["outbox", ["overwritten", "volatile"]],
   ["report", ["overwritten", "volatile"]],
   ["RateLimiter", ["overwritten", "volatile"]],
   ["generation", ["overwritten", "volatile"]]
@@ -68,6 +69,9 @@ export const outOfNamespace = (whole: string): { readonly name?: string; readonl
 
 /** The key of the numbers that a process reports; without a process, that of their list. */
 export const report = (process: string): string => `${mark}report:${process}`
+
+/** The key of a declared table's mark, which says from what state of the database the table's entries were made. */
+export const ofOutbox = (name: string): string => `${mark}outbox:${name}`
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {

@@ -8,6 +8,10 @@ import { shown } from "../../model/shown.js"
 /** Each of them begins with this, which no user is likely to choose. `outbox/TableTags.ts` has the rest of their format. */
 export const prefix = "outbox-table:"
 
+/** The tags of which each reader of a table has one, for the tag of the whole table. Any other tag stands for itself. */
+export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
+  tag.startsWith(prefix) && !tag.includes("/") ? [tag, `${tag}/`] : [tag]
+
 export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
 
 export const warnOfDropped = (context: ClientContext, store: string): Effect.Effect<void> =>

@@ -1,0 +1,45 @@
+/**
+ * Tells when the database may have lost commits, or is another one. The rows that the cache was made of may then be gone
+ * without a note.
+ *
+ * A clean restart counts too, because nothing tells it from the start of an old copy of the data directory: the copy has
+ * the same system identifier and timeline, and later writes take its log position past any that was seen before.
+ */
+import * as Effect from "effect/Effect"
+import * as Predicate from "effect/Predicate"
+
+const signs = [
+  // Another server, as after a failover, and any restore of the data directory.
+  "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint",
+  // The end of the last recovery. After a backend's crash, PostgreSQL recovers without a new start.
+  "pg_last_wal_replay_lsn()",
+  // A database that is made from a template has the template's triggers, with their oids.
+  "(select oid from pg_database where datname = current_database())"
+]
+
+/** Whether the server has refused a query itself, as for a missing right, and not for a passing trouble. */
+const isRefusal = (error: unknown): boolean =>
+  Predicate.hasProperty(error, "code") && /^(?:42|0A|P0|XX)\w{3}$/.test(String(error.code))
+    ? true
+    : Predicate.hasProperty(error, "cause") && isRefusal(error.cause)
+
+export type Query<E> = <Row>(text: string) => Effect.Effect<ReadonlyArray<Row>, E>
+
+/** Runs a read that contains an expression whose text changes with the database's history. */
+export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>
+
+/** A sign that the server refuses is left out from then on. A hosted service may lack a function, and a role a right. */
+export const make = (): History => {
+  let allowed: ReadonlyArray<string> = signs
+  return (query, read) => {
+    const attempt = Effect.suspend(() => read(`concat_ws(' ', ${["''", ...allowed].join(", ")})`))
+    const isAllowed = (sign: string) =>
+      Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
+    return Effect.catchIf(attempt, isRefusal, () =>
+      Effect.flatMap(Effect.filter(allowed, isAllowed), (left) => {
+        allowed = left
+        return attempt
+      })
+    )
+  }
+}
