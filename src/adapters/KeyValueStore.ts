@@ -35,7 +35,8 @@ export interface KeyValueStoreOptions {
  * - `clear` removes all values of this prefix, for all processes, and nothing else: see the format below.
  * - `size` and `isEmpty` fail with `BadArgument`: GhostDB cannot count the keys of a prefix.
  * - `modify` is a `get` and a `set`, and not atomic.
- * - An outage is a `SystemError`. If the client fails open, it counts as a miss, and a `set` is dropped.
+ * - An outage is a `SystemError`. If the client fails open, it counts as a miss, and a write is dropped.
+ * - A `remove` or `clear` that fails is not retried, since it could end values that others have set meanwhile.
  * - An invalid key, or a string that is not well-formed Unicode, is a `BadArgument`. If the cluster does not store a
  *   value because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`. A `set` that
  *   fails for its value in either way removes the old one.

@@ -8,7 +8,6 @@ import { fileURLToPath, pathToFileURL } from "node:url"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope, TestClock } from "effect"
 import * as One from "effect-ghostdb"
-import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import { build } from "esbuild"
 import * as Reports from "../../src/cache/stats/Reports.js"
 import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.js"
@@ -17,14 +16,14 @@ import * as Series from "../support/Series.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const folder = mkdtempSync(join(root, "build", "copy-"))
-let Two: typeof One & { readonly KeyValueStore: typeof KeyValueStore }
+let Two: typeof One
 
 beforeAll(async () => {
   const outfile = join(folder, "index.js")
   await build({
     absWorkingDir: root,
     stdin: {
-      contents: 'export * from "./src/index.ts"; export * as KeyValueStore from "./src/adapters/KeyValueStore.ts"',
+      contents: 'export * from "./src/index.ts"',
       resolveDir: root
     },
     bundle: true,
@@ -152,13 +151,14 @@ it.effect("the durations of both copies' clients are one series", () =>
 it.effect("a clear that has reached no node holds for the other copy too", () =>
   Effect.gen(function* () {
     const cluster = yield* One.TestCluster
-    const [one, two] = [yield* KeyValueStore.make({ prefix: "a" }), yield* Two.KeyValueStore.make({ prefix: "a" })]
-    yield* one.set("a", "old")
+    const storeOf = ({ GhostDB }: typeof One) => GhostDB.store("a", Schema.String, { ttl: "1 hour", clearable: true })
+    const [one, two] = [storeOf(One), storeOf(Two)]
+    yield* one.put("a", "old")
     yield* Effect.forEach(cluster.nodes, cluster.stop)
     yield* Effect.flip(one.clear)
     yield* Effect.forEach(cluster.nodes, (node) => cluster.start(node, { keep: true }))
     yield* TestClock.adjust("1 minute")
-    expect(yield* two.has("a")).toBe(false)
+    expect(yield* two.get("a")).toEqual(Option.none())
   }).pipe(Effect.provide(One.TestCluster.layer()))
 )
 

@@ -16,6 +16,7 @@ import {
   byTag,
   invalidators,
   ofAdapters,
+  ofKeyValues,
   ofPersistedCache,
   ofStores,
   plain,
@@ -93,7 +94,10 @@ type Trouble = <A, E, R>(call: Effect.Effect<A, E, R>) => Effect.Effect<unknown,
 
 /** The two rules for an invalidation that has not reached the server. */
 const madeUpFor = (trouble: Trouble, ways = namesOf(invalidators)) => {
-  const except = [{ ways: plain, gives: "old", because: "plain commands are not retried" }]
+  const except = [
+    { ways: plain, gives: "old", because: "plain commands are not retried" },
+    { ways: ofKeyValues, gives: "old", because: "its values may have no other copy" }
+  ]
 
   rule("the caller's process stops serving the entry at once", { ways, gives: "ended", except }, (way) =>
     Effect.gen(function* () {
@@ -108,6 +112,14 @@ const madeUpFor = (trouble: Trouble, ways = namesOf(invalidators)) => {
       const { fill, invalidate, state } = way()
       yield* Effect.all([fill, trouble(invalidate), retry])
       return yield* elsewhere(state)
+    })
+  )
+
+  rule("it leaves alone what another process sets afterwards", { ways: ofKeyValues, gives: "old" }, (way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way()
+      yield* Effect.all([fill, trouble(invalidate), elsewhere(fill), pass(10_000)])
+      return yield* state
     })
   )
 }
@@ -163,7 +175,7 @@ describe("outages", () => {
   rule(
     "retries keep the order of the calls",
     {
-      ways: [...ofStores, ...ofAdapters],
+      ways: [...ofStores, ...ofPersistedCache],
       gives: "ended"
     },
     pageAfterRetries((calls) => calls)
@@ -173,7 +185,7 @@ describe("outages", () => {
 
   rule(
     "a call that succeeds before the retry of its fiber's earlier one is repeated",
-    { ways: [...ofStores, ...ofAdapters], gives: ["old", "ended"] },
+    { ways: [...ofStores, ...ofPersistedCache], gives: ["old", "ended"] },
     (way) =>
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
@@ -293,7 +305,7 @@ describe("interruptions", () => {
   rule(
     "a process that shuts down during the call still sends it",
     {
-      ways: [...ways, ...ofAdapters],
+      ways: [...ways, ...ofPersistedCache],
       gives: "ended"
     },
     (way) =>

@@ -153,4 +153,5 @@ export const byKey = namesOf({ ...waysByKey, ...waysAfterWriteByKey })
 export const byTag = namesOf({ ...waysByTag, ...waysAfterWriteByTag })
 export const ofStores = [...byKey, ...byTag]
 export const [plain, ofAdapters] = [namesOf(plainWays), namesOf(waysOfAdapters)]
+export const ofKeyValues = ["remove of KeyValueStore", "clear of KeyValueStore"] as const
 export const ofPersistedCache = ["remove of Persistence", "clear of Persistence"] as const
