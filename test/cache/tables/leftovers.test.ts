@@ -5,6 +5,7 @@
 import { describe } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
+import { inProcess } from "../../support/clusters.js"
 import { pass } from "../../support/logged.js"
 import { failure, type Options, type Reader, readers, storing } from "./readers.js"
 import { elsewhere, heldUp, inA, inject, start } from "./scenes.js"
@@ -126,9 +127,8 @@ describe("a version that a load has made in vain still serves an entry", () => {
         Effect.gen(function* () {
           const { read } = yield* way({ tags: ["user:1"] })
           const maker = yield* heldUp((row) => read(Effect.zipRight(row, gone)))
-          const user = yield* heldUp((row) =>
-            isElsewhere ? elsewhere(others.getOrElse("1", row)) : others.getOrElse("1", row)
-          )
+          const process = isElsewhere ? yield* (yield* TestCluster).client() : yield* GhostDB
+          const user = yield* heldUp((row) => inProcess(process)(others.getOrElse("1", row)))
           const [first, second] = order === "before" ? [user, maker] : [maker, user]
           yield* Effect.all([first.finish, order === "while" ? Effect.void : pass(1000), second.finish])
           return yield* Effect.zipRight(pass(59 * minute), others.get("1"))
