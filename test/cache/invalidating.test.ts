@@ -1,13 +1,12 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Metric, Option, Request, RequestResolver, Schema, Scope } from "effect"
+import { Effect, Exit, Fiber, Metric, Option, Request, RequestResolver, Schema, Scope, Stream } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, TestCluster, Transactions } from "effect-ghostdb"
-import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import { settle } from "../support/cache.js"
 import { anotherProcess, inProcess } from "../support/clusters.js"
 import { heal, pass, refuse, test } from "../support/logged.js"
-import { textIn } from "../support/stored.js"
+import { persisted } from "../support/stored.js"
 import { elsewhere, inA, inB, start } from "./tables/scenes.js"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
@@ -109,6 +108,99 @@ describe("the invalidation follows the write", () => {
         ["new", 0],
         ["old", 1]
       ])
+      expect(yield* Effect.zipRight(pass(5000), name)).toBe("new")
+    }))
+})
+
+describe("a write that fails while a statement is on its way", () => {
+  const refused = Effect.delay(Effect.fail("refused"), 10)
+  type Form = (save: Effect.Effect<void>) => Effect.Effect<unknown, unknown>
+  const abandoning: Form = (save) => Effect.zipRight(Effect.forkDaemon(save), refused)
+
+  for (const [what, form] of Object.entries<Form>({
+    "a stream": (save) =>
+      Stream.make(save, refused).pipe(
+        Stream.mapEffect((row) => row, { concurrency: 4 }),
+        Stream.runDrain
+      ),
+    "a fork": abandoning,
+    "a race with a failure": (save) => Effect.raceFirst(save, refused),
+    "a defect": (save) => Effect.orDie(abandoning(save))
+  })) {
+    test(`is invalidated a second time: ${what}`, () =>
+      Effect.gen(function* () {
+        const { commit, name, page, save } = database()
+        const fiber = yield* start(form(save).pipe(names.invalidating("1"), GhostDB.invalidatingTags(["pages"])))
+        yield* Effect.all([pass(1000), elsewhere(page), commit, Fiber.await(fiber), pass(5000)])
+        expect(yield* elsewhere(Effect.all([page, name]))).toEqual(["new", "new"])
+      }))
+  }
+
+  test("the second removals keep their order", () =>
+    Effect.gen(function* () {
+      const [{ page, saveAtOnce }, arrives] = [database(), yield* Effect.makeLatch(true)]
+      const slow = anotherProcess(yield* GhostDB, (command, _, send) =>
+        command === "delete" ? arrives.whenOpen(send) : send
+      )
+      const write = Effect.fail("no answer").pipe(names.invalidating("1"), GhostDB.invalidatingTags(["pages"]))
+      yield* Effect.all([Effect.exit(inProcess(slow)(write)), elsewhere(page), saveAtOnce, arrives.close, pass(5000)])
+      yield* Effect.all([elsewhere(page), arrives.open, settle])
+      expect(yield* elsewhere(page)).toBe("new")
+    }))
+
+  test("a second removal that meets an outage is retried, for its tenant", () =>
+    Effect.gen(function* () {
+      const plans = GhostDB.store("plan", Schema.String, { ttl: "1 hour" })
+      const ofBoth = (row: string) =>
+        Effect.forEach([inA, inB], (within) => within(plans.getOrElse("1", Effect.succeed(row))))
+      yield* Effect.exit(inA(Effect.fail("no answer").pipe(plans.invalidating("1"))))
+      yield* Effect.all([ofBoth("old"), refuse("delete"), pass(6000), heal, pass(300)])
+      expect(yield* elsewhere(ofBoth("new"))).toEqual(["new", "old"])
+    }))
+
+  test("there is none after a write that succeeds, nor for values that live only in the cache", () =>
+    Effect.gen(function* () {
+      const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour", transactional: false })
+      yield* Effect.void.pipe(names.invalidating("1"))
+      yield* Effect.exit(Effect.fail("refused").pipe(sessions.invalidating("1")))
+      yield* Effect.all([names.put("1", "new"), sessions.put("1", "new"), pass(60_000)])
+      expect(yield* Effect.all([names.get("1"), sessions.get("1")])).toEqual([Option.some("new"), Option.some("new")])
+    }))
+
+  test("awaitIdle does not wait for it, and a client that closes sends it", (logged) =>
+    Effect.gen(function* () {
+      const { name, saveAtOnce } = database()
+      const failed = Effect.exit(Effect.fail("no answer").pipe(names.invalidating("1")))
+      yield* elsewhere(Effect.all([failed, GhostDB.awaitIdle, name, saveAtOnce]))
+      expect([yield* name, logged("are lost")]).toEqual(["new", []])
+    }))
+
+  it.scopedLive("a script that ends with the failure gives the statement a second", () =>
+    Effect.gen(function* () {
+      let failedAt = 0
+      const failure = Effect.failSync(() => (failedAt = performance.now()))
+      yield* elsewhere(Effect.all([Effect.exit(failure.pipe(names.invalidating("1"))), names.put("1", "old")]))
+      expect(performance.now() - failedAt).toBeGreaterThan(900)
+      expect(yield* names.get("1")).toEqual(Option.none())
+    }).pipe(Effect.provide(TestCluster.layer()))
+  )
+})
+
+describe("a write that does not end", () => {
+  test("is logged once, with the remedy", (logged) =>
+    Effect.gen(function* () {
+      const { commit, save } = database()
+      const fiber = yield* start(save.pipe(names.invalidating("1"), GhostDB.invalidatingTags(["pages"])))
+      yield* pass(9999)
+      expect(logged("invalidating")).toEqual([])
+      yield* Effect.all([pass(1), commit, Fiber.join(fiber)])
+      expect(logged("invalidating")).toEqual([expect.stringContaining("on the statement or its transaction")])
+    }))
+
+  test("but one that has ended is not", (logged) =>
+    Effect.gen(function* () {
+      yield* Effect.all([start(Effect.sleep(100).pipe(names.invalidating("1"))), pass(60_000)])
+      expect(logged("invalidating")).toEqual([])
     }))
 })
 
@@ -161,6 +253,71 @@ describe("a client that closes", () => {
         expect([yield* name, logged("are lost")]).toEqual(["new", []])
       }))
   }
+
+  for (const [what, form] of Object.entries<Form>({
+    writes: names.invalidating("1"),
+    "uninterruptible writes": (save) => Effect.uninterruptible(save.pipe(names.invalidating("1"))),
+    "writes in transactions": (save) =>
+      Transactions.around(save.pipe(GhostDB.invalidatingTags(["users"]), names.invalidating("1"))),
+    "transactions that delete": (save) => Transactions.around(Effect.zipRight(names.delete("1"), save))
+  })) {
+    for (const durations of [[70], [70, 110]]) {
+      test(`ends ${durations.length} workers that keep making ${what}, and loses no removal`, (logged) =>
+        Effect.gen(function* () {
+          let row = 0
+          const [{ close, there }, current] = [yield* opened, Effect.sync(() => `${row}`)]
+          const [name, save] = [names.getOrElse("1", current), Effect.sync(() => void row++)]
+          const worker = (millis: number) => start(there(Effect.forever(form(Effect.delay(save, millis)))))
+          const workers = yield* Effect.forEach(durations, worker)
+          const closing = yield* start(close)
+          for (let step = 0; step < 6; step++) yield* Effect.all([pass(40), name])
+          yield* Fiber.join(closing)
+          const exits = yield* Effect.forEach(workers, (fiber) => Fiber.poll(fiber))
+          expect(exits.map(Option.exists(Exit.isInterrupted))).not.toContain(false)
+          expect([yield* name, logged("are lost"), logged("end your writers first").length]).toEqual([`${row}`, [], 1])
+        }))
+    }
+  }
+
+  test("interrupts a worker that comes back when it has closed", () =>
+    Effect.gen(function* () {
+      const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
+      const worker = yield* start(
+        there(Effect.all([names.delete("1"), Effect.sleep(100), saveAtOnce.pipe(names.invalidating("1"))]))
+      )
+      yield* Effect.all([close, pass(100)])
+      expect([Exit.isInterrupted(yield* Fiber.await(worker)), yield* name]).toEqual([true, "old"])
+    }))
+
+  for (const [what, around] of Object.entries<(rest: Effect.Effect<unknown, unknown, GhostDB>) => ReturnType<Form>>({
+    write: names.invalidating("other"),
+    transaction: (rest) => Transactions.around(Effect.zipRight(names.delete("other"), rest))
+  })) {
+    test(`lets a ${what} that it waits for begin further writes`, (logged) =>
+      Effect.gen(function* () {
+        const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
+        const inner = Effect.all([saveAtOnce.pipe(names.invalidating("1")), Effect.void], { concurrency: 2 })
+        const writer = yield* Effect.zipRight(name, start(there(around(Effect.delay(inner, 100)))))
+        const closing = yield* start(close)
+        yield* Effect.all([pass(100), Fiber.join(writer), Fiber.join(closing)])
+        expect([yield* name, logged("GhostDB")]).toEqual(["new", []])
+      }))
+  }
+
+  test("does not stop the write of a finalizer", () =>
+    Effect.gen(function* () {
+      const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
+      const last = Effect.ensuring(Effect.never, saveAtOnce.pipe(names.invalidating("1")))
+      const [worker] = yield* Effect.all([start(there(last)), there(names.delete("1")), close])
+      expect(yield* Effect.zipRight(Fiber.interrupt(worker), name)).toBe("new")
+    }))
+
+  test("nor the writes of a program whose client was closed from the start", () =>
+    Effect.gen(function* () {
+      const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
+      const write = Effect.flatMap(Effect.fork(there(saveAtOnce.pipe(names.invalidating("1")))), Fiber.join)
+      expect(yield* Effect.zipRight(Effect.all([close, write, write]), name)).toBe("new")
+    }))
 
   test("sends what waits for a retry, in its order", (logged) =>
     Effect.gen(function* () {
@@ -242,29 +399,29 @@ describe("the repeat of a removal", () => {
 
 describe("a retry that is on its way does not remove a later value", () => {
   for (const way of ["remove", "clear"] as const) {
-    test(`after a ${way} of KeyValueStore`, () =>
+    test(`after a ${way} of Persistence`, () =>
       Effect.gen(function* () {
         const [arrives, db] = [yield* Effect.makeLatch(true), yield* GhostDB]
         const slow = anotherProcess(db, (command, _, send) => (command === "delete" ? arrives.whenOpen(send) : send))
-        const store = yield* inProcess(slow)(GhostDBKeyValueStore.make({ prefix: "app" }))
-        yield* Effect.all([store.set("1", "old"), refuse("delete")])
+        const store = yield* inProcess(slow)(persisted("app"))
+        yield* Effect.all([store.set("1", ["old"]), refuse("delete")])
         yield* Effect.all([
           Effect.exit(way === "clear" ? store.clear : store.remove("1")),
           heal,
           arrives.close,
           pass(30)
         ])
-        const setting = yield* start(store.set("1", "new"))
+        const setting = yield* start(store.set("1", ["new"]))
         yield* Effect.all([arrives.open, Fiber.join(setting), pass(300)])
-        expect(yield* textIn(store, "1")).toBe("new")
+        expect(yield* store.get("1")).toEqual(["new"])
       }))
   }
 
   test("nor does a clear that waits behind a wrapper", () =>
     Effect.gen(function* () {
-      const store = yield* inProcess(anotherProcess(yield* GhostDB))(GhostDBKeyValueStore.make({ prefix: "app" }))
-      yield* Effect.all([refuse("delete"), Effect.exit(store.clear), heal, store.set("1", "new"), pass(300)])
-      expect(yield* textIn(store, "1")).toBe("new")
+      const store = yield* inProcess(anotherProcess(yield* GhostDB))(persisted("app"))
+      yield* Effect.all([refuse("delete"), Effect.exit(store.clear), heal, store.set("1", ["new"]), pass(300)])
+      expect(yield* store.get("1")).toEqual(["new"])
     }))
 })
 

@@ -9,12 +9,18 @@ export interface Hold {
   readonly kind: "write" | "removal"
   /** The keys that are lost if the client does not wait. */
   readonly keys: () => ReadonlyArray<string>
-  /** Whether a fiber is part of the write. If that one closes the client, the write cannot end meanwhile. */
+  /** Whether a fiber is part of the write. Such a fiber may go on writing, and cannot wait for the write's end. */
   readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
 
 /** Closing waits so many milliseconds for each kind, first for the writes. A node that was dead is asked again within a second. */
 const patience = { write: 5000, removal: 1500 }
+
+/**
+ * When the last hold is gone, closing lets other fibers run this many times. A worker that cannot be interrupted may go
+ * straight on to one more write, which must find the client open.
+ */
+const turns = 10
 
 export class Holds {
   readonly #open = new Set<Hold>()
@@ -22,6 +28,12 @@ export class Holds {
 
   get keys(): ReadonlyArray<string> {
     return [...this.#open].flatMap((hold) => hold.keys())
+  }
+
+  /** Whether a fiber is part of a write that has a hold. */
+  includes(fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean {
+    for (const hold of this.#open) if (hold.includes?.(fiber) === true) return true
+    return false
   }
 
   /** Keeps the client open until the returned function is called. */
@@ -41,16 +53,26 @@ export class Holds {
         return true
       }
       if (isFree()) return Effect.void
-      return Fibers.async<void>((resume) => {
-        const end = () => {
-          clearTimeout(timer)
+      let isLate = false
+      // This timer is not the Clock's, because a test's clock stands still while its scope closes.
+      const timer = setTimeout(() => {
+        isLate = true
+        this.#onRelease()
+      }, patience[kind])
+      const free = Fibers.async<void>((resume) => {
+        this.#onRelease = () => {
+          if (!isLate && !isFree()) return
           this.#onRelease = () => {}
           resume(Effect.void)
         }
-        // This timer is not the Clock's, because a test's clock stands still while its scope closes.
-        const timer = setTimeout(end, patience[kind])
-        this.#onRelease = () => isFree() && end()
         this.#onRelease()
+      })
+      return Effect.gen(function* () {
+        while (!isLate && !isFree()) {
+          yield* free
+          for (let turn = 0; turn < turns; turn++) yield* Effect.yieldNow()
+        }
+        clearTimeout(timer)
       })
     })
   }

@@ -43,8 +43,8 @@ export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.
       return <A, E, R>(write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self> =>
         enter((service, caller) => {
           const [backend, keys] = [Service.backendOf(service), keysOf(ownerOf(caller))]
-          const { afterWrite } = Rule.operationsFor(caller, usual, options)
-          return Invalidating.run(write, { backend, kind: "tags", keys }, afterWrite)
+          const { afterWrite, source } = Rule.operationsFor(caller, usual, options)
+          return Invalidating.run(write, { ...source, backend, kind: "tags", keys }, afterWrite)
         })
     }
   }
