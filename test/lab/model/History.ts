@@ -125,6 +125,8 @@ export interface Change extends Target {
   isInSource?: boolean
   /** Whether its answer can only have come from a server, so that `failOpen` has not dropped it. */
   isConfirmed?: boolean
+  /** Whether it is the second removal after a write that has failed (R22). */
+  readonly isSecond?: boolean
   /** Whether it is an `add` that has answered that it stores nothing. */
   isRefused?: boolean
 }

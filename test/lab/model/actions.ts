@@ -432,8 +432,10 @@ const pipeline = (
       add: scene.stores[action.store]!.invalidating(keys)
     }
   })
+  let committedAt = Infinity
   const commit = Effect.sync(() => {
     scene.say("writes")
+    committedAt = scene.moment()
     for (const { name, targets } of steps) {
       const { changes, end } = begin({ ...scene, postponed }, `invalidating ${name}`, targets, false, true)
       for (const change of changes) change.isInSource = scene.postponed === undefined
@@ -448,8 +450,19 @@ const pipeline = (
   const whole = steps.reduce<Effect.Effect<unknown, string, GhostDB>>((write, { add }) => add(write), written)
   return call(scene, `a write, invalidating ${steps.map(({ name }) => name).join("; ")}`, Effect.ignore(whole), () => {
     if (scene.postponed === undefined) for (const change of postponed) change.ended = scene.moment()
+    if (rollsBack) for (const { targets } of steps) secondRemoval(scene, targets, committedAt)
     return "done"
   })
+}
+
+/** R22, L24: the removal of a failed write is sent again five seconds later, or after one if its client closes. */
+const secondRemoval = (scene: Scene, targets: ReadonlyArray<H.Target>, failedAt: number) => {
+  const { by, history, namespace } = scene
+  if (history.program.clients[by.client]?.isReleased) return
+  const [began, ended] = [failedAt + (by.isPerRequest ? 1000 : 5000) - 1, scene.moment() + 5050]
+  const facts = { isSecond: true, isOwed: true, isDone: false, isInTransaction: true, keepsStale: false, after: [] }
+  for (const target of targets.filter(({ entry }) => entry?.options.transactional !== false))
+    history.changes.push({ ...target, ...facts, name: "a second removal", by, namespace, began, ended })
 }
 
 /** R17: outside any namespace, a call with a key of a store that demands one is a defect. */

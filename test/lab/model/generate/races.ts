@@ -303,7 +303,22 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       maybe(random, 0.7, () => ({ givesUpAfter: pick([50, 150, 200.5]) }))
     )
     add(at + 100, pick([a, a, b]), [subject.read(pick([1, 1, 200]))])
-    return at + 500
+    if (!write.rollsBack) return at + 500
+    // What is cached after a failed write is removed once more.
+    for (const after of [500, 4000]) add(at + after, a, [subject.read(1)])
+    return at + 6000
+  }
+
+  /**
+   * A load makes the versions of its tags and stores nothing, while another load stores the entry. That must outlast the
+   * ten minutes to which the first load shortens its versions.
+   */
+  const versionInVain: Race = (at, a, b) => {
+    const read = subject.read(pick([20, 100]))
+    add(at, a, [{ ...read, key: 1, gives: pick(["failure", "a value that is too large"] as const) }])
+    add(at + pick([0, 10, 25, 105]), pick([a, b, b]), [subject.read(pick([1, 15, 200]))])
+    if (chance(0.3)) add(at + pick([22, 24, 102, 104]), b, subject.invalidate())
+    return at + 660_000
   }
 
   /**
@@ -426,6 +441,15 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [3, slowReplies],
       [1.5, openTransaction],
       [2.5, slowWrite],
+      // Only the first race finds no versions.
+      [
+        steps.length === 0 &&
+        subject.endsByTag &&
+        (effective(subject.stores[0] ?? {}).ttl?.millis ?? Infinity) > 660_000
+          ? 8
+          : 0,
+        versionInVain
+      ],
       [subject.parts === undefined ? 0 : subject.endsByTag ? 0.5 : 10, orderedRetries],
       [1.5, troubledLoad],
       [1, outage],

@@ -13,6 +13,8 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
   const isRetried = time.isRetried(change)
   // V1: an invalidation that has failed, and is not sent again, has invalidated nothing.
   if (!(isDone || isRetried) || by === undefined) return Infinity
+  // R22: nobody sees when a second removal is sent, and a trouble may delay it.
+  if (change.isSecond && time.history.program.troubles.length > 0) return Infinity
   const troubles = time.troubles(by, time.placeOf(change), began, ended)
   const isDisturbed = troubles.some(
     ({ client = by.client, from, rollsBackAt = from }) => client === by.client && rollsBackAt <= ended
@@ -33,6 +35,7 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
 /** R15: whether a caller's own client hides the entries of a change until its retry. V18 holds all the same. */
 const isHiddenFrom = (time: Timeline, change: Change, by: Caller): boolean =>
   change.by === by &&
+  !change.isSecond &&
   time.isRetried(change) &&
   !by.isPerRequest &&
   !time
