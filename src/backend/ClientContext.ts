@@ -9,6 +9,7 @@ import * as InternalsCheck from "../runtime/InternalsCheck.js"
 import * as Registry from "../runtime/Registry.js"
 import { Tasks } from "../runtime/Tasks.js"
 import type { CacheEvent } from "../telemetry/CacheEvents.js"
+import { droppedRemovals, outages } from "../telemetry/ClientMetrics.js"
 
 export interface ClientContext {
   /** Background work runs in this scope. A service that a user has written has none. */
@@ -61,11 +62,11 @@ export const open = <A, E, R>(
     return yield* Scope.extend(start({ scope: yield* childScope, forkWrite, tasks }), connections)
   })
 
-export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => ({
-  ...settings,
-  writeListeners: [],
-  eventListeners: new Set()
-})
+export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => {
+  // Prometheus sees no increase in the first sample of a series, so an alert would miss the first of these events.
+  for (const series of [outages, droppedRemovals]) series.unsafeUpdate(0, settings.registry)
+  return { ...settings, writeListeners: [], eventListeners: new Set() }
+}
 
 /** A service that a user has written gets this context, which has a client's default deadline. */
 export const standalone = (): ClientContext => {

@@ -99,6 +99,11 @@ describe("metrics --prometheus", () => {
       ["miss_reasons", "not_stored", "failed_audits"].map((name) => `ghostdb_client_store_${name}_total`)
     )
     for (const name of used) assert.isTrue(families.has(name), name)
+
+    // A reason that has not occurred has its series, so that `rate` sees its first count.
+    const text = storeExposition([{ process: "p", until: 0, stores: [store] }])
+    assert.match(text, /_miss_reasons_total\{.*reason="absent"\} 1\n(.*\n)*.*reason="invalidated"\} 0\n/)
+    assert.match(text, /_not_stored_total\{.*reason="overtaken"\} 0\n/)
   })
 
   live("is the command's output; --last prints one line for each node, --node selects nodes", () =>

@@ -1,5 +1,6 @@
 /** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
 
+import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.js"
 import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
 import { requests } from "../../operator/Rates.js"
@@ -226,6 +227,10 @@ type Series = ReadonlyArray<readonly [labels: string, value: number | undefined]
 const by = (label: string, counts: Readonly<Record<string, number | undefined>> = {}): Series =>
   Object.entries(counts).map(([name, count]) => [`,${label}="${escapeLabel(name)}"`, count])
 
+/** A report lists only the reasons that have occurred, and Prometheus sees no increase in the first sample of a series. */
+const byReason = (all: ReadonlyArray<string>, counts: Readonly<Record<string, number>> | undefined): Series =>
+  by("reason", counts && { ...Object.fromEntries(all.map((reason) => [reason, 0])), ...counts })
+
 const ofStores: ReadonlyArray<
   readonly [name: string, help: string, value: (store: ReportedStore) => Series | number | undefined]
 > = [
@@ -243,8 +248,8 @@ const ofStores: ReadonlyArray<
   ["outdated", "Entries that an audit has found outdated.", (store) => store.outdated],
   ["failed_audits", "Entries whose audits' loads have failed.", (store) => store.failedAudits],
   ["gets", "Keys of reads that load nothing.", (store) => by("outcome", { hit: store.getHits, miss: store.getMisses })],
-  ["miss_reasons", "Keys that were missed.", (store) => by("reason", store.missReasons)],
-  ["not_stored", "Keys whose loads have left no entry.", (store) => by("reason", store.notStored)]
+  ["miss_reasons", "Keys that were missed.", (store) => byReason(missReasons, store.missReasons)],
+  ["not_stored", "Keys whose loads have left no entry.", (store) => byReason(notStoredReasons, store.notStored)]
 ]
 
 /**
