@@ -1,5 +1,6 @@
 /** The source of a nodes file, a path or a URL: which of them it is, how it may be shown, and its text. */
 import * as Either from "effect/Either"
+import { isRedisUrl, ofRedis } from "../model/NodeAddress.js"
 import { validate } from "./Parse.js"
 
 /** A URL without blanks and quotes around it: an environment file or a secret's file may keep them. */
@@ -45,14 +46,14 @@ export const redact = (source: string): string => {
 const isAddress = (path: string): boolean => /[:,]|^[\d.]+$/.test(path) && Either.isRight(validate(path.split(",")))
 
 /** Advice for a path that looks like a mistake, such as a misspelt URL or a node's address. Otherwise undefined. */
-export const mistaken = (path: string): string | undefined =>
-  redact(path) !== path
-    ? "there is no such file, and this is not a URL that begins with http:// or https://"
-    : isAddress(path)
-      ? "this is an address, not a file: for a list of nodes, use Client.layer({ nodes })"
-      : /^["'\s]|["'\s]$/.test(path)
-        ? "there is no such file: remove the quotes and blanks around its path"
-        : undefined
+export const mistaken = (path: string): string | undefined => {
+  if (isRedisUrl(path)) return ofRedis
+  if (redact(path) !== path) return "there is no such file, and this is not a URL that begins with http:// or https://"
+  if (isAddress(path)) return "this is an address, not a file: for a list of nodes, use Client.layer({ nodes })"
+  return /^["'\s]|["'\s]$/.test(path)
+    ? "there is no such file: remove the quotes and blanks around its path"
+    : undefined
+}
 
 /** The text of bytes that are UTF-8, or UTF-16 with a byte-order mark, as Windows writes it. */
 export const decodeText = (bytes: Uint8Array): string => {

@@ -15,6 +15,7 @@ import * as Stream from "effect/Stream"
 import { fromEither } from "../model/fromEither.js"
 import type { NodesFileError } from "../model/GhostDBError.js"
 import * as HttpError from "../model/HttpError.js"
+import { isRedisUrl, ofRedis } from "../model/NodeAddress.js"
 import { shorten } from "../model/shown.js"
 import { type DurationLike, durationMillis, type ShortText } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -55,7 +56,9 @@ const decodeUserInfo = (text: string): string =>
 const parseUrl = (source: string): Either.Either<NodesUrl, NodesFileError> => {
   const text = bareUrl(source)
   if (!isUrl(source) || !URL.canParse(text)) {
-    return Either.left(nodesFileError(hiddenUrl, { reason: "not a valid http or https URL" }))
+    return Either.left(
+      nodesFileError(hiddenUrl, { reason: isRedisUrl(text) ? ofRedis : "not a valid http or https URL" })
+    )
   }
   const url = new URL(text)
   const shown = withoutSecrets(url)

@@ -97,12 +97,23 @@ const isSlowClient = (reason: FailureReason): boolean => reason === "QueueTimeou
  */
 export const isAboutTls = (detail: string): boolean => /CERT|SSL|TLS|ISSUER|SIGNATURE|EPROTO/i.test(detail)
 
+/**
+ * Whether the server has hung up by itself. Redis does so at any HTTP request, and a node with TLS at a plain one.
+ *
+ * @internal
+ */
+export const isHangUp = ({ detail, reason }: Fault): boolean =>
+  reason === "Reset" && /^the node closed|ECONNRESET|EPIPE|UND_ERR_SOCKET/.test(detail)
+
 /** What to do if all nodes failed in this way. */
 const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undefined => {
   if (node.startsWith("redis:")) return undefined
   if (detail.includes("name servers")) return "check the node's name, and the name servers of this machine"
   if (reason === "Unreachable" && isAboutTls(detail)) {
     return "see the options `protocol` and `tls`: both sides must speak HTTPS, and the client must trust the certificate"
+  }
+  if (isHangUp({ detail, reason })) {
+    return 'if this lasts, the server may be Redis, which needs `Redis.layer`, or a node that needs `protocol: "https"`'
   }
   switch (reason) {
     case "Refused":

@@ -60,11 +60,18 @@ const portProblem = (port: string | undefined): string | undefined =>
     ? undefined
     : "a port is a whole number from 1 to 65535"
 
+/** Whether a text is the URL of Redis or Valkey, in any of the schemes that their clients know. */
+export const isRedisUrl = (text: string): boolean => /^["'\s]*(?:redis|valkey)s?(?:[+-]\w+)?:\/\//i.test(text)
+
+export const ofRedis =
+  "this is the URL of Redis, not of a node: a program needs Redis.layer({ url }), and the command --store redis://…"
+
 /** A short description of the problem of an address; undefined if it is valid. */
 export const addressProblem = (address: string): string | undefined => {
   if (undecoded.test(address)) return "not UTF-8 text: save it as UTF-8"
   const unseen = invisible.exec(address)?.[0]
   if (unseen !== undefined) return `an invisible character, ${codeOf(unseen)}, is in it: type the address anew`
+  if (isRedisUrl(address)) return ofRedis
   if (/[\s,;]/.test(address)) return "one address a line"
   if (/[/@?]/.test(address)) return "an address is a host or host:port, without a scheme, a user or a path"
   const inBrackets = /^\[([^[\]]*)\](?::(.*))?$/.exec(address)
