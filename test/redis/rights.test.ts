@@ -1,13 +1,13 @@
 /** Servers and users that lack commands. */
-import { readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Redacted, Schema, Stream } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
 import { recorder } from "../support/recorder.js"
+import { documented } from "./documented.js"
 import { isInstalled } from "./programs.js"
-import { freePort, masters, type Server, start } from "./servers.js"
+import { freePort, masters, type Server, sentinelOf, start, urlOf } from "./servers.js"
 
 const user = (...rights: ReadonlyArray<string>) => ["--user", "app", "on", ">secret", "~*", ...rights]
 const login = { username: "app", password: Redacted.make("secret") }
@@ -48,15 +48,6 @@ describe.skipIf(!isInstalled)("without some commands", () => {
   )
 })
 
-/** The rights in these rows of the guide's table. */
-const documented = (...rows: ReadonlyArray<string>) => {
-  const lines = readFileSync(new URL("../../examples/guide/redis.md", import.meta.url), "utf8").split("\n")
-  return rows.flatMap((row) => {
-    const line = lines.find((line) => line.startsWith(`| ${row} `)) ?? ""
-    return line.replaceAll("\\|", "|").match(/\+[a-z|]+/g) ?? expect.fail(`the guide has no rights for ${row}`)
-  })
-}
-
 const store = GhostDB.forSchema(Schema.String, { prefix: "{slot}:", expiry: "exact", ttl: 60, tags: ["tag"] })
 
 /** Loads, fails to load, and writes in all ways that send other commands. */
@@ -96,6 +87,18 @@ describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () =
       const rights = documented("the cache", "a database other than 0", "`Redis.invalidations`")
       const one = yield* start(yield* freePort, ...user(...rights))
       yield* needsNoMore({ url: `redis://127.0.0.1:${one.port}/2` }, [one])
+    })
+  )
+
+  it.scopedLive("under Sentinel", () =>
+    Effect.gen(function* () {
+      const master = yield* start(yield* freePort, ...user(...documented("the cache", "`Redis.invalidations`")))
+      const sentinel = yield* sentinelOf(master.port, "sentinel down-after-milliseconds main 600000")
+      const rights = documented("the Sentinels' user").map((right) => right.replace(/^\+(switch|promoted)/, "&$&"))
+      yield* Effect.promise(() => sentinel.client.acl("SETUSER", "app", "on", ">secret", ...rights))
+      const ofSentinels = { sentinelUsername: login.username, sentinelPassword: login.password }
+      yield* needsNoMore({ url: urlOf(sentinel), sentinel: "main", ...ofSentinels }, [master])
+      expect(yield* Effect.promise(() => sentinel.client.call("acl", "log"))).toEqual([])
     })
   )
 

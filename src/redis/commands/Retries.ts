@@ -1,7 +1,7 @@
 /** When a command that has failed is sent again, and when it gives up. */
 import type { Fault } from "../../model/GhostDBError.js"
 import type * as Deadlines from "../../runtime/Deadlines.js"
-import { isPassing } from "../connection/Faults.js"
+import { isPassing, paused } from "../connection/Faults.js"
 import type { Server } from "../connection/Server.js"
 import type { Servers } from "../connection/Servers.js"
 import { blockedFor } from "../connection/Timers.js"
@@ -37,9 +37,11 @@ export class Retries {
     const time = this.now()
     const took = time - this.countedUntil
     // Only a timeout takes long by itself. Any other failure comes right after the pause, unless the process is blocked.
-    this.spent += fault.reason.endsWith("Timeout")
+    const counted = fault.reason.endsWith("Timeout")
       ? took
       : took - blockedFor(took - this.pause, settings.attemptTimeout)
+    // A write outlasts a pause for as long as it would wait for a reply, since each planned failover has such a pause.
+    if (fault !== paused) this.spent += counted
     this.countedUntil = time
     const left = settings.attemptTimeout - this.spent
     if (left <= 0) server.exhausted(fault)

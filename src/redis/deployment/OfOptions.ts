@@ -95,7 +95,7 @@ const ofUrls = (
     translate
   }
   if (sentinel !== undefined) {
-    const group = { name: sentinel, seeds, learns: true, translate, timeouts: settings }
+    const group = { name: sentinel, seeds, learns: true, translate }
     const source = Sentinels.source({ ...group, ...toSentinels(options, first, tls, login.credentials) })
     return { ...common, name: `redis://${sentinel}`, source }
   }

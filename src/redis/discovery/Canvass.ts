@@ -15,6 +15,9 @@ export interface CanvassOptions {
 /** After this many milliseconds without an answer, another informant is asked too. */
 const headStart = 250
 
+/** This many milliseconds are enough for one informant to be late, and for another to take its place. */
+export const fullPatience = 1.5 * headStart
+
 const garbled: Fault = { reason: "BadReply", detail: "the reply names no master" }
 
 /** Calls `onEnd` once, in a later turn. Returns a function that closes the connections, and cancels that call. */
@@ -42,12 +45,13 @@ export const canvass = (
     awaited.delete(connection)
     return open.delete(connection)
   }
-  /** Waits for further answers long enough for one informant to be late, and for another to take its place. */
+  /** Ends the question unless a further answer comes in time. */
   const settleSoon = (took: number) => {
     const count = ++answers
-    const patience = Math.min(1.5 * headStart + 2 * took, startedAt + limit - performance.now())
-    const isWaiting = () => (!isOver && answers === count && inquiry.isSettled()) || undefined
-    countdown(Math.max(patience, 0), isWaiting, end)()
+    const patience = inquiry.patience()
+    if (patience === undefined) return
+    const millis = Math.min(patience + 2 * took, startedAt + limit - performance.now())
+    countdown(Math.max(millis, 0), () => (!isOver && answers === count) || undefined, end)()
   }
   const ask = (informant: Address) => {
     const askedAt = performance.now()
@@ -79,9 +83,9 @@ export const canvass = (
   const proceed = () => {
     if (isOver) return
     const missing = inquiry.missing()
-    if (missing <= 0) return end()
+    if (missing <= 0) return asked.size === 0 ? void later(0, end) : end()
     for (const informant of inquiry.informants()) {
-      if (awaited.size < missing && !asked.has(nameOf(informant))) ask(informant)
+      if (awaited.size < missing + inquiry.spare && !asked.has(nameOf(informant))) ask(informant)
     }
     if (open.size === 0) later(0, end)
   }
