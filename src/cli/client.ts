@@ -3,12 +3,14 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import { GhostDB } from "../GhostDB.js"
+import { isRedisUrl } from "../model/NodeAddress.js"
 import { defaultPrefix, warnings } from "../redis/RedisOptions.js"
 import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacingClient } from "./connection.js"
 import { UsageError } from "./exit.js"
-import { isRedisUrl, prefixVariable } from "./line/values.js"
+import { prefixVariable } from "./line/values.js"
 import * as Redis from "./redis.js"
 import type { Noting } from "./ringNotes.js"
+import { forCommandLine } from "./terminal/faults.js"
 import { printNote, toJson } from "./terminal/output.js"
 
 /** The options of such a command. */
@@ -54,7 +56,7 @@ export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: E
       header: Option.isSome(header)
     })
     for (const note of [...unused.map((name) => `${name} has no effect on Redis`), ...warnings(prepared.options)]) {
-      yield* printNote(`ghostdb: ${note}`)
+      yield* printNote(`ghostdb: ${forCommandLine(note)}`)
     }
     return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
   }).pipe(Effect.scoped)

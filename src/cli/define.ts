@@ -6,9 +6,9 @@ import * as Cause from "effect/Cause"
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import { isRedisUrl } from "../model/NodeAddress.js"
 import { type CliError, UsageError, untilSignal } from "./exit.js"
 import { type Given, type Parameter, rowsOf, type Table, type Values, valuesOf } from "./line/parameters.js"
-import { isRedisUrl } from "./line/values.js"
 import { printNote } from "./terminal/output.js"
 
 /** What the commands need from the platform. */

@@ -15,6 +15,7 @@ import { problemIn } from "../server/production/Certificates.js"
 import { NoAnswer, UsageError } from "./exit.js"
 import { passwordVariable, prefixVariable } from "./line/values.js"
 import { secretOf } from "./secret.js"
+import { forCommandLine } from "./terminal/faults.js"
 
 /** The options that name a cache on Redis. */
 export interface StoreOptions {
@@ -66,7 +67,7 @@ export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: R
   }
   const Redis = yield* Effect.tryPromise({ try: () => import("../redis/Redis.js"), catch: () => needsPackage })
   const problem = Redis.problemOf(options)
-  if (problem !== undefined) return yield* new UsageError({ message: `--store: ${problem}` })
+  if (problem !== undefined) return yield* new UsageError({ message: `--store: ${forCommandLine(problem)}` })
   /** A single URL may name a node of a Cluster, which only that server can tell. */
   const isCluster =
     urls.length > 1 || Option.isSome(given.sentinel)

@@ -4,6 +4,7 @@ import { Effect, Schema } from "effect"
 import { GhostDB, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { tlsFile, tlsLines } from "../redis/certificates.js"
+import { documented } from "../redis/documented.js"
 import { isInstalled } from "../redis/programs.js"
 import * as Servers from "../redis/servers.js"
 import { shared } from "../redis/shared.js"
@@ -47,6 +48,79 @@ describe.skipIf(!isInstalled)("on Redis", () => {
       })
     )
   }
+
+  const user = (...rows: ReadonlyArray<string>) => ["shop", "on", ">secret", "~ghostdb:*", ...documented(...rows)]
+  const withRights = {
+    "one server": Effect.map(
+      Effect.flatMap(Servers.freePort, (port) => Servers.start(port, "--user", ...user("the cache"))),
+      ({ port }) => `${port}`
+    ),
+    "a Cluster": Effect.map(
+      Servers.masters([8191, 16_383], "--user", ...user("the cache", "a Cluster")),
+      ({ servers }) => `${servers[0]!.port}`
+    ),
+    Sentinel: Effect.gen(function* () {
+      const master = yield* Servers.start(yield* Servers.freePort, "--user", ...user("the cache"))
+      const sentinel = yield* Servers.sentinelOf(master.port, "sentinel down-after-milliseconds main 600000")
+      const rights = documented("the Sentinels' user").map((right) => right.replace(/^\+(switch|promoted)/, "&$&"))
+      yield* Servers.call(sentinel, "acl", "SETUSER", "shop", "on", ">secret", ...rights)
+      yield* Servers.call(sentinel, "acl", "SETUSER", "default", "off")
+      return `${sentinel.port} --sentinel main`
+    })
+  }
+  for (const [kind, servers] of Object.entries(withRights)) {
+    live(`the rights that the guide lists are enough for each command on ${kind}`, () =>
+      Effect.gen(function* () {
+        const store = `--store redis://shop:secret@127.0.0.1:${yield* servers}`
+        const ofKeys = ["a", "b"].flatMap((key) => [
+          `put ${key} 1`,
+          `get ${key}`,
+          `get ${key} --explain`,
+          `delete ${key}`
+        ])
+        for (const line of [...ofKeys, "add a 1", "size", "stores --json", "flush --yes"]) {
+          expect([line, yield* run(`${line} ${store}`)]).toMatchObject([line, { code: 0, stderr: "" }])
+        }
+        for (const line of ["expire a b c d e f", "clear page"]) {
+          expect((yield* run(`${line} ${store}`)).stdout).toContain("NOT_FOUND")
+        }
+      })
+    )
+  }
+
+  live("its messages name no option of the layer", () =>
+    Effect.gen(function* () {
+      const { port } = yield* Servers.start(yield* Servers.freePort)
+      const url = `redis://127.0.0.1:${port}`
+      const node = (yield* Servers.masters([16_383], "--user", ...user("the cache"))).servers[0]!
+      const expected = [
+        [`${url},${url}/`, /no Cluster: give one URL, or add --sentinel/],
+        [`${url}/99`, /at the end of the URL\)/],
+        [`${url}?keyPrefix=a:`, /give --prefix "a:ghostdb:"/],
+        [`${url} --prefix=`, /^(?!.*layer)/s],
+        [`redis://:100%@127.0.0.1:${port}`, /in the URL has .* use \$GHOSTDB_PASSWORD/],
+        [`redis://shop:secret@127.0.0.1:${node.port}`, /lacks the right \+cluster\|slots/]
+      ] as const
+      for (const [store, words] of expected) {
+        const { stderr } = yield* run(`get k --store ${store}`)
+        expect(stderr).toMatch(words)
+        expect(stderr).not.toMatch(/layer|cluster: true/)
+      }
+    })
+  )
+
+  live("its address or its URL among the nodes gets the remedy", () =>
+    Effect.gen(function* () {
+      const address = `127.0.0.1:${(yield* Servers.start(yield* Servers.freePort)).port}`
+      expect(yield* run(`get k --nodes ${address}`)).toEqual(saying(3, /needs --store .*Redis\.layer.* needs --tls/))
+      // A ping uses up its time, since it also tries TLS.
+      yield* Servers.poll(run(`ping --nodes ${address} --timeout 1s`), ({ stdout }) => stdout.includes("--store"))
+      for (const nodes of [fileOf(`redis://${address}\n`), `${address},rediss://${address}`]) {
+        expect(yield* run(`get k --nodes ${nodes}`)).toEqual(saying(2, /Redis\.layer.*--store/))
+      }
+      expect(yield* run(`get k --nodes valkey://${address}`)).toEqual(saying(2, /as "redis:/))
+    })
+  )
 
   live("a password comes from the URL, a file or the environment, and is never shown", () =>
     Effect.gen(function* () {

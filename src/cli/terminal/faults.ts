@@ -1,6 +1,7 @@
 /** Why a node did not answer, in a few words. Pure. */
-import { type Fault, isAboutTls } from "../../model/GhostDBError.js"
-import { escapeControls } from "./output.js"
+import { type Fault, isAboutTls, isHangUp } from "../../model/GhostDBError.js"
+import { passwordVariable } from "../line/values.js"
+import { escapeControls } from "./escape.js"
 
 const words: { readonly [reason in Fault["reason"]]: string } = {
   Refused: "connection refused: nothing listens there",
@@ -20,15 +21,31 @@ const words: { readonly [reason in Fault["reason"]]: string } = {
 /** Reasons whose words make the detail redundant. */
 const plain: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "ConnectTimeout", "AttemptTimeout"])
 
-/** Names what the command line has in place of the client's options. */
+/** The words in which the clients name their options, and what the command line has in their place. */
+const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand: string]> = [
+  ["the option `headers`", "--header and $GHOSTDB_HEADERS"],
+  ["the options `protocol` and `tls`", "--tls and --ca"],
+  [/`protocol: \\?"https\\?"`/g, "--tls"],
+  ["needs `Redis.layer`", "needs --store redis://… here and `Redis.layer` in a program"],
+  ["a longer attemptTimeout or smaller values", "smaller values"],
+  ["and the options lack cluster: true", "so give the URLs of two of its nodes"],
+  ["the options say cluster: true", "give one URL, or add --sentinel NAME if these are Sentinels"],
+  [" or in the client's db", ""],
+  [/\burl (must name|has a character)/g, "the URL $1"],
+  ["use the option password", `use $${passwordVariable}`],
+  [": there are options in their place", ""],
+  [/give the layer (?:one, as )?prefix: /g, "give --prefix "],
+  [/^tls\.(ca|cert|key) /g, "--$1 "]
+]
+
+/** Names what the command line has in place of the clients' options. */
 export const forCommandLine = (text: string): string =>
-  text
-    .replaceAll("the option `headers`", "--header and $GHOSTDB_HEADERS")
-    .replaceAll("the options `protocol` and `tls`", "--tls and --ca")
+  translations.reduce((text, [ofClient, ofCommand]) => text.replaceAll(ofClient, ofCommand), text)
 
 /** One line: `connection refused: nothing listens there`, `TLS: SELF_SIGNED_CERT_IN_CHAIN`. */
 export const faultText = ({ detail, reason, status }: Fault): string => {
   if (status !== undefined) return `answers, but refuses the request (${escapeControls(forCommandLine(detail))})`
+  if (isHangUp({ detail, reason })) return `${words[reason]} (${escapeControls(detail)}): if this is Redis, use --store`
   if (!plain.has(reason) && isAboutTls(detail)) {
     const text = escapeControls(forCommandLine(detail))
     return text.includes("TLS ") ? text : `TLS: ${text}`
