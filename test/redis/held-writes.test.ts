@@ -51,9 +51,11 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
         for (const id of ["1", "2", "3"]) yield* read(id, "old")
         yield* hold(master)
         const first = yield* Effect.fork(Effect.flip(db.delete("ready")))
-        if (hold === pause) yield* isProbed(master)
-        // The clock skips while the first write waits, and stands for the later ones.
-        if (hold === pause) yield* poll(skip(600_000), () => logged("does not answer").length > 0)
+        if (hold === pause) {
+          const isGivenUp = () => JSON.stringify(logged("does not answer")).includes("holds writes back")
+          // The clock skips the first write's wait, and not that of the later ones.
+          yield* Effect.zipRight(isProbed(master), poll(skip(600_000), isGivenUp))
+        }
         yield* Fiber.join(first)
         if (hold === demote) yield* Effect.flip(db.delete("ready"))
 

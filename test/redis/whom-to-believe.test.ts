@@ -135,7 +135,8 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       const processes = yield* processesOf(servers.slice(0, 1))
       for (let round = 0; round < 20; round++) for (const { db } of processes) yield* db.flush
       const questions = yield* Effect.forEach(servers, questionsTo)
-      expect(Math.min(...questions)).toBeGreaterThan(Math.max(...questions) / 4)
+      // The named node is also asked every five seconds whether its address has moved.
+      expect(Math.min(...questions)).toBeGreaterThan(Math.max(...questions.slice(1)) / 4)
     })
   )
 
