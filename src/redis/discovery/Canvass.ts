@@ -30,15 +30,21 @@ export const canvass = (
   const faults: Array<Fault> = []
   /** The connections that owe an answer, each with the function that cancels the timer of its head start. */
   const open = new Map<Connection, () => void>()
-  /** Those of them that are not late yet. */
-  const awaited = new Set<Connection>()
+  /** Those of them that are not late yet, with their informants. */
+  const awaited = new Map<Connection, Address>()
   let answers = 0
   let isOver = false
 
   const end = () => {
     if (isOver) return
     isOver = true
-    onEnd(inquiry.conclude(faults, [...asked.values()]))
+    const inTime = new Set(awaited.values())
+    onEnd(
+      inquiry.conclude(
+        faults,
+        [...asked.values()].filter((informant) => !inTime.has(informant))
+      )
+    )
   }
   const forget = (connection: Connection): boolean => {
     open.get(connection)?.()
@@ -78,7 +84,7 @@ export const canvass = (
     }
     asked.set(nameOf(informant), informant)
     open.set(connection, later(headStart, onLate))
-    awaited.add(connection)
+    awaited.set(connection, informant)
   }
   const proceed = () => {
     if (isOver) return

@@ -44,7 +44,7 @@ export interface Inquiry {
   readonly ask: (connection: Connection, informant: Address) => Promise<void>
   /** For how many milliseconds further answers are awaited, if the answers so far will do. */
   readonly patience: () => number | undefined
-  /** Gives at least one master, or the reason for commands. `asked` includes those who have not answered. */
+  /** Gives at least one master, or the reason for commands. `asked` has those who have answered, failed or been late. */
   readonly conclude: (faults: ReadonlyArray<Fault>, asked: ReadonlyArray<Address>) => ReadonlyArray<Master> | Fault
 }
 
