@@ -6,6 +6,7 @@ import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Service from "../backend/Service.js"
 import * as Owners from "../cache/context/Owners.js"
 import { prefixOfName } from "../cache/options/Defaults.js"
+import * as OfTables from "../cache/tags/OfTables.js"
 import * as TagUse from "../cache/tags/TagUse.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import { UsageError } from "./exit.js"
@@ -60,20 +61,24 @@ const outcomeOf = Effect.fnUntraced(function* (
   return { result: "UNCONFIRMED", note: `${words.done}, but ${why}` } satisfies Outcome
 })
 
-/** Does what `GhostDB.expireTags` does. */
+/** Does what `GhostDB.expireTags` does. The tag of a declared table also stands for the readers of some of its rows. */
 export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {
   if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
   const tags = [...new Set(given)]
-  const uses = yield* TagUse.expire(Service.backendOf(db), [...new Set(Owners.expired(scope.owner, tags))])
+  const uses = yield* TagUse.expire(Service.backendOf(db), [
+    ...new Set(Owners.expired(scope.owner, tags.flatMap(OfTables.ofAllReaders)))
+  ])
   return yield* Effect.forEach(
     tags,
     Effect.fnUntraced(function* (tag) {
-      const own = Owners.expired(scope.owner, [tag]).map((key) => uses.get(key))
+      const versions = OfTables.ofAllReaders(tag).map((one) =>
+        Owners.expired(scope.owner, [one]).map((key) => uses.get(key))
+      )
       const unused = `no valid entry had the tag ${toJson(tag)}${within(scope)}`
       const done = `the tag ${toJson(tag)} was expired`
-      const outcome: Outcome = yield* outcomeOf(db, scope, own, { success: "EXPIRED", done, unused })
+      const outcome: Outcome = yield* outcomeOf(db, scope, versions.flat(), { success: "EXPIRED", done, unused })
       // The first version is the tenant's own. Without this note, common entries would hide a misspelled namespace.
-      const isOnlyCommon = isSuccess(outcome) && own[0] === "unused"
+      const isOnlyCommon = isSuccess(outcome) && versions.every(([own]) => own === "unused")
       return { tag, ...outcome, ...(isOnlyCommon ? { note: `${unused}, but entries of a "common" store had` } : {}) }
     })
   )

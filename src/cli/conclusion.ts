@@ -23,7 +23,8 @@ const ofLoads = new Map<string, string>(
     too_large: "Most loaded values were too large to store: cache smaller ones, or raise the limit",
     unfit: "Most loaded values did not fit the schema, or a ttl or tags function threw: the log says what to mend",
     ttl: "Most loaded values had a TTL of 0: if they should be cached, mend the option ttl",
-    inner: "Most loads used cached values that kept their result from being stored: check the log and the inner stores",
+    inner:
+      "Most loads read a table that no outbox watches, or cached values that kept their result from being stored: the log says which",
     outage: "Most loads were not stored because no server answered: check the servers and the network",
     refused: "Most loaded values were refused: check the server's memory and log, and your wrapper"
   } satisfies Record<Exclude<NotStoredReason, "bypassed">, string>)

@@ -203,7 +203,8 @@ const expire = define({
   summary: "Invalidates all entries with one of the tags, as GhostDB.expireTags does",
   details: [
     "Prints EXPIRED for each tag, or NOT_FOUND if no valid entry had it, or UNCONFIRMED if that cannot be told. The tag is",
-    "expired in each case. get KEY --explain shows an entry's tags. To give a key a lifetime, use put with --ttl."
+    "expired in each case. get KEY --explain shows an entry's tags. To give a key a lifetime, use put with --ttl.",
+    "The tag of a declared table, as outbox-table:todos, reaches all its readers, also those of where."
   ],
   examples: ["expire user:7", "expire product:1 product:2 --namespace acme"],
   table: { tags: words("TAG", "A tag"), namespace: ofTenant, json, connection: cache },

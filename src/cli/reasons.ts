@@ -31,7 +31,8 @@ const ofLoads: Readonly<Record<"stored" | NotStoredReason | "unknown", string>> 
   bypassed: "the read was in a transaction, or did not ask the cache",
   outage: "no server answered",
   interrupted: "the load was interrupted",
-  inner: "the load used a cached value that was stale or a tenant's, or gained unknown or too many tags",
+  inner:
+    "the load read a table that no outbox watches, used a cached value that was stale or a tenant's, or gained unknown or too many tags",
   refused: "the server or a wrapper did not take the entry",
   unknown
 }

@@ -2,6 +2,7 @@
 import { assert, describe, expect } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Layer, Option, Schema } from "effect"
 import { Gateway, GhostDB, type NodeServer } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
@@ -69,6 +70,22 @@ for (const [name, start, isSkipped] of kinds) {
         expect(yield* read(3)).toEqual([2, 2, 1])
         expect(yield* says("expire a")).toBe("0 EXPIRED")
         expect(yield* read(4)).toEqual([4, 2, 1])
+      })
+    )
+
+    live("expire of a declared table's tag ends the entries that have read some of its rows", () =>
+      Effect.gen(function* () {
+        const scene = yield* start
+        const plans = Outbox.table("plans", { id: "integer" })
+        const tagsOf = (key: string) =>
+          (key === "all" ? plans.all : plans.where({ id: 1 })).tagsFor(new Set(["id integer"]))
+        const store = GhostDB.store("plan", Schema.Number, { ...options, tags: (_, key) => tagsOf(key) })
+        const read = (key: string, value: number) => within(scene)(store.getOrElse(key, Effect.succeed(value)))
+        yield* read("where", 1)
+        expect(yield* results(scene)("expire outbox-table:plans")).toBe("0 EXPIRED")
+        expect([yield* read("where", 2), yield* read("all", 2)]).toEqual([2, 2])
+        expect(yield* results(scene)("expire outbox-table:plans/id=1")).toBe("0 EXPIRED")
+        expect([yield* read("where", 3), yield* read("all", 3)]).toEqual([3, 2])
       })
     )
 

@@ -144,6 +144,7 @@ live("a report of release 0.4.0 is summed with those that have reasons, and name
 const often = { hits: 10, missReasons: { absent: 100 } }
 
 it.each<readonly [Partial<ReportedStore>, RegExp]>([
+  [{ notStored: { inner: 100 } }, /read a table that no outbox watches/],
   [{ reloads: 50, unchanged: 49 }, /^Reloads hardly ever found a new value: a longer TTL would do/],
   [{ reloads: 50, unchanged: 1 }, /^Reloads hardly ever found the same value/],
   [{ hits: 10, missReasons: { expired: 100 }, reloads: 99, unchanged: 99 }, /^Reloads hardly ever found a new value/],
