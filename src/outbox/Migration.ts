@@ -8,6 +8,7 @@ import type { Rule } from "./Rule.js"
 import * as Table from "./Table.js"
 import * as TableTags from "./TableTags.js"
 import * as Triggers from "./Triggers.js"
+import * as WrongNames from "./WrongNames.js"
 
 const block = (code: string) =>
   `do ${body(`declare
@@ -75,7 +76,7 @@ const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regc
  * yet.
  */
 const check = (schema: string, rule: Rule) =>
-  `${setRoot(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}`
+  `${WrongNames.check(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}`
 
 /** Writes a note that invalidates all readers of a declared table. */
 const noteAllRows = (schema: string, name: string) =>

@@ -53,7 +53,18 @@ begin
       error text
     );
   end if;
-  root := '"users"'::regclass;
+  root := to_regclass('"users"');
+  if root is null then
+    raise undefined_table using message = 'GhostDB outbox: the rule "names" names the table "users", which does not exist. Create it before this migration. Name it as PostgreSQL does, without quotes and in its exact case, and give the option schema if the search_path does not find it';
+  end if;
+  for step in select name, (select min(attname::text) from pg_attribute
+      where attrelid = root and lower(replace(attname, '_', '')) = lower(replace(name, '_', ''))) as meant
+    from unnest(array['id']::text[]) as name
+    where not exists (select from pg_attribute where attrelid = root and attname = name)
+  loop
+    raise undefined_column using message = 'GhostDB outbox: the rule "names" names the column "' || step.name
+      || '", which the table "users" lacks. Name it as PostgreSQL does, without quotes and in its exact case' || coalesce(': "' || step.meant || '"', '');
+  end loop;
   execute 'with unused as (select jsonb_build_object(''id'', to_jsonb(r."id") #>> ''{}'') from "users" as r)
   insert into "ghostdb"."ghostdb_outbox" (data) select null where false';
   for step in select attname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
@@ -111,7 +122,13 @@ $ghostdb_$;
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
-      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end)
+      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
+      ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
+        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end)
     ) as wanted (name, event, level, state)
     left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
     where (relkind <> 'f' or level = 'for each row')) as triggers where tgenabled is distinct from state
@@ -294,13 +311,13 @@ $ghostdb$;
     join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member where relkind = 'f')
         else false end);
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
-  for step in select member from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
+  for step in select member, tgname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
     join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members
     join pg_class on pg_class.oid = member and relispartition and member <> root
-    join pg_trigger on tgrelid = member and tgname = 'ghostdb_on_row_names'
+    join pg_trigger on tgrelid = member and tgname = any (array['ghostdb_on_row_names', 'ghostdb_on_leave_names', 'ghostdb_on_enter_names']::name[])
     where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
   loop
-    execute format('drop trigger if exists %I on %s', 'ghostdb_on_row_names', step.member);
+    execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;
   for step in 
     select member, wanted.*, tgenabled::text
@@ -310,11 +327,17 @@ $ghostdb$;
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
-      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end)
+      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
+      ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
+        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end)
     ) as wanted (name, event, level, state)
     left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
     where (relkind <> 'f' or level = 'for each row')
-    and (state is null) = (tgname is not null) and (member = root or not relispartition or level <> 'for each row')
+    and (state is null) = (tgname is not null) and (member = root or not relispartition or not level ^@ 'for each row')
   loop
     if step.state is null then
       execute format('drop trigger if exists %I on %s', step.name, step.member);
@@ -334,7 +357,13 @@ $ghostdb$;
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
-      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end)
+      ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
+      ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
+        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end),
+      ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
+        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') then 'O' end)
     ) as wanted (name, event, level, state)
     left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
     where (relkind <> 'f' or level = 'for each row')

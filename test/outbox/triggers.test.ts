@@ -201,10 +201,21 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("are not installed for a column that the table lacks", () =>
+    it.effect("are not installed for a wrong name, and the error says what to write", () =>
       Effect.gen(function* () {
         const wrong = Outbox.rule({ name: "wrong", table: "users", columns: { ID: Schema.String }, tags: () => [] })
-        assert.strictEqual((yield* Effect.flip(run(Outbox.migration([wrong]))))._tag, "SqlError")
+        yield* run("create table todos (org_id int)")
+        for (const [rule, message] of [
+          [wrong, /the rule "wrong" names the column "ID", which the table "users" lacks.*: "id"/],
+          [Outbox.table("todos", { orgId: "integer" }), /Outbox.table names the column "orgId".*: "org_id"/],
+          [Outbox.table("public.todos"), /Name the table "todos", and give "public" as the option schema/],
+          [Outbox.table("100%"), /the table "100%", which does not exist. Create it.*search_path/],
+          [Outbox.table("todos", {}, { schema: "shop" }), /the table "shop"."todos", which does not exist/]
+        ] as const) {
+          const error = yield* Effect.flip(run(Outbox.migration([rule])))
+          assert.strictEqual(error._tag, "SqlError")
+          assert.match(messagesOf(error), message)
+        }
         yield* run("insert into users (id) values (1)")
       }).pipe(isolated())
     )

@@ -3,7 +3,7 @@
  * comes first on the PATH. Each figure is a ratio to the same work without a rule: the median of rounds that take
  * turns.
  *
- *   --only large|single|pgbench
+ *   --only large|single|partitions|pgbench
  *   --rounds N   default 5
  *   --seconds N  of each run of `pgbench`, default 10
  *
@@ -118,6 +118,49 @@ const statements = Effect.gen(function* () {
   }).pipe(Effect.provideService(SqlClient.SqlClient, sql))
 }).pipe(Effect.scoped)
 
+const series = "generate_series(1, 30000) as given (at)"
+
+/** Each work finds the rows that those before it have left. */
+const worksOnPartitions = (table: string) => ({
+  INSERT: [`insert into ${table} select at, 0, 0 from ${series}`],
+  UPDATE: [`update ${table} set n = 1`],
+  "INSERT … ON CONFLICT": [
+    `insert into ${table} select at + 15000, 0, 0 from ${series} on conflict (id, part) do update set n = 2`
+  ],
+  "UPDATEs of one row": Arr.range(1, 1000).map((id) => `update ${table} set n = 3 where id = ${id} and part = 0`),
+  "an UPDATE that moves its rows": [`update ${table} set part = 1 where id <= 30000`],
+  "a MERGE that moves its rows": [
+    `merge into ${table} using ${series} on id = at when matched then update set part = 0`
+  ],
+  DELETE: [`delete from ${table}`]
+})
+
+/** The cost of the triggers for rows that move. Its ratios are to 0.5.0, which lacks them. */
+const partitions = Effect.gen(function* () {
+  const sql = yield* connect(yield* Postgres.start({ autovacuum: "off" }), "postgres", { maxConnections: 1 })
+  const released = yield* Effect.promise(() => load("0.5.0-1e3acdd"))
+  const ratios: Record<string, Array<number>> = {}
+  yield* Effect.gen(function* () {
+    for (const [table, { migration, table: declare }] of Object.entries({ former: released.Outbox, noted: Outbox })) {
+      yield* run(
+        `create table ${table} (id int, part int, n int, primary key (id, part)) partition by list (part)`,
+        `create table ${table}_0 partition of ${table} for values in (0)`,
+        `create table ${table}_1 partition of ${table} default`,
+        migration([declare(table, { id: "integer" })])
+      )
+    }
+    for (const _ of rounds) {
+      yield* run(`truncate former, noted, ${notes}`)
+      const own = Object.values(worksOnPartitions("noted"))
+      for (const [at, [work, former]] of Object.entries(worksOnPartitions("former")).entries()) {
+        ratios[work] = [...(ratios[work] ?? []), (yield* cpuOf(own[at]!)) / (yield* cpuOf(former))]
+      }
+    }
+  }).pipe(Effect.provideService(SqlClient.SqlClient, sql))
+  for (const [work, all] of Object.entries(ratios))
+    console.log(`CPU of ${work} on partitions, over 0.5.0's: ${summary(all)}`)
+}).pipe(Effect.scoped)
+
 /** Commits are durable, and take at least 2 ms. A process that drains the outbox shares the machine's cores here. */
 const pgbench = Effect.gen(function* () {
   const server = yield* Postgres.start({ fsync: "on", commit_delay: "2000", commit_siblings: "0" })
@@ -153,5 +196,9 @@ const pgbench = Effect.gen(function* () {
 }).pipe(Effect.scoped)
 
 NodeRuntime.runMain(
-  Effect.all([values.only === "pgbench" ? Effect.void : statements, isWanted("pgbench") ? pgbench : Effect.void])
+  Effect.all([
+    isWanted("large") || isWanted("single") ? statements : Effect.void,
+    isWanted("partitions") ? partitions : Effect.void,
+    isWanted("pgbench") ? pgbench : Effect.void
+  ])
 )
