@@ -44,7 +44,7 @@ export const serve = (tables: ReadonlyArray<Outbox.Rule> = [members], options: O
   Effect.zipRight(run(Outbox.migration(tables, options)), Layer.build(Outbox.layer(tables, options)))
 
 /** The entries, once they are cached. */
-export const warm = Effect.zipRight(Effect.zipRight(isStarted, until(isCached())), entries)
+export const warm = Effect.zipRight(Effect.all([isStarted, Outbox.awaitApplied, until(isCached())]), entries)
 
 /** Runs an effect in a process that ends afterwards. */
 export const inService = <A, E, R>(effect: Effect.Effect<A, E, R>, tables?: ReadonlyArray<Outbox.Rule>) =>

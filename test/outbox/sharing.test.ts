@@ -52,11 +52,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           })
         const theirs = Outbox.table("members", { role: "text" })
         yield* Effect.gen(function* () {
-          yield* Effect.all([create(), serve(), warm])
-          const log = yield* logOf(billing(serve([theirs])))
+          const log = yield* logOf(Effect.all([create(), serve(), warm, billing(serve([theirs])), check]))
           assert.match(log, /not cached.*"public"."members".*option schema/)
           assert.notInclude(log, "triggers for other columns")
-          assert.include(yield* logOf(check), `Outbox.removal("${theirs.name}")`)
+          assert.include(log, `Outbox.removal("${theirs.name}")`)
           assert.strictEqual(yield* promoted(), "admin,admin,admin")
           assert.isFalse(yield* isCached())
         }).pipe(Effect.scoped)
