@@ -1,6 +1,6 @@
 name: Publish
 
-# The tag vX.Y.Z adds the release to the branch `built`, and publishes it on npm. CONTRIBUTING.md says how to set this up.
+# The tag vX.Y.Z publishes the release on npm. CONTRIBUTING.md says how to set this up.
 on:
   push:
     tags: ["v*"]
@@ -31,23 +31,6 @@ jobs:
         with:
           name: packages
           path: build/packages
-
-  # Only this job has the right to push, and it runs no code of any dependency.
-  built:
-    needs: [check, pack]
-    runs-on: ubuntu-latest
-    timeout-minutes: 10
-    permissions:
-      contents: write
-    env:
-      GH_TOKEN: ${{ github.token }}
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
-        with:
-          name: packages
-      - run: gh auth setup-git
-      - run: bash .github/push-built.sh ./*.tgz "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
 
   # Only this job has the right to publish, and it runs no code of any dependency.
   publish:

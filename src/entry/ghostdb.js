@@ -8,7 +8,7 @@ const main = new URL("../../dist/cli/main.js", import.meta.url)
 if (existsSync(main)) await import(main.href)
 else {
   console.error(
-    "effect-ghostdb is not built: only npm builds a git URL. Add #built to the URL, or install a packed file. In a clone, run: npm run build"
+    "effect-ghostdb is not built: install the file that `npm pack --allow-git=all git+URL` makes. In a clone, run: npm run build"
   )
   process.exitCode = 1
 }

@@ -202,7 +202,7 @@ try {
   await newcomer.fromTarball(tarball)
   if (!isQuick) {
     await inOneCommand(tarball)
-    await newcomer.fromGit(tarball)
+    await newcomer.fromGit()
   }
   await install(tarball)
   console.log("packed and installed")

@@ -2,8 +2,8 @@
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
-import { delimiter, dirname, join } from "node:path"
+import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { basename, delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { importingRoot } from "../../../src/build/imports.js"
 import { programsOf } from "../../docs/programs.js"
@@ -68,17 +68,27 @@ const serving = async (cwd: string, env: Readonly<Record<string, string>>, use: 
   ok(!existsSync(join(cwd, "gdb.conf")), "ghostdb serve has left its nodes file")
 }
 
-/** Installs the package by a command into a project with one edition's Effect, and goes on as README says. */
-const follow = (edition: Edition, install: string, programs: ReadonlyArray<string> = []) =>
+/** A newcomer's variables, with these programs first on the `PATH`. */
+const environmentWith = (programs: ReadonlyArray<string>) => ({
+  PATH: [...programs.map(dirname), ...systemPath].join(delimiter),
+  // If the package lacked its command, npx would otherwise fetch a stranger's package of that name.
+  npm_config_yes: "false"
+})
+
+/**
+ * Installs the package by a command into a project with one edition's Effect, and goes on as README says. `packed` is a
+ * file that the command expects in the project.
+ */
+const follow = (edition: Edition, install: string, programs: ReadonlyArray<string> = [], packed?: string) =>
   inEmptyFolder(async (folder) => {
     const started = performance.now()
-    // If the package lacked its command, npx would otherwise fetch a stranger's package of that name.
-    const env = { PATH: [...programs.map(dirname), ...systemPath].join(delimiter), npm_config_yes: "false" }
+    const env = environmentWith(programs)
     const shell = (command: string) => support.succeed("sh", ["-c", command], folder, env)
     deepStrictEqual(await shell("npm prefix"), `${folder}\n`, "npm would install into a project above the empty folder")
     const [manager, add] = install.split(" ")
     await shell(`${manager} ${add} effect@${edition}`)
     const effect = support.versionOf(folder, "effect")
+    if (packed !== undefined) copyFileSync(packed, join(folder, basename(packed)))
     await shell(install)
     deepStrictEqual(support.versionOf(folder, "effect"), effect, "the command has changed the project's Effect")
     // A newcomer gets tsx by agreeing to a question of npx.
@@ -91,7 +101,8 @@ const follow = (edition: Edition, install: string, programs: ReadonlyArray<strin
     })
     const seconds = ((performance.now() - started) / 1000).toFixed(0)
     const node = (await shell("node --version")).trim()
-    console.log(`README's first steps on Node.js ${node} beside Effect ${effect}, by ${install}: ok (${seconds} s)`)
+    const versions = `Node.js ${node}, ${manager} ${(await shell(`${manager} --version`)).trim()} and Effect ${effect}`
+    console.log(`README's first steps with ${versions}, by ${install}: ok (${seconds} s)`)
   })
 
 /** Bun installs the sources without building them, and ends with 0. Both editions and the command name the remedy. */
@@ -103,35 +114,49 @@ const unbuilt = (url: string) =>
       for (const edition of editions) {
         writeFileSync(join(folder, "first.mjs"), support.firstProgramInJavaScript(edition))
         const { stderr } = await support.run(runtime, ["first.mjs"], folder)
-        match(stderr, /package-is-not-built\/install-its-git-branch-named-built/)
+        match(stderr, /package-is-not-built\/install-the-file-that-npm-pack-makes/)
       }
     }
     const { stderr } = await support.run(join(folder, "node_modules", ".bin", "ghostdb"), ["serve"], folder)
-    match(stderr, /is not built.*#built/)
+    match(stderr, /is not built.*npm pack/)
     console.log("the package says that it is not built: ok")
   })
 
+/** README's commands by which other package managers install the packed file. */
+const adding = { pnpm: fromReadme(/`(pnpm add \S+)`/), bun: fromReadme(/`(bun add \S+)`/) }
+
 /** Follows README with the packed package, beside each Effect. */
 export const fromTarball = async (tarball: string): Promise<void> => {
+  const { name, version } = JSON.parse(readFileSync(join(support.root, "package.json"), "utf8"))
+  for (const command of Object.values(adding))
+    ok(command.endsWith(` ./${name}-${version}.tgz`), `README has ${command}`)
   for (const edition of editions) await follow(edition, `npm install ${JSON.stringify(tarball)}`)
 }
 
-/** Follows README with a repository that has the last commit, and the packed package in its branch `built`. */
-export const fromGit = (tarball: string): Promise<void> =>
-  inEmptyFolder(async (clone) => {
-    await support.succeed("git", ["clone", "--quiet", support.root, "."], clone)
-    await support.succeed("bash", [join(support.root, ".github", "push-built.sh"), tarball, clone], clone)
-    const url = `git+file://${clone}`
+/** Follows README with a repository whose only branch is `main`, at the last commit. */
+export const fromGit = (): Promise<void> =>
+  inEmptyFolder(async (repository) => {
+    await support.succeed("git", ["init", "--quiet", "--bare", "--initial-branch", "main"], repository)
+    await support.succeed(
+      "git",
+      ["fetch", "--quiet", "--no-tags", "--update-shallow", support.root, "HEAD:main"],
+      repository
+    )
+    const url = `git+file://${repository}`
     const command = (pattern: RegExp) => fromReadme(pattern).replace("git+URL", url)
-    const npm = command(/^(npm install .*git\+URL)$/m)
-    const [pnpm, bun] = [command(/`(pnpm add git\+URL\S*)`/), command(/`(bun add git\+URL\S*)`/)]
+    const [install, pack] = [command(/^(npm install .*git\+URL)$/m), command(/`(npm pack .*?git\+URL)`/)]
     // npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package.
-    await follow(4, npm, [await tools.node("24"), await tools.npm12()])
-    await follow(3, pnpm, [await tools.pnpm()])
-    await follow(4, bun, [await tools.bun()])
+    const npm12 = [await tools.node("24"), await tools.npm12()]
+    // Packing takes a whole build, so all projects get the same file.
+    await inEmptyFolder(async (folder) => {
+      await support.succeed("sh", ["-c", pack], folder, environmentWith(npm12))
+      const [file = ""] = readdirSync(folder)
+      for (const edition of editions) {
+        await follow(edition, adding.pnpm, [await tools.pnpm()], join(folder, file))
+        await follow(edition, adding.bun, [await tools.bun()], join(folder, file))
+      }
+    })
     await unbuilt(url)
-    await follow(3, npm)
-    await follow(4, pnpm, [await tools.pnpm()])
-    await follow(3, bun, [await tools.bun()])
-    for (const edition of editions) await follow(edition, `${npm}#built`)
+    await follow(4, install, npm12)
+    await follow(3, install)
   })
