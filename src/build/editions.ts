@@ -12,6 +12,8 @@ export interface Edition {
   readonly modules: string
   /** The file of a subpath such as `/Redis`, without its extension. Its path is a message: `entries.ts` says why. */
   readonly fileOf: (subpath: string) => string
+  /** The same in the folder `node`. This path has blanks, so that the error of Node.js ends with a sentence. */
+  readonly nodeFileOf: (subpath: string) => string
   /** What the compiler says to a program that imports one of these subpaths beside the other version of Effect. */
   readonly remedy: (subpaths: ReadonlyArray<string>) => string
 }
@@ -26,6 +28,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(root, "dist"),
     modules: join(root, "dist"),
     fileOf: (subpath) => `with-effect-4-import/effect-ghostdb/v4${subpath}`,
+    nodeFileOf: (subpath) => `With Effect 4, import effect-ghostdb/v4${subpath}`,
     remedy: importing(4, "effect-ghostdb/v4")
   },
   v4: {
@@ -33,6 +36,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(root, "dist", "v4"),
     modules: join(root, "dist", "v4", "lib"),
     fileOf: (subpath) => `with-effect-3-import/effect-ghostdb${subpath}`,
+    nodeFileOf: (subpath) => `With Effect 3, import effect-ghostdb${subpath}`,
     remedy: importing(3, "effect-ghostdb")
   },
   alone: {
@@ -40,6 +44,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(target, "dist"),
     modules: join(target, "dist"),
     fileOf: (subpath) => `install-effect@4${subpath || "/index"}`,
+    nodeFileOf: (subpath) => `This package needs Effect 4${subpath || "/index"}`,
     remedy: () => "This package needs Effect 4"
   }
 }

@@ -46,7 +46,7 @@ const exports = Object.entries<string | { readonly types: string }>(main.exports
     const files = {
       types: target.types,
       module: `./dist/${file}`,
-      node: `./dist/node/${file}`,
+      node: `./dist/node/${editions.alone.nodeFileOf(name.slice(1))}.js`,
       default: `./dist/${file}`
     }
     return [name, `./v4${name.slice(1)}`].map((subpath) => [subpath, files])

@@ -118,7 +118,9 @@ export const checkWrongImports = async (folder: string, edition: Edition, comman
     const wrong = `${nameOf(edition === 3 ? 4 : 3)}${subpath}`
     writeFileSync(join(folder, "wrong.mjs"), `import "${wrong}"\n`)
     const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
-    ok(stderr.includes(`with-effect-${edition}-import/${nameOf(edition)}${subpath}.js`), `${wrong}: ${stderr}`)
+    // Deno prints the file's URL.
+    const message = stderr.replaceAll("%20", " ")
+    ok(message.includes(`With Effect ${edition}, import ${nameOf(edition)}${subpath}.js`), `${wrong}: ${stderr}`)
   }
 }
 
