@@ -144,7 +144,7 @@ describe("ghostdb serve", () => {
       const alone = yield* runHere(["serve", "--prefix", "shop:"])
       assert.match(alone.stderr, /belong to --store/)
       const wrong = yield* runHere(["serve", "--store", "http://app:s3cret@a"])
-      assert.match(wrong.stderr, /--store: url must name a server/)
+      assert.match(wrong.stderr, /--store: the URL must name a server/)
       assert.notInclude(wrong.stderr, "s3cret")
     })
   )
