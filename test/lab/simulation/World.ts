@@ -129,8 +129,8 @@ export class RunFailed {
   readonly _tag = "RunFailed"
 }
 
-/** The name under which attempts of a command on a key are counted. */
-export const attemptOf = (command: string, key: string): string => `${command} ${key}`
+/** The name under which attempts of a command on a key are counted. A command on many keys has no key. */
+export const attemptOf = (command: string, key?: string): string => `${command} ${key}`
 
 /** A tracer whose spans count attempts by command and key. */
 const attemptCounter = (attempts: Map<string, number>): Tracer.Tracer =>

@@ -293,11 +293,9 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
     )
     // A store with tags reads its entry and their versions by one such command.
     for (const key of ["store-4", "clearable:store-5", ...stampKeys]) ofMany.add(attemptOf("get", key))
-    // When a node returns, a client reads all stamps that it knows by one such command.
-    const sizes = (history.views.get(client) ?? []).map(({ topology }) => topology.live.length)
-    if (sizes.some((size, at) => size > (sizes[at - 1] ?? size))) {
-      for (const key of stampKeys) for (const name of ["get", "put"]) ofMany.add(attemptOf(name, key))
-    }
+    // The retries of failed expiries write their versions by one such command.
+    const ofRetries = (attempt: string) =>
+      stampKeys.some((key) => attempt.endsWith(key)) ? [attemptOf("BATCH put")] : []
     const sent = new Map<string, number>()
     for (const done of history.executions) {
       const { command, key } = done
@@ -307,7 +305,10 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
       if (!asked(attempt).some((one) => ofMany.has(one))) sent.set(attempt, (sent.get(attempt) ?? 0) + 1)
     }
     return [...sent].flatMap(([attempt, times]) => {
-      const told = asked(attempt).reduce((sum, one) => sum + (history.attempts.get(client)?.get(one) ?? 0), 0)
+      const told = [...asked(attempt), ...ofRetries(attempt)].reduce(
+        (sum, one) => sum + (history.attempts.get(client)?.get(one) ?? 0),
+        0
+      )
       return times > told ? [`${client}: ${attempt} was carried out ${times} times in ${told} attempts`] : []
     })
   })
