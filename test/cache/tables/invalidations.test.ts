@@ -253,6 +253,31 @@ describe("a second write before the retry has ended", () => {
   }
 
   rule(
+    "nor does an add that is on its way when the retry is due",
+    { ways: without(byKey, ...ofFunctions), gives: "ended" },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        yield* Effect.all([fill, inOutage(invalidate), inject({ latency: "10 millis" }, ["add"]), pass(20)])
+        const adding = yield* start(names.add("1", "new"))
+        yield* Effect.all([pass(7), heal, retry, Fiber.join(adding), retry])
+        return yield* elsewhere(state)
+      })
+  )
+
+  rule(
+    "a put of a page spares only the repeats of the removals before it",
+    { ways: ofStores, gives: ["old", "ended"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { fill, invalidate, state } = way()
+        const page = elsewhere(pages.getOrElse("1", state))
+        yield* Effect.all([fill, inOutage(invalidate), pages.delete("2"), pages.put("1", "mine"), pages.delete("1")])
+        return [yield* page, yield* Effect.zipRight(retry, page)]
+      })
+  )
+
+  rule(
     "a put takes the place of its key's retry",
     { ways: without(byKey, ...ofFunctions), gives: Option.some("newer") },
     (way) =>

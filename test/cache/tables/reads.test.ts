@@ -309,10 +309,45 @@ describe("tags", () => {
       })
   )
 
+  rule("in a batch, each key gets the verdict of its own state, in any order", { ways: serving, gives: [] }, (way) =>
+    Effect.gen(function* () {
+      const [untagged, tagged] = [yield* way(), yield* way(byKey)]
+      const cached = (reader: Reader) => (key: string) => reader.store.put(reader.key.replace("1", key), "cached")
+      const expired = (key: string) => Effect.all([pass(1), GhostDB.expireTags([`user:${key}`])])
+      const states = [
+        { make: () => [], gives: "loaded" },
+        { make: (key: string) => [cached(tagged)(key)], gives: "cached" },
+        { make: (key: string) => [cached(untagged)(key)], gives: "cached" },
+        { make: (key: string) => [cached(tagged)(key), expired(key)], gives: "loaded" },
+        { make: (key: string) => [cached(untagged)(key), expired(key)], gives: "loaded" }
+      ]
+      // In these orders, each state comes first once, and stands before and after each other one.
+      const orders = states.map((_, first) => [...states.slice(first), ...states.slice(0, first)])
+      const wrong: Array<string> = []
+      for (const [round, order] of orders.entries()) {
+        const keys = order.map((_, at) => `${round + 2}${at}`)
+        yield* Effect.all(order.flatMap(({ make }, at) => make(keys[at]!)))
+        const got = yield* tagged.readAll(Object.fromEntries(keys.map((key) => [key, "loaded"])))
+        if (got !== String(order.map(({ gives }) => gives))) wrong.push(`order ${round}: ${got}`)
+      }
+      return wrong
+    })
+  )
+
   rule("a page inherits a tag that its read names and the entry lacks", { gives: ["old", "new"] }, (way) =>
     Effect.gen(function* () {
       const [untagged, { read }] = [yield* way(), yield* way(listed)]
       yield* Effect.all([untagged.fill("old"), pass(10), page(read("old"))])
+      return yield* pageAround(expireTag)
+    })
+  )
+
+  rule("so it does if the read shares a load that lacks the tag", { ways: sharing, gives: ["old", "new"] }, (way) =>
+    Effect.gen(function* () {
+      const [untagged, { read }] = [yield* way(), yield* way(listed)]
+      const { finish } = yield* heldUp(untagged.read)
+      const built = yield* start(page(read("old")))
+      yield* Effect.all([finish, Fiber.join(built), pass(10)])
       return yield* pageAround(expireTag)
     })
   )

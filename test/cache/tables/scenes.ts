@@ -21,7 +21,7 @@ export const behindNearCache = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 
 export const inject = (
   fault: "hang" | "reset" | { readonly latency: "10 millis" },
-  command?: ReadonlyArray<"put" | "delete" | "flush">
+  command?: ReadonlyArray<"put" | "add" | "delete" | "flush">
 ) =>
   Effect.flatMap(TestCluster, ({ inject, nodes }) => Effect.forEach(nodes, (node) => inject(node, fault, { command })))
 
