@@ -60,12 +60,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run(
           "create table members (id int, role text) partition by list (role)",
           "create table admins partition of members for values in ('admin')",
+          "create table readers partition of members for values in ('reader')",
           "insert into members values (7, 'admin')",
           Outbox.migration([members]),
           "create table others partition of members default"
         )
         yield* Layer.build(Outbox.layer([members]))
-        for (const to of ["reader", "admin"]) {
+        for (const to of ["reader", "guest", "admin"]) {
           yield* warm
           const merged = `merge into members using (values (7)) as given (id) on members.id = given.id when matched then update set role = '${to}'`
           yield* run((yield* hasMerge) ? merged : `update members set role = '${to}'`)
