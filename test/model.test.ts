@@ -14,8 +14,8 @@ it("the generator knows every option of a store", () => {
 it("each number that the judges cite is in the specification", () => {
   const specification = readFileSync("examples/guide/specification.md", "utf8")
   const defined = Array.from(specification.matchAll(/^(?:- \*\*|\| )([RVL]\d+)\b/gm), ([, number]) => number)
-  const judges = readdirSync("test/lab/model/judges").map((name) =>
-    readFileSync(`test/lab/model/judges/${name}`, "utf8")
+  const judges = ["test/lab/model/judges", "test/lab/model/outbox/judges"].flatMap((folder) =>
+    readdirSync(folder).map((name) => readFileSync(`${folder}/${name}`, "utf8"))
   )
   const cited = new Set(judges.join("").match(/\b[RVL]\d+\b/g))
   expect(cited.size).toBeGreaterThan(20)

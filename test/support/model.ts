@@ -9,7 +9,7 @@ export const quickSeeds = 20
 export const timeout = 900_000
 
 /** What the model prints, also if it has found something. */
-const model = (...args: ReadonlyArray<string>): Promise<string> =>
+export const model = (...args: ReadonlyArray<string>): Promise<string> =>
   run("model", { args, timeout }).catch(
     (error: Error & { readonly stdout?: string }) => `${error.stdout}\n${error.message}`
   )

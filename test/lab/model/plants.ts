@@ -1,25 +1,34 @@
 /**
  * `npm run lab -- plants FILE.diff…`: measures the model by planted faults. Each diff is applied to a copy of the
- * sources, on which the model then makes its short run.
+ * sources, on which the model then makes its short run. With `--outbox`, that is the model of the outbox.
  */
 import { execFileSync, spawnSync } from "node:child_process"
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { basename, join, resolve } from "node:path"
 import process from "node:process"
+import { parseArgs } from "node:util"
 import { buildSync } from "esbuild"
-import { shortRun } from "./shortRun.js"
+import { outboxSeeds, shortRun } from "./shortRun.js"
 
-const diffs = process.argv.slice(2)
+const { positionals: diffs, values: flags } = parseArgs({
+  allowPositionals: true,
+  options: { outbox: { type: "boolean" } }
+})
 if (diffs.length === 0) {
   console.error("name the diffs, as in: npm run lab -- plants faults/*.diff")
   process.exit(2)
 }
 
-const runs = [
-  ...shortRun.map(({ seeds, servers }) => ["--seeds", `${seeds}`, "--servers", servers]),
-  ["--programs", "test/lab/model/found.jsonl"]
-]
+const runs = flags.outbox
+  ? [
+      ["--outbox", "--seeds", `${outboxSeeds}`],
+      ["--outbox", "--programs", "test/lab/model/outbox/found.jsonl"]
+    ]
+  : [
+      ...shortRun.map(({ seeds, servers }) => ["--seeds", `${seeds}`, "--servers", servers]),
+      ["--programs", "test/lab/model/found.jsonl"]
+    ]
 
 /** The first finding of the model on the sources with this diff. */
 const findingOf = (diff: string, copy: string): string | undefined => {

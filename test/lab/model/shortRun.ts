@@ -3,3 +3,6 @@ export const shortRun = [
   { name: "nodes and without a server", servers: "nodes,production,memory,off", seeds: 160 },
   { name: "Redis", servers: "redis", seeds: 60 }
 ] as const
+
+/** So many seeds of the outbox's model run for each change, beside its saved programs. */
+export const outboxSeeds = 8

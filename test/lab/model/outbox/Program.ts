@@ -1,0 +1,169 @@
+/**
+ * A program of the outbox's model: what its stores read, how its processes are set up, what they and another program do,
+ * and what goes wrong meanwhile. It is plain JSON whose optional members may be left out. All times are milliseconds.
+ */
+import type { Namespace } from "../Program.js"
+
+export interface Program {
+  /** What a program that is kept shows. */
+  readonly name?: string
+  readonly seed: number
+  readonly server: { readonly kind: "nodes" | "redis" }
+  readonly stores: ReadonlyArray<StorePlan>
+  readonly processes: ReadonlyArray<ProcessPlan>
+  readonly steps: ReadonlyArray<Step>
+  readonly troubles: ReadonlyArray<Trouble>
+}
+
+/** All have the same columns. `todos.org` refers to a user and cascades, and `events` is partitioned by `org`. */
+export const tables = ["users", "todos", "events"] as const
+export type Table = (typeof tables)[number]
+
+/** The keys of each store, which are also the values of `id` and `org`. */
+export const keys = [1, 2, 3] as const
+
+/** The values of `team`. They are the names of namespaces, so that a rule can take a row's tenant from it. */
+export const teams = ["x", "y", null] as const
+
+export interface Row {
+  readonly id: number
+  readonly org: number | null
+  readonly team: string | null
+}
+
+/** The rows that a load reads of one table. */
+export interface Source {
+  readonly table: Table
+  /** How the key selects the rows. Without it, the load reads all of them. A rule selects by `org`, or else by `id`. */
+  readonly by?: "id" | "org" | "team" | "list" | "id and org"
+  /** A rule removes the key or expires a tag, and the load declares nothing. */
+  readonly rule?: "keys" | "tags"
+}
+
+export interface StorePlan {
+  readonly sources: ReadonlyArray<Source>
+  /** Its load also reads the same key of the next store. */
+  readonly hasPart?: true
+  /** Its load calls `Outbox.reads` before each query, instead of once for all. */
+  readonly declaresEach?: true
+  /** It is read only by `getOrElseMany`, and a key without rows is cached as an absence. */
+  readonly hasAbsences?: true
+  readonly lock?: true
+}
+
+export interface ProcessPlan {
+  readonly pollInterval?: number
+  /** A declared table that its layer does not get. */
+  readonly lacks?: Table
+  /** It is of an earlier deploy, which declares only the column `id`. */
+  readonly isEarlier?: true
+  readonly lacksSingleWrites?: true
+  readonly failOpen?: true
+  readonly near?: { readonly listens?: true }
+  /** It is another service, with a cache in its memory, whose `search_path` finds other tables of the same names. */
+  readonly isNeighbour?: true
+  /** A neighbour that declares its tables with their `schema` does not share their notes. */
+  readonly namesSchema?: true
+}
+
+/** Actions that run in their order, each in its own process. Those of a process that does not run are left out. */
+export interface Step {
+  readonly at: number
+  readonly actions: ReadonlyArray<Action>
+}
+
+/** Without a process, an action is made by another program, which knows nothing of the cache. */
+export type Action = { readonly process?: number } & (Call | Operation)
+
+export type Call = Read | Statement | Transaction | Alteration | { readonly do: "awaitApplied" }
+
+/** A restore brings back the program's first rows from a dump, and is left out unless all processes are stopped. */
+export type Operation = { readonly do: "start" } | { readonly do: "stop" | "crash" } | { readonly do: "restore" }
+
+export interface Read {
+  readonly do: "read"
+  readonly store: number
+  readonly keys: ReadonlyArray<number>
+  /** It is one `getOrElseMany`, instead of a `getOrElse` for each key. */
+  readonly isBatch?: true
+  readonly namespace?: Namespace
+  /** How long a load takes after its queries. */
+  readonly takes?: number
+  /** How often it is made in a row. */
+  readonly times?: number
+}
+
+/** Changes the rows with this id. `put` inserts a row if there is none, and `merge` is an update by `MERGE`. */
+export interface Statement {
+  readonly do: "put" | "update" | "merge" | "delete" | "insert" | "truncate"
+  readonly table: Table
+  readonly id: number
+  readonly set?: Partial<Row>
+  /** An `insert` also has so many rows that nobody reads. */
+  readonly filler?: number
+  /** It runs on a reserved connection in `Transactions.around`, as the transaction of a library does. */
+  readonly isAround?: true
+}
+
+/** A transaction inside another is a savepoint. */
+export interface Transaction {
+  readonly do: "transaction"
+  readonly actions: ReadonlyArray<Call>
+  /** How long it stays open after its actions. */
+  readonly takes?: number
+  readonly rollsBack?: true
+}
+
+/** Leads to changes without a note. `lose notes` lasts to the end of its transaction. */
+export interface Alteration {
+  readonly do: "lose notes" | "disable triggers" | "enable triggers" | "drop partition"
+  readonly table: Table
+}
+
+/** An outage is one of the cache's server. A cut parts a process from the cache, and a reset from the database. */
+export interface Trouble {
+  readonly is: "outage" | "cut" | "pause" | "reset"
+  readonly at: number
+  readonly lasts: number
+  readonly process: number
+}
+
+export const usualPollInterval = 200
+
+/** A near cache that does not listen is late by its TTL. */
+export const nearTtl = 300
+
+/** The values that a row must have in each of some columns. */
+export type Selection = { readonly [Column in keyof Row]?: ReadonlyArray<Row[Column]> }
+
+export const columnOfRule = ({ by }: Source): "id" | "org" => (by === "org" ? by : "id")
+
+export const selectionOf = (source: Source, key: number, namespace: Namespace | undefined): Selection => {
+  if (source.rule === "keys") return { [columnOfRule(source)]: [key], team: [namespace ?? null] }
+  if (source.rule === "tags") return { [columnOfRule(source)]: [key] }
+  switch (source.by) {
+    case undefined:
+      return {}
+    case "team":
+      return { team: [teams[key - 1] ?? null] }
+    case "list":
+      return { org: [key, key === keys.length ? null : key + 1] }
+    case "id and org":
+      return { id: [key], org: [key] }
+    default:
+      return { [source.by]: [key] }
+  }
+}
+
+/** The sources of a store's values: its own, and then those of its part. */
+export const sourcesOf = (program: Program, store: number): ReadonlyArray<Source> => {
+  const { hasPart, sources = [] } = program.stores[store] ?? {}
+  return hasPart ? [...sources, ...sourcesOf(program, store + 1)] : sources
+}
+
+export const schemaOf = (plan: ProcessPlan | undefined): string => (plan?.isNeighbour ? "neighbour" : "shop")
+
+export const isSelected =
+  (selection: Selection) =>
+  (row: Row): boolean =>
+    Object.entries(selection).every(([column, values]) => values.some((value) => value === Reflect.get(row, column)))

@@ -1,0 +1,184 @@
+/** Makes the calls of a program, and records them. */
+import { SqlClient } from "@effect/sql"
+import { Effect, Either } from "effect"
+import { GhostDB, Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import type { Database } from "./Database.js"
+import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
+import type * as Plan from "./Program.js"
+import { type Call, isSelected, type Source, selectionOf, sourcesOf } from "./Program.js"
+import { type Service, tagOf, type Value } from "./service.js"
+import * as Sql from "./sql.js"
+
+/** Where a call is made. */
+export interface Scene {
+  readonly history: History
+  readonly database: Database
+  readonly moment: () => number
+  readonly say: (line: string) => void
+  /** Gives each statement its own number. */
+  readonly stamp: () => number
+  /** The other program has none. */
+  readonly process: { readonly life: Life; readonly service: Service } | undefined
+  /** In a transaction, the mark of its statements. */
+  readonly mark?: string
+}
+
+type Run<A> = Effect.Effect<A, unknown, GhostDB | SqlClient.SqlClient>
+
+const send = (text: string) => Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe<Version>(text))
+
+const pause = (millis: number | undefined) => (millis === undefined ? Effect.void : Effect.sleep(millis))
+
+/** Reads some keys of a store, and gives the record of each. */
+const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
+  Effect.gen(function* () {
+    const { history, mark, moment, process, say } = scene
+    const { namespace, store: at } = call
+    const [plan, store] = [history.program.stores[at], process?.service.stores[at]]
+    if (process === undefined || plan === undefined || store === undefined) return []
+    const { life, service } = process
+    const name = (keys: ReadonlyArray<number>) => `${namespace ? `${namespace}/` : ""}s${at}:${keys.join()}`
+    const isInTransaction = mark !== undefined
+    const reads = new Map<number, Read>(
+      call.keys.map((key) => [
+        key,
+        { life, store: at, key, namespace, isInTransaction, began: moment(), ended: Infinity }
+      ])
+    )
+    history.reads.push(...reads.values())
+
+    const declare = (sources: ReadonlyArray<Source>, keys: ReadonlyArray<number>) => {
+      const rowsOf = (source: Source) => {
+        const table = service.declared(source.table)
+        return source.by ? keys.map((key) => table.where(selectionOf(source, key, namespace))) : [table.all]
+      }
+      const tags = sources.flatMap((source) => (source.rule === "tags" ? keys.map((key) => tagOf(source, key)) : []))
+      return Effect.zipRight(
+        Outbox.reads(...sources.filter(({ rule }) => !rule).flatMap(rowsOf)),
+        tags.length > 0 ? GhostDB.dependsOn(tags) : Effect.void
+      )
+    }
+
+    const load = (batch: ReadonlyArray<number>) =>
+      Effect.gen(function* () {
+        say(`  loads ${name(batch)}`)
+        const parts: Array<Read> = []
+        const loads = batch.map(
+          (key): Load => ({ read: reads.get(key)!, batch, parts, began: moment(), ended: Infinity })
+        )
+        const first = history.loads.push(...loads) - loads.length
+        const texts = batch.map((): Array<string> => [])
+        if (!plan.declaresEach) yield* declare(plan.sources, batch)
+        for (const source of plan.sources) {
+          if (plan.declaresEach) yield* declare([source], batch)
+          const selections = batch.map((key) => selectionOf(source, key, namespace))
+          const rows = yield* send(Sql.query(source.table, selections))
+          for (const [at, one] of selections.entries()) texts[at]!.push(textOf(rows.filter(isSelected(one))))
+        }
+        if (plan.hasPart) parts.push(...(yield* read(scene, { ...call, store: at + 1, keys: batch })))
+        yield* pause(call.takes)
+        return loads.map((load, at): readonly [number, Value] => {
+          load.ended = moment()
+          return [load.read.key, { rows: [...texts[at]!, ...(parts[at]?.got ?? [])], load: first + at }]
+        })
+      })
+
+    const answer = (key: number, value: Value | undefined) => {
+      const got = value?.rows ?? sourcesOf(history.program, at).map(() => "")
+      Object.assign(reads.get(key)!, { got, origin: value && history.loads[value.load], ended: moment() })
+      say(`read ${name([key])} -> ${got.map((rows) => rows || "none").join(" | ")}`)
+    }
+
+    const keys = [...reads.keys()]
+    if (call.isBatch || plan.hasAbsences) {
+      const isFound = ([, { rows }]: readonly [number, Value]) => !plan.hasAbsences || rows.some((text) => text !== "")
+      const values = yield* store.getOrElseMany(keys, (missing) =>
+        Effect.map(load(missing), (all) => all.filter(isFound))
+      )
+      for (const key of keys) answer(key, values.get(key))
+    } else {
+      const one = (key: number) =>
+        store
+          .getOrElse(
+            key,
+            Effect.map(load([key]), ([loaded]) => loaded![1])
+          )
+          .pipe(Effect.map((value) => answer(key, value)))
+      yield* Effect.forEach(keys, one, { concurrency: "unbounded" })
+    }
+    return [...reads.values()]
+  })
+
+/** Runs the statements of a write with its mark, or with that of the transaction around it. */
+const writing = (scene: Scene, waits: boolean, body: (mark: string) => Run<unknown>): Run<unknown> =>
+  Effect.suspend(() => {
+    const { database, mark, moment, process } = scene
+    if (mark !== undefined) return body(mark)
+    const write: Write = { process: process?.life.process, waits, began: moment(), ended: Infinity }
+    return Effect.map(body(database.markOf(write)), () => {
+      write.ended = moment()
+      scene.say("has written")
+    })
+  })
+
+const transaction = (scene: Scene, { actions, rollsBack, takes }: Plan.Transaction) =>
+  writing(scene, true, (mark) =>
+    Effect.gen(function* () {
+      const body = Effect.gen(function* () {
+        scene.say(scene.mark === undefined ? "begins a transaction" : "sets a savepoint")
+        for (const call of actions) yield* run({ ...scene, mark }, call)
+        yield* pause(takes)
+        if (rollsBack) yield* Effect.fail("it rolls back")
+      })
+      const result = yield* Effect.either((yield* SqlClient.SqlClient).withTransaction(body))
+      if (Either.isRight(result)) return
+      // A transaction goes on after the rollback of a savepoint.
+      if (scene.mark === undefined) yield* Effect.fail(result.left)
+      scene.say("rolls back to the savepoint")
+    })
+  )
+
+const statement = (scene: Scene, text: string, isAround = false) => {
+  const { history, mark, process, say } = scene
+  const hasSingleWrites = !history.program.processes[process?.life.process ?? 0]?.lacksSingleWrites
+  say(text)
+  if (!isAround || process === undefined || mark !== undefined)
+    return writing(scene, hasSingleWrites, (mark) => send(`${text} ${mark}`))
+  return writing(scene, true, (mark) =>
+    Effect.gen(function* () {
+      const connection = yield* (yield* SqlClient.SqlClient).reserve
+      yield* connection.executeUnprepared(`${text} ${mark}`, [], undefined)
+    }).pipe(Effect.scoped, Transactions.around)
+  )
+}
+
+const awaitApplied = ({ history, mark, moment, process, say }: Scene) =>
+  Effect.gen(function* () {
+    if (process === undefined || process.service.rules.length === 0) return
+    const began = moment()
+    const hasSucceeded = Either.isRight(yield* Effect.either(Outbox.awaitApplied))
+    if (mark === undefined) history.waits.push({ process: process.life.process, began, ended: moment(), hasSucceeded })
+    say(`awaitApplied has ${hasSucceeded ? "succeeded" : "failed"}`)
+  })
+
+/** It fails if the database refuses a statement, or if a transaction rolls back. */
+export const run = (scene: Scene, call: Call): Run<unknown> =>
+  Effect.suspend(() => {
+    switch (call.do) {
+      case "read":
+        return Effect.gen(function* () {
+          const once = read(scene, call)
+          for (let left = call.times ?? 1; left > 0; left--)
+            yield* call.namespace === undefined ? once : GhostDB.withNamespace(once, call.namespace)
+        })
+      case "transaction":
+        return transaction(scene, call)
+      case "awaitApplied":
+        return awaitApplied(scene)
+      default:
+        return "id" in call
+          ? statement(scene, Sql.statement(call, scene.stamp()), call.isAround)
+          : statement(scene, Sql.alteration(call))
+    }
+  })

@@ -1,0 +1,284 @@
+/**
+ * Draws the program of a seed. It is a series of episodes, in each of which entries are read, their rows change, and they
+ * are read again: at once, and when the invalidation is due at the latest.
+ */
+import * as Random from "../../simulation/Random.js"
+import { type Draw, flag, maybe, several } from "../generate/draws.js"
+import { namespaces, recoveryTime } from "../Program.js"
+import {
+  type Action,
+  type Call,
+  keys,
+  type ProcessPlan,
+  type Program,
+  type Read,
+  type Source,
+  type Statement,
+  type Step,
+  type StorePlan,
+  sourcesOf,
+  type Table,
+  type Transaction,
+  type Trouble,
+  tables,
+  teams,
+  usualPollInterval
+} from "./Program.js"
+
+const source = (random: Draw, shareOfRules: number): Source => ({
+  table: random.pick(tables),
+  ...maybe(random, 0.8, () => ({ by: random.pick(["id", "id", "org", "org", "team", "list", "id and org"] as const) })),
+  ...maybe(random, shareOfRules, () => ({ rule: random.pick(["keys", "keys", "tags"] as const) }))
+})
+
+const storePlan = (random: Draw, shareOfRules: number, isLast: boolean): StorePlan => ({
+  sources: several(random.pick([1, 1, 2, 2, 3]), () => source(random, shareOfRules)),
+  ...flag(random, isLast ? 0 : 0.5, "hasPart"),
+  ...flag(random, 0.3, "declaresEach"),
+  ...flag(random, 0.2, "hasAbsences"),
+  ...flag(random, 0.15, "lock")
+})
+
+/** Polls take most of a run's time, so the default interval is the rarest. */
+const processPlan = (random: Draw, stores: ReadonlyArray<StorePlan>): ProcessPlan => ({
+  ...maybe(random, 0.85, () => ({ pollInterval: random.pick([1000, 1000, 3_600_000]) })),
+  ...maybe(random, 0.25, () => ({ lacks: random.pick(stores).sources[0]!.table })),
+  ...maybe(random, 0.2, () => ({ near: flag(random, 0.5, "listens") })),
+  ...flag(random, 0.1, "isEarlier"),
+  ...flag(random, 0.15, "lacksSingleWrites"),
+  ...flag(random, 0.2, "failOpen")
+})
+
+/** So long after a commit, a process that polls each second has polled, or has checked the triggers. */
+const [polled, checked] = [1400, 5400]
+
+/** Draws one episode about a key of a store, from a time on. */
+class Episode {
+  readonly steps: Array<Step> = []
+  readonly troubles: Array<Trouble> = []
+  private readonly subject: Read
+  private readonly table: Table
+  private readonly processes: ReadonlyArray<number>
+
+  constructor(
+    private readonly random: Draw,
+    setting: Program,
+    public now: number
+  ) {
+    const store = random.int(0, setting.stores.length - 1)
+    const namespace = maybe(random, 0.4, () => ({ namespace: random.pick(namespaces) }))
+    this.subject = { do: "read", store, keys: [random.pick(keys)], ...namespace }
+    const read = sourcesOf(setting, store).map(({ table }) => table)
+    const lacking = read.filter((table) => setting.processes.some(({ lacks }) => lacks === table))
+    this.table = random.pick([...read, ...lacking, ...lacking])
+    this.processes = [...setting.processes.keys()]
+  }
+
+  private step(after: number, ...actions: ReadonlyArray<Action>): void {
+    this.now += after
+    this.steps.push({ at: this.now, actions })
+  }
+
+  private by<A extends object>(action: A): A & { readonly process: number } {
+    return { process: this.random.pick(this.processes), ...action }
+  }
+
+  /** Reads the subject in each process. The first also reads the other keys, which show a needless invalidation. */
+  private reads(): Array<Action> {
+    const first = this.random.pick(this.processes)
+    return this.processes.map((at) => ({
+      process: (first + at) % this.processes.length,
+      ...this.subject,
+      ...(at === 0 && { keys }),
+      ...flag(this.random, 0.2, "isBatch")
+    }))
+  }
+
+  /** A statement that mostly changes what the subject has read. */
+  private statement(): Statement {
+    const { random, subject } = this
+    const table = random.chance(0.75) ? this.table : random.pick(tables)
+    const id = random.chance(0.7) ? subject.keys[0]! : random.pick(keys)
+    const org = random.pick([...keys, ...keys, null])
+    const set = {
+      ...maybe(random, 0.4, () => ({ org })),
+      ...maybe(random, 0.4, () => ({ team: random.chance(0.5) ? (subject.namespace ?? null) : random.pick(teams) })),
+      ...maybe(random, 0.1, () => ({ id: random.pick(keys) }))
+    }
+    return random.weighted<Statement>([
+      [8, { do: "put", table, id, set }],
+      [4, { do: "update", table, id, set }],
+      [table === "events" ? 4 : 1, { do: "merge", table, id, set: { org } }],
+      [2, { do: "delete", table, id }],
+      [table === "todos" ? 2 : 0, { do: "delete", table: "users", id }],
+      [2, { do: "insert", table, id, set }],
+      [0.5, { do: "insert", table, id, set, filler: random.pick([250, 1100]) }],
+      [0.7, { do: "truncate", table, id }]
+    ])
+  }
+
+  private transaction(depth = 0): Transaction {
+    const { random } = this
+    const call = () =>
+      random.weighted<() => Call>([
+        [6, () => this.statement()],
+        [2, () => this.subject],
+        [depth < 2 ? 2 : 0, () => this.transaction(depth + 1)],
+        [0.3, () => ({ do: "awaitApplied" })]
+      ])()
+    return {
+      do: "transaction",
+      actions: [this.statement(), ...several(random.int(0, 3), call)],
+      ...flag(random, depth === 0 ? 0.2 : 0.5, "rollsBack")
+    }
+  }
+
+  /** A write of one of the processes or of the other program, which somebody may then wait for. */
+  private write(): Array<Action> {
+    const { random } = this
+    const call = random.chance(0.4) ? this.transaction() : { ...this.statement(), ...flag(random, 0.15, "isAround") }
+    const isOfOther = random.chance(0.25)
+    const waits = random.chance(isOfOther ? 0.6 : 0.15) ? [this.by({ do: "awaitApplied" } as const)] : []
+    return [isOfOther ? call : this.by(call), ...waits]
+  }
+
+  /** Changes of the other program that leave no note. */
+  private unnoted(): Array<Action> {
+    const { random, subject, table } = this
+    const put: Statement = { do: "put", table, id: subject.keys[0]! }
+    return random.weighted<Array<Action>>([
+      [3, [{ do: "transaction", actions: [{ do: "lose notes", table }, put] }]],
+      [2, [{ do: "disable triggers", table }, put, { do: "enable triggers", table }]],
+      [table === "events" ? 3 : 0, [{ do: "drop partition", table }]]
+    ])
+  }
+
+  /** Adds a trouble that begins so long from now, and gives the time until all has recovered. */
+  private trouble(is: Trouble["is"], after: number, lasts: number): number {
+    this.troubles.push({ is, at: this.now + after, lasts, process: this.random.pick(this.processes) })
+    return after + lasts + (lasts < 1000 ? 1000 : recoveryTime)
+  }
+
+  private plain(): void {
+    for (let left = this.random.int(1, 3); left > 0; left--) this.step(100, ...this.write(), ...this.reads())
+    this.step(this.random.pick([400, polled]), ...this.reads())
+  }
+
+  /** A slow load, or a reader that does not rest, meets the write. */
+  private race(): void {
+    const { random, subject } = this
+    const isSlow = random.chance(0.5)
+    if (isSlow) this.step(100, this.by(this.statement()))
+    this.step(100, this.by({ ...subject, ...(isSlow ? { takes: random.pick([20, 80]) } : { times: 25 }) }))
+    this.step(random.int(0, 12), ...this.write(), ...this.reads())
+    this.step(400, ...this.reads())
+  }
+
+  /** A transaction stays open while later ones commit and are applied. */
+  private overtaken(): void {
+    const long = { ...this.transaction(), takes: this.random.pick([50, 1100]) }
+    this.step(
+      100,
+      this.random.chance(0.7) ? long : this.by(long),
+      this.by({ do: "awaitApplied" } as const),
+      ...this.reads()
+    )
+    this.step(25, this.by({ do: "put", table: this.random.pick(tables), id: this.random.pick(keys) } as const))
+    this.step(long.takes + 400, ...this.reads())
+  }
+
+  private troubled(): void {
+    const { random } = this
+    const is = random.pick(["outage", "outage", "cut", "cut", "pause", "reset"] as const)
+    const recovery = this.trouble(is, 100 + random.int(-5, 12), is === "reset" ? 0 : random.pick([50, 600, 600, 2500]))
+    this.step(100, ...this.write(), ...this.reads())
+    if (random.chance(0.5)) this.step(recovery, this.by({ do: "awaitApplied" } as const), ...this.reads())
+    else this.step(recovery + polled, ...this.reads())
+  }
+
+  /** A process stops or crashes, perhaps in the middle of a write, and starts again. */
+  private restart(): void {
+    const { random } = this
+    const process = random.pick(this.processes)
+    if (random.chance(0.6)) this.step(100, { process, ...(random.chance(0.5) ? this.transaction() : this.statement()) })
+    this.step(random.int(2, 12), { process, do: random.pick(["stop", "crash"] as const) })
+    this.step(100, ...(random.chance(0.5) ? this.write() : []), { process, do: "start" }, ...this.reads())
+    this.step(polled, ...this.reads())
+  }
+
+  /** Only a check of the triggers can notice the change, and the cache may be away for the first one. */
+  private unnoticed(): void {
+    const { random, table } = this
+    const recovery = random.chance(0.6) ? this.trouble("outage", 90, checked) : 0
+    if (random.chance(0.75)) this.step(100, ...this.unnoted())
+    else {
+      this.step(100, { do: "disable triggers", table })
+      this.step(checked, ...this.reads(), ...this.write(), ...this.reads())
+      this.step(300, { do: "enable triggers", table })
+    }
+    this.step(recovery + checked, ...this.reads())
+  }
+
+  /** All processes stop, something may change, and they start again, perhaps while the cache is away. */
+  private unwatched(): void {
+    const { processes, random } = this
+    const changes = random.weighted<() => Array<Action>>([
+      [1, () => []],
+      [2, () => [this.statement()]],
+      [4, () => this.unnoted()],
+      [2, () => [{ do: "restore" }]]
+    ])()
+    if (changes[0]?.do === "restore") this.step(100, this.by(this.statement()), ...this.reads())
+    this.step(400, ...processes.map((process) => ({ process, do: "stop" }) as const), ...changes)
+    const recovery = random.chance(0.3) ? this.trouble("outage", 590, 600) : 0
+    this.step(600, ...processes.map((process) => ({ process, do: "start" }) as const), ...this.reads())
+    this.step(recovery > 0 ? recovery + checked : 400, ...this.reads())
+  }
+
+  draw(): this {
+    this.step(400, ...this.reads())
+    this.random
+      .weighted([
+        [6, this.plain],
+        [4, this.race],
+        [2, this.overtaken],
+        [3, this.troubled],
+        [2, this.restart],
+        [1.5, this.unnoticed],
+        [2, this.unwatched]
+      ])
+      .call(this)
+    return this
+  }
+}
+
+/** A program gets no further episode once it has so many, or so many polls. */
+const most = { episodes: 8, polls: 80 }
+
+export const generate = (seed: number, servers: ReadonlyArray<Program["server"]["kind"]>): Program => {
+  const random = Random.make(seed, "outbox")
+  const shareOfRules = random.pick([0, 0, 0.3, 0.8])
+  const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
+  const setting: Program = {
+    seed,
+    server: { kind: Random.make(seed, "server").pick(servers) },
+    stores,
+    processes: [
+      ...several(random.pick([1, 2, 2, 2, 3]), () => processPlan(random, stores)),
+      ...(seed % 10 === 0
+        ? [{ pollInterval: 1000, isNeighbour: true, ...flag(random, 0.4, "namesSchema") } as const]
+        : [])
+    ],
+    steps: [],
+    troubles: []
+  }
+  const episodes: Array<Episode> = []
+  const pollRate = setting.processes.reduce((sum, { pollInterval = usualPollInterval }) => sum + 1 / pollInterval, 0)
+  for (let now = 0; episodes.length < most.episodes && now * pollRate < most.polls; now = episodes.at(-1)!.now)
+    episodes.push(new Episode(random, setting, now).draw())
+  return {
+    ...setting,
+    steps: episodes.flatMap(({ steps }) => steps),
+    troubles: episodes.flatMap(({ troubles }) => troubles)
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * When a commit takes effect on the cache: by when its invalidation is due, and until when it may come again. The numbers
+ * in the comments of this folder are those of `examples/guide/specification.md`.
+ */
+import { recoveryTime } from "../../Program.js"
+import type { Commit, History, Life } from "../History.js"
+import { nearTtl, type ProcessPlan, type Source, schemaOf, usualPollInterval } from "../Program.js"
+
+/** The round trips of a poll or a check take no longer than this, also for rules that wait for one another. */
+const margin = 300
+
+/** For so long, the notes that a process has taken are left to it. */
+const lease = 500
+
+/** A layer checks the triggers so often, or at each poll if that is less often. */
+const checkInterval = 5000
+
+/** A layer's start waits so long for the changes from before. */
+const longestStart = 1000
+
+/** How late a near cache that listens can be, without a trouble and in one (V7). */
+const channelDelay = { calm: 100, troubled: 1000 }
+
+interface Window {
+  readonly from: number
+  readonly until: number
+  /** It concerns only this process. */
+  readonly process?: number | undefined
+}
+
+const overlaps = (from: number, until: number) => (window: Window) => window.from <= until && from < window.until
+
+/** A source in the schema of a service. */
+export interface Watched extends Source {
+  readonly schema: string
+}
+
+export const nameOf = ({ schema, table }: Watched): string => `${schema}.${table}`
+
+export class Timeline {
+  /** R13: the troubles, each until its clients have recovered. */
+  readonly #troubles: ReadonlyArray<Window>
+  /** L20: the times in which a process may take notes and not finish them. */
+  readonly #hitches: ReadonlyArray<Window>
+
+  constructor(readonly history: History) {
+    this.#troubles = history.troubles.map(({ at, is, lasts, process }) => ({
+      from: at,
+      until: at + lasts + (lasts < 1000 ? 1000 : recoveryTime),
+      process: is === "outage" ? undefined : process
+    }))
+    const stops = history.lives.map(({ ended, gone }) => ({ from: ended, until: gone + lease }))
+    this.#hitches = [...this.#troubles, ...stops.filter(({ from }) => from < Infinity)]
+  }
+
+  planOf(process: number): ProcessPlan {
+    return this.history.program.processes[process] ?? {}
+  }
+
+  isCalm(process: number, from: number, until: number): boolean {
+    return !this.#troubles.filter(overlaps(from, until)).some((one) => (one.process ?? process) === process)
+  }
+
+  /** Whether the layer of a process applies the notes of a source. */
+  watches(process: number | undefined, { rule, schema, table }: Watched): boolean {
+    if (process === undefined) return false
+    const plan = this.planOf(process)
+    return schemaOf(plan) === schema && (rule !== undefined || plan.lacks !== table)
+  }
+
+  /** V7: by when the near cache of a process knows of an invalidation at that time. */
+  heardBy(process: number, time: number): number {
+    const { isNeighbour, near } = this.planOf(process)
+    if (near === undefined || isNeighbour) return time
+    if (!near.listens) return time + nearTtl + channelDelay.calm
+    const isCalm = this.isCalm(process, time - channelDelay.troubled, time + channelDelay.calm)
+    return time + (isCalm ? channelDelay.calm : channelDelay.troubled)
+  }
+
+  #livesOf(source: Watched): ReadonlyArray<Life> {
+    return this.history.lives.filter(({ process }) => this.watches(process, source))
+  }
+
+  /** By when a process has done what it does with this period, without a hitch, if it runs for so long. */
+  #periodEnd(life: Life, time: number, shortest: number): number {
+    const from = Math.max(time, life.started)
+    const until = from + Math.max(shortest, this.planOf(life.process).pollInterval ?? usualPollInterval) + margin
+    const hitch = this.#hitches.find(overlaps(from, until))
+    return hitch === undefined ? until : this.#periodEnd(life, hitch.until, shortest)
+  }
+
+  /** By when a process has polled or checked after that time, or has waited for the changes from before its start. */
+  #noticedBy(life: Life, time: number, shortestPeriod: number): number {
+    const { began, ended, process, started } = life
+    const { lacks } = this.planOf(process)
+    const hasTables = this.history.program.stores.some(({ sources }) =>
+      sources.some(({ rule, table }) => !rule && table !== lacks)
+    )
+    if (hasTables && time < began && started - began < longestStart && this.isCalm(process, began, started))
+      return started
+    const end = this.#periodEnd(life, time, shortestPeriod)
+    return end < ended ? end : Infinity
+  }
+
+  /** V15: by when the notes are applied that were committed at that time, if their writer has not waited. */
+  #drainedBy(source: Watched, time: number): number {
+    const waits = this.history.waits.filter(
+      ({ began, hasSucceeded, process }) => hasSucceeded && time < began && this.watches(process, source)
+    )
+    const polls = this.#livesOf(source).map((life) => this.#noticedBy(life, time, 0))
+    return Math.min(...polls, ...waits.map(({ ended }) => ended))
+  }
+
+  /** R8: by when the notes of a commit are applied. V16 excuses a writer that has a trouble. */
+  #appliedBy({ at, write }: Commit, source: Watched): number {
+    const drained = this.#drainedBy(source, at)
+    if (typeof write === "string" || write.process === undefined) return drained
+    const hasWaited = write.waits && this.watches(write.process, source) && this.isCalm(write.process, at, write.ended)
+    return hasWaited ? Math.min(write.ended, drained) : drained
+  }
+
+  /** Whether the changes that a commit has made to a table have left notes. */
+  isNoted({ disabled, touches }: Commit, table: string): boolean {
+    return !disabled.includes(table) && touches.every((touch) => touch.note === "written" || touch.table !== table)
+  }
+
+  /** The time from which a process's reads of a source may not get what a commit has replaced. */
+  due(commit: Commit, source: Watched, reader: Life): number {
+    const { commits, loads } = this.history
+    const { at } = commit
+    // L23: nothing is stored if no layer has the table. V15: a caller can still share a load that is running.
+    if (this.#livesOf(source).length === 0)
+      return Math.max(
+        at,
+        ...loads.flatMap(({ began, read }) => (began < at ? [Math.min(read.ended, read.life.gone)] : []))
+      )
+    const applied = this.#appliedBy(commit, source)
+    // A restore drops the notes that wait.
+    const isDropped = commits.some((later) => later.write === "restore" && at < later.at && later.at < applied)
+    if (this.isNoted(commit, nameOf(source)) && !isDropped) return applied
+    // V17: only a declared table is invalidated without a note, by the next check or start.
+    if (source.rule !== undefined) return Infinity
+    // A layer that starts later gives no hit before it has compared the cache with the database, even in an outage.
+    if (at < reader.began && this.watches(reader.process, source)) return at
+    return Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
+  }
+
+  /** L20: until when the notes of a commit may be applied again. */
+  lastApplied(commit: Commit, source: Watched): number {
+    const after = (from: number, applied: number): number => {
+      const hitch = this.#hitches.find(overlaps(from, applied + margin))
+      return hitch === undefined ? applied + margin : after(hitch.until, this.#drainedBy(source, hitch.until))
+    }
+    return after(commit.at, this.#appliedBy(commit, source))
+  }
+
+  /** V17: until when a declared table may be invalidated for what was amiss until that time. Each process does so. */
+  lastChecked(source: Watched, time: number): number {
+    const lives = this.#livesOf(source)
+    const noticed = (process: number) =>
+      Math.min(
+        ...lives.flatMap((life) => (life.process === process ? [this.#noticedBy(life, time, checkInterval)] : []))
+      )
+    return Math.max(...lives.map(({ process }) => noticed(process)))
+  }
+}

@@ -1,0 +1,97 @@
+/** Judges whether a load was needed: by R9, a stored value is served until a commit invalidates it. */
+import type { Finding } from "../../judges/Finding.js"
+import type { Commit, Load, Read } from "../History.js"
+import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.js"
+import { shown } from "./oldValues.js"
+import { nameOf, type Timeline, type Watched } from "./Timeline.js"
+
+/** L23: a write with more values in a column invalidates all loads that name the column. */
+const mostValues = 200
+
+interface Dependency {
+  readonly source: Watched
+  readonly selection: Selection
+}
+
+/** The earlier loads of a read's entry that may have been stored. A neighbour's cache ends with its process. */
+const loadsOf = (timeline: Timeline, read: Read, before: number) => {
+  const cacheOf = ({ life }: Read) => (timeline.planOf(life.process).isNeighbour ? life : undefined)
+  return timeline.history.loads.filter(
+    ({ began, read: other }) =>
+      began < before &&
+      !other.isInTransaction &&
+      cacheOf(other) === cacheOf(read) &&
+      (["store", "key", "namespace"] as const).every((member) => other[member] === read[member])
+  )
+}
+
+/** The rows that a load depends on. Each entry of a batch gets the tags of all, and an outer one those of its parts. */
+const dependenciesOf = (timeline: Timeline, { batch, parts, read }: Load): ReadonlyArray<Dependency> => {
+  const plan = timeline.planOf(read.life.process)
+  const own = (timeline.history.program.stores[read.store]?.sources ?? []).flatMap((source) =>
+    batch.map((key) => {
+      const selection = selectionOf(source, key, read.namespace)
+      // L23: a column that the process has not declared stands for the whole table.
+      const isExact = source.rule !== undefined || !plan.isEarlier || source.by === "id"
+      return { source: { ...source, schema: schemaOf(plan) }, selection: isExact ? selection : {} }
+    })
+  )
+  const origins = parts.flatMap((part) => (part.origin ? [part.origin] : loadsOf(timeline, part, part.ended)))
+  return [...own, ...origins.flatMap((origin) => dependenciesOf(timeline, origin))]
+}
+
+/** R8: whether the notes of a commit name the rows. A change that matches any column of a `where` counts. */
+const changes = ({ touches }: Commit, { selection, source }: Dependency) => {
+  const rows = touches.flatMap(({ row, table }) => (table === nameOf(source) ? [row] : []))
+  const columns = Object.entries(selection).map(([column, values]) => isSelected({ [column]: values }))
+  const isMeant = (row: Row) =>
+    source.rule === undefined && columns.length > 0 ? columns.some((has) => has(row)) : isSelected(selection)(row)
+  const hasMany = source.rule === undefined && "id" in selection && rows.length > mostValues
+  return hasMany || rows.some((row) => row === null || isMeant(row))
+}
+
+/** Until when a commit may invalidate the loads that depend on some rows. */
+const reachOf = (timeline: Timeline, commit: Commit, dependency: Dependency): number => {
+  const { source } = dependency
+  const table = nameOf(source)
+  const applied = changes(commit, dependency) ? timeline.lastApplied(commit, source) : -Infinity
+  // V17: a lost note does not tell its table.
+  const isAmiss = !timeline.isNoted(commit, table) || commit.touches.some(({ note }) => note === "lost")
+  if (source.rule !== undefined || !isAmiss) return applied
+  // L23: nothing is stored while the triggers are disabled.
+  const mended = timeline.history.commits.find(({ at, disabled }) => at >= commit.at && !disabled.includes(table))
+  return Math.max(applied, mended === undefined ? Infinity : timeline.lastChecked(source, mended.at))
+}
+
+/** The number of the rule or exception that allows a load, or else the earlier load whose value should have been served. */
+export const excuseOf = (timeline: Timeline, { began, read }: Load): string | Load => {
+  const { commits, program, troubles } = timeline.history
+  const { process } = read.life
+  if (read.isInTransaction) return "R7"
+  const earlier = loadsOf(timeline, read, began)
+  const last = earlier.at(-1)
+  if (last === undefined) return "R9"
+  const [from, stored, loader] = [last.read.began, last.read.ended, last.read.life.process]
+  if (stored === Infinity) return "L1"
+  const endOf = ({ read }: Load) => Math.min(read.ended, read.life.gone)
+  if (stored > read.began || earlier.some((other) => other !== last && endOf(other) > from)) return "L3"
+  if (timeline.heardBy(process, stored) > read.began) return "L7"
+  if (!timeline.isCalm(loader, from, stored) || !timeline.isCalm(process, read.began, began)) return "L12"
+  const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
+  if (hasRestarted && program.server.kind === "redis") return "L13"
+  const dependencies = dependenciesOf(timeline, last)
+  const isShared = program.processes.some(({ isNeighbour, namesSchema }) => isNeighbour && !namesSchema)
+  const isUnguarded = ({ source }: Dependency) => !source.rule && (isShared || !timeline.watches(loader, source))
+  if (dependencies.some(isUnguarded)) return "L23"
+  // L2 and L7: an invalidation may come during the load, and the loader's near cache may hear of it later.
+  const invalidates = (commit: Commit) =>
+    commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
+  return commits.some(invalidates) ? "R8" : last
+}
+
+export const needlessLoads = (timeline: Timeline, load: Load): ReadonlyArray<Finding> => {
+  const excuse = excuseOf(timeline, load)
+  if (typeof excuse === "string") return []
+  const detail = `${shown(load.read)} has loaded, but nothing has invalidated the value of ${shown(excuse.read)}`
+  return [{ rule: "R9, a needless load", detail }]
+}

@@ -1,0 +1,41 @@
+/** Judges what a read has got against the rows that the database had: R7, and R8 with its exceptions. */
+import type { Finding } from "../../judges/Finding.js"
+import { type Commit, type Read, textOf } from "../History.js"
+import { isSelected, schemaOf, selectionOf, sourcesOf } from "../Program.js"
+import { nameOf, type Timeline, type Watched } from "./Timeline.js"
+
+export const shown = ({ began, key, life, namespace, store }: Read): string =>
+  `process ${life.process}'s read of ${namespace ? `${namespace}/` : ""}s${store}:${key} at ${began.toFixed(1)}`
+
+const ofSource = (timeline: Timeline, read: Read, source: Watched, got: string): ReadonlyArray<Finding> => {
+  const table = nameOf(source)
+  const selects = isSelected(selectionOf(source, read.key, read.namespace))
+  const commits = timeline.history.commits.filter(({ at }) => at < read.ended)
+  const states = commits.map(({ rows }) => textOf(rows[table]?.filter(selects) ?? []))
+  const detail = `${shown(read)} got ${got || "no row"} of ${table}`
+  const last = states.lastIndexOf(got)
+  if (last < 0) return [{ rule: "R7, rows that were never committed", detail }]
+  const heardBy = (commit: Commit) => timeline.heardBy(read.life.process, timeline.due(commit, source, read.life))
+  const missed = commits.find(
+    (commit, at) => at > last && states[at] !== states[at - 1] && heardBy(commit) < read.began
+  )
+  if (missed === undefined) return []
+  const rule = timeline.isNoted(missed, table) ? "R8, an old value" : "R8, an old value after a change without a note"
+  return [
+    { rule, detail: `${detail}, but the commit at ${missed.at.toFixed(1)} was due at ${heardBy(missed).toFixed(1)}` }
+  ]
+}
+
+export const oldValues = (timeline: Timeline, read: Read): ReadonlyArray<Finding> => {
+  const { loads, program } = timeline.history
+  if (read.got === undefined) return []
+  // R7: what a transaction loads by itself is right by definition.
+  if (read.isInTransaction) {
+    const hasLoaded = loads.some((load) => load.read === read)
+    return hasLoaded ? [] : [{ rule: "R7, a hit in a transaction", detail: `${shown(read)} has not loaded` }]
+  }
+  const schema = schemaOf(timeline.planOf(read.life.process))
+  return sourcesOf(program, read.store).flatMap((source, at) =>
+    ofSource(timeline, read, { ...source, schema }, read.got?.[at] ?? "")
+  )
+}

@@ -1,0 +1,225 @@
+/** Runs a program: makes its database, starts its processes, and lets its steps and troubles happen at their times. */
+import { hrtime } from "node:process"
+import type { SqlClient } from "@effect/sql"
+import { Cause, type Context, Effect, Exit, Fiber, Layer, Predicate, Scope } from "effect"
+import { type GhostDB, GhostDBOff } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import { perProcess } from "../../../../src/model/perProcess.js"
+import type { Process } from "../../simulation/Process.js"
+import { phase } from "../../simulation/VirtualTime.js"
+import { forgetFibers, Loop } from "../Loop.js"
+import { nodes } from "../nodes.js"
+import { redis } from "../redis.js"
+import type { Servers } from "../Servers.js"
+import * as Calls from "./calls.js"
+import * as Database from "./Database.js"
+import type { History, Life } from "./History.js"
+import { type Action, type Call, type Program, schemaOf, type Trouble } from "./Program.js"
+import type { Server } from "./Server.js"
+import * as Service from "./service.js"
+
+/** What programs run on. */
+export interface Equipment {
+  readonly postgres: Server
+  readonly redisPort: number | undefined
+}
+
+/** A step that has not ended after this time hangs. */
+const patience = 60_000
+
+/** One life of a process, or the other program. */
+interface Running {
+  readonly process: Process
+  readonly own: Calls.Scene["process"]
+  readonly scope: Parameters<typeof Scope.close>[0]
+  /** The calls that are under way, each with the function that lets its step go on. */
+  readonly calls: Map<Fiber.RuntimeFiber<unknown, unknown>, () => void>
+  /** It has none until its layers are built. */
+  context?: Context.Context<GhostDB | SqlClient.SqlClient>
+}
+
+const nameOf = (process: number | undefined) => (process === undefined ? "other" : `process ${process}`)
+
+const teller = (history: History, loop: Loop) => (who: string) => (line: string) =>
+  void history.lines.push(`${loop.time.now.toFixed(1).padStart(9)}  ${who.padEnd(9)} ${line}`)
+
+class Run {
+  private readonly running = new Map<number | undefined, Running>()
+  private stamps = 0
+
+  constructor(
+    private readonly history: History,
+    private readonly loop: Loop,
+    private readonly database: Database.Database,
+    private readonly servers: Servers,
+    private readonly isTraced: boolean
+  ) {}
+
+  private say(process: number | undefined, line: string): void {
+    teller(this.history, this.loop)(nameOf(process))(line)
+  }
+
+  /** Runs an effect in a process. A defect is a mishap, except Effect SQL's for a commit on a broken connection. */
+  private fork({ calls, own, process }: Running, effect: Effect.Effect<unknown, unknown>, then: () => void): void {
+    const fiber = process.fork(effect)
+    calls.set(fiber, then)
+    fiber.addObserver((exit) => {
+      if (Exit.isFailure(exit)) {
+        const cause = Cause.pretty(exit.cause, { renderErrorCause: true })
+        const isBroken = Predicate.isTagged(Cause.squash(exit.cause), "SqlError")
+        if (Cause.isDie(exit.cause) && !isBroken) this.history.mishaps.push(`${process.name} has a defect: ${cause}`)
+        this.say(own?.life.process, `fails: ${[...cause.matchAll(/error: (.*)/gi)].at(-1)?.[1] ?? "it is interrupted"}`)
+      }
+      if (calls.delete(fiber)) then()
+    })
+  }
+
+  start(at: number | undefined, then: () => void): void {
+    const { database, history, loop, servers } = this
+    const { lives, program } = history
+    const plan = at === undefined ? undefined : program.processes[at]
+    if (this.running.has(at)) return void then()
+    const log = this.isTraced ? (line: string) => this.say(at, `      ${line}`) : undefined
+    const process = loop.process(`${nameOf(at)}, life ${lives.length}`, log)
+    const stream = () => database.connect(process, schemaOf(plan))
+    const life: Life = { process: at ?? -1, began: loop.moment(), started: Infinity, ended: Infinity, gone: Infinity }
+    const own = plan && { life, service: Service.make(program, plan) }
+    const layer = own
+      ? Service.layer(plan, own.service, servers, stream)
+      : Layer.merge(Service.pool(stream), GhostDBOff)
+    const one: Running = { process, own, scope: Effect.runSync(Scope.make()), calls: new Map() }
+    this.running.set(at, one)
+    if (own) lives.push(life)
+    for (const { at: from, is, lasts, process: whom } of history.troubles) {
+      if (is === "cut" && whom === at && loop.time.now < from + lasts)
+        loop.at(from, () => loop.at(from + lasts, servers.cut(process, undefined)))
+    }
+    const build = Effect.map(Scope.extend(Layer.build(layer), one.scope), (context) => {
+      one.context = context
+      life.started = loop.moment()
+      this.say(at, "has started")
+    })
+    // A start fails while triggers are disabled, and the process then stays stopped.
+    const end = () => (one.context === undefined ? this.stop(at, "stop", then) : then())
+    process.after(0, phase.io, () => this.fork(one, build, end))
+  }
+
+  private stop(at: number | undefined, how: "stop" | "crash", then: () => void): void {
+    const one = this.running.get(at)
+    if (one?.own === undefined) return void then()
+    const { calls, own, process, scope } = one
+    this.running.delete(at)
+    own.life.ended = this.loop.moment()
+    this.say(at, how === "stop" ? "stops" : "crashes")
+    const end = () => {
+      process.killed = true
+      this.database.reset(process)
+      own.life.gone = this.loop.moment()
+      const waiting = [...calls.values()]
+      calls.clear()
+      for (const next of [...waiting, then]) next()
+    }
+    if (how === "crash") return void end()
+    const close = Effect.zipRight(
+      Effect.suspend(() => Fiber.interruptAll([...calls.keys()])),
+      Scope.close(scope, Exit.void)
+    )
+    process.after(0, phase.io, () => process.fork(close).addObserver(end))
+  }
+
+  private call(at: number | undefined, call: Call, then: () => void): void {
+    const { database, history, loop } = this
+    const one = this.running.get(at)
+    const context = one?.context
+    if (one === undefined || context === undefined) return void then()
+    const say = (line: string) => this.say(at, line)
+    const scene = { history, database, say, process: one.own, moment: () => loop.moment(), stamp: () => ++this.stamps }
+    // The call begins in an event of its process, which may be paused.
+    this.fork(one, Effect.zipRight(Effect.sleep(1), Effect.provide(Calls.run(scene, call), context)), then)
+  }
+
+  /** Runs actions in their order. */
+  act([action, ...rest]: ReadonlyArray<Action>, then: () => void): void {
+    if (action === undefined) return void then()
+    const { database, history, loop, running } = this
+    const at = action.process === undefined ? undefined : action.process % history.program.processes.length
+    const next = () => loop.at(loop.time.now, () => this.act(rest, then))
+    if (action.do === "start") this.start(at, next)
+    else if (action.do === "restore")
+      loop.at(loop.time.now, () => (running.size > 1 ? next() : database.restore().then(next)))
+    else if (isCall(action)) this.call(at, action, next)
+    else this.stop(at, action.do, next)
+  }
+
+  /** A cut is left to `start`, since it outlasts a restart of its process. */
+  schedule(trouble: Trouble): void {
+    const { database, history, loop, running, servers } = this
+    loop.at(trouble.at, () => {
+      teller(history, loop)("world")(JSON.stringify(trouble))
+      const process = running.get(trouble.process)?.process
+      if (trouble.is === "pause") process?.stall(trouble.lasts)
+      if (trouble.is === "reset" && process !== undefined) database.reset(process)
+      if (trouble.is !== "outage") return
+      servers.stop(undefined)
+      loop.at(trouble.at + trouble.lasts, () => servers.start(undefined, false))
+    })
+  }
+}
+
+const isCall = (action: Action): action is Call => !["start", "stop", "crash", "restore"].includes(action.do)
+
+/** The migration of each schema, for the rules of all its processes, and also for the tables that they lack. */
+const migrationsOf = (program: Program) =>
+  new Map(
+    ["shop", ...program.processes.map(schemaOf)].map((schema) => {
+      const plans = program.processes.filter((plan) => schemaOf(plan) === schema)
+      const rules = plans.flatMap(({ lacks, ...plan }) => Service.make(program, plan).rules)
+      return [schema, Outbox.migration([...new Map(rules.map((rule) => [rule.name, rule])).values()])]
+    })
+  )
+
+/** With `isTraced`, the history's lines also have the requests that the cache got, and the processes' logs. */
+export const run = async (program: Program, { postgres, redisPort }: Equipment, isTraced = false): Promise<History> => {
+  const { processes, seed, server, steps } = program
+  forgetFibers()
+  // The layers of earlier programs were never closed, and all processes of all programs share this list.
+  perProcess("Transaction/1/outboxes", () => new Set()).clear()
+  const troubles = program.troubles.map((trouble) => ({ ...trouble, process: trouble.process % processes.length }))
+  const history: History = {
+    program,
+    troubles,
+    commits: [],
+    lives: [],
+    reads: [],
+    loads: [],
+    waits: [],
+    mishaps: [],
+    lines: []
+  }
+  const loop = new Loop(seed)
+  const say = teller(history, loop)
+  const trace = isTraced ? (line: string) => say("")(`      ${line}`) : undefined
+  const cache = { seed, server, stores: [], clients: [], steps: [], troubles: [] }
+  const servers: Servers & { readonly close?: () => void } =
+    server.kind === "redis" ? await redis(cache, loop, redisPort ?? 0, trace) : nodes(cache, loop, Service.code, trace)
+  const database = await Database.make(postgres, migrationsOf(program), loop, history, say("database"))
+
+  const one = new Run(history, loop, database, servers, isTraced)
+  for (const at of [undefined, ...processes.keys()]) one.start(at, () => {})
+  for (const trouble of troubles) one.schedule(trouble)
+  const open = new Set(steps)
+  for (const step of steps) loop.at(step.at, () => one.act(step.actions, () => open.delete(step)))
+
+  // The outbox measures its waits by the system's clock, whichever clock its fiber has.
+  const { bigint } = hrtime
+  hrtime.bigint = () => BigInt(Math.floor(loop.time.now * 1e6))
+  try {
+    await loop.run(Math.max(0, ...steps.map(({ at }) => at)) + patience, () => open.size === 0)
+    for (const { at } of open) history.mishaps.push(`the step at ${at} has not ended`)
+    return history
+  } finally {
+    hrtime.bigint = bigint
+    servers.close?.()
+    await database.close()
+  }
+}

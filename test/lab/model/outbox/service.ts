@@ -1,0 +1,93 @@
+/** The code of a process, as the guide has it written: its declared tables, rules, stores and layers. */
+import type { Duplex } from "node:stream"
+import { SqlClient } from "@effect/sql"
+import { PgClient } from "@effect/sql-pg"
+import { Layer, Schema } from "effect"
+import * as Package from "effect-ghostdb"
+import { GhostDB, GhostDBMemory, NearCache, Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Redis from "effect-ghostdb/Redis"
+import type { Cache, Code } from "../Servers.js"
+import {
+  columnOfRule,
+  nearTtl,
+  type ProcessPlan,
+  type Program,
+  type Source,
+  schemaOf,
+  sourcesOf,
+  type Table,
+  tables
+} from "./Program.js"
+
+export const code: Code = { ...Package, Redis }
+
+/** The text of the rows of each source, and the number of the load that has read them. */
+const Value = Schema.Struct({ rows: Schema.Array(Schema.String), load: Schema.Number })
+export type Value = typeof Value.Type
+
+export const tagOf = (source: Source, key: unknown): string => `${source.table}.${columnOfRule(source)}:${key}`
+
+export const make = (program: Program, plan: ProcessPlan) => {
+  const stores = program.stores.map(({ hasAbsences, lock }, at) =>
+    GhostDB.store(`s${at}`, Value, {
+      key: Schema.Number,
+      ttl: "1 hour",
+      namespace: "optional",
+      lock,
+      absenceTtl: hasAbsences && "1 hour"
+    })
+  )
+  const declared = (table: Table): Outbox.Table =>
+    Outbox.table(table, plan.isEarlier ? { id: "integer" } : { id: "integer", org: "integer", team: "text" }, {
+      schema: plan.isNeighbour && plan.namesSchema && schemaOf(plan)
+    })
+
+  const rulesOf = (store: (typeof stores)[number], at: number) =>
+    sourcesOf(program, at).flatMap((source, place) => {
+      const column = columnOfRule(source)
+      const rule = {
+        name: `${schemaOf(plan)}_s${at}_${place}`,
+        table: source.table,
+        columns: {
+          id: Schema.NumberFromString,
+          org: Schema.NullOr(Schema.NumberFromString),
+          team: Schema.NullOr(Schema.String)
+        }
+      }
+      if (source.rule === "keys")
+        return [Outbox.rule({ ...rule, store, keys: (row) => [row[column] ?? 0], namespace: (row) => row.team })]
+      // The tags of a part are inherited, so they need no second rule.
+      const isOwn = place < (program.stores[at]?.sources.length ?? 0)
+      return source.rule === "tags" && isOwn
+        ? [Outbox.rule({ ...rule, tags: (row) => [tagOf(source, row[column])] })]
+        : []
+    })
+
+  const isDeclared = (table: Table) =>
+    program.stores.some(({ sources }) => sources.some((source) => source.table === table && !source.rule))
+  // A store's rules come after those of its part.
+  const rules = [
+    ...tables.filter((table) => isDeclared(table) && table !== plan.lacks).map(declared),
+    ...stores.map(rulesOf).reverse().flat()
+  ]
+  return { stores, declared, rules }
+}
+
+export type Service = ReturnType<typeof make>
+
+export const pool = (stream: () => Duplex) => PgClient.layer({ stream, username: "postgres", maxConnections: 4 })
+
+export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, stream: () => Duplex) => {
+  const { failOpen, isNeighbour, lacksSingleWrites, near, pollInterval } = plan
+  const client = Layer.scoped(GhostDB, cache.client(code, { layers: [], ...(failOpen && { failOpen }) }))
+  const nearCache = NearCache.layer({
+    capacity: 100,
+    ttl: near?.listens ? "1 hour" : `${nearTtl} millis`,
+    invalidations: near?.listens && cache.invalidations(code)
+  })
+  const Cache = isNeighbour ? GhostDBMemory() : near ? Layer.provide(nearCache, client) : client
+  const Database = pool(stream).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: !lacksSingleWrites }))
+  const options = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
+  return Outbox.layer(rules, options).pipe(Layer.provideMerge(Database), Layer.provideMerge(Cache))
+}

@@ -1,0 +1,23 @@
+/** The short run of the outbox's model, which `lab/model/README.md` describes. */
+import { readFileSync } from "node:fs"
+import { describe, expect, it } from "vitest"
+import { outboxSeeds } from "./lab/model/shortRun.js"
+import * as Redis from "./redis/programs.js"
+import { model, timeout } from "./support/model.js"
+import * as Postgres from "./support/postgres.js"
+
+const saved = "test/lab/model/outbox/found.jsonl"
+
+describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", { timeout }, () => {
+  it("the first programs get no old value and make no needless load", async () => {
+    expect(await model("--outbox", "--seeds", `${outboxSeeds}`, "--stories", "0")).toMatch(
+      /^\d+ programs, \d{3,} reads, \d{3,} loads, \d{2,} commits, \d+ s: no finding\n$/
+    )
+  })
+
+  it("the programs that once failed break no rule", async () => {
+    const programs = readFileSync(saved, "utf8").trim().split("\n")
+    const clean = programs.map((line) => `${JSON.parse(line).name}: no finding\n`)
+    expect(await model("--outbox", "--programs", saved)).toBe(clean.join(""))
+  })
+})
