@@ -22,6 +22,8 @@ export interface ClientContext {
   readonly deadline: number
   /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */
   readonly isolatesCallers: boolean
+  /** True if the servers are in this process, as in a test, so that no other process reads their entries. */
+  readonly isInProcess?: boolean | undefined
   /** True if the client keeps no entries, so that stores neither ask it nor share their loads. */
   readonly isOff?: boolean | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean

@@ -1,11 +1,12 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Metric, Option, Request, RequestResolver, Schema, Scope, Stream } from "effect"
-import { ClientMetrics, GhostDB, GhostDBTest, TestCluster, Transactions } from "effect-ghostdb"
+import { Effect, Exit, Fiber, Layer, Metric, Option, Request, RequestResolver, Schema, Scope, Stream } from "effect"
+import { Client, ClientMetrics, GhostDB, GhostDBTest, SocketTransport, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { anotherProcess, inProcess } from "../support/clusters.js"
 import { heal, pass, refuse, test } from "../support/logged.js"
+import { standalone } from "../support/standalone.js"
 import { persisted } from "../support/stored.js"
 import { elsewhere, inA, inB, start } from "./tables/scenes.js"
 
@@ -136,6 +137,32 @@ describe("a write that fails while a statement is on its way", () => {
       }))
   }
 
+  const withoutAnswer = Transactions.fromCallback<object>((body) =>
+    body({}).then(() => Promise.reject(new Error("the commit has timed out")))
+  )
+  type Body = Effect.Effect<unknown, unknown, GhostDB>
+  for (const [what, form, gives] of [
+    ["whose commit fails", (body: Body) => withoutAnswer(() => body), "new"],
+    [
+      "of your own that fails",
+      (body: Body) => Transactions.around(Effect.zipRight(body, Effect.fail("no answer"))),
+      "new"
+    ],
+    [
+      "that is rolled back, which needs none",
+      (body: Body) => withoutAnswer(() => Effect.zipRight(body, Effect.fail("refused"))),
+      "old"
+    ]
+  ] as const) {
+    test(`so it is with a transaction ${what}`, () =>
+      Effect.gen(function* () {
+        const { page, saveAtOnce } = database()
+        const body = Effect.zipRight(Effect.void.pipe(names.invalidating("1")), GhostDB.expireTags(["pages"]))
+        yield* Effect.all([Effect.exit<unknown, unknown, GhostDB>(form(body)), page, saveAtOnce, pass(5000)])
+        expect(yield* elsewhere(page)).toBe(gives)
+      }))
+  }
+
   test("the second removals keep their order", () =>
     Effect.gen(function* () {
       const [{ page, saveAtOnce }, arrives] = [database(), yield* Effect.makeLatch(true)]
@@ -179,10 +206,12 @@ describe("a write that fails while a statement is on its way", () => {
     Effect.gen(function* () {
       let failedAt = 0
       const failure = Effect.failSync(() => (failedAt = performance.now()))
-      yield* elsewhere(Effect.all([Effect.exit(failure.pipe(names.invalidating("1"))), names.put("1", "old")]))
+      const { address } = yield* standalone()
+      const client = Client.layer({ nodes: [address], attemptTimeout: "1 minute", deadline: "1 minute" })
+      const script = Effect.provide(Layer.provide(client, SocketTransport.layer))
+      yield* script(Effect.all([names.put("1", "old"), Effect.exit(failure.pipe(names.invalidating("1")))]))
       expect(performance.now() - failedAt).toBeGreaterThan(900)
-      expect(yield* names.get("1")).toEqual(Option.none())
-    }).pipe(Effect.provide(TestCluster.layer()))
+    })
   )
 })
 
@@ -273,20 +302,37 @@ describe("a client that closes", () => {
           for (let step = 0; step < 6; step++) yield* Effect.all([pass(40), name])
           yield* Fiber.join(closing)
           const exits = yield* Effect.forEach(workers, (fiber) => Fiber.poll(fiber))
-          expect(exits.map(Option.exists(Exit.isInterrupted))).not.toContain(false)
+          expect(exits.map(Option.exists(Exit.isFailure))).not.toContain(false)
           expect([yield* name, logged("are lost"), logged("end your writers first").length]).toEqual([`${row}`, [], 1])
         }))
     }
   }
 
-  test("interrupts a worker that comes back when it has closed", () =>
+  for (const [what, form] of Object.entries<Form>({
+    "a stream of writes": (save) =>
+      Stream.range(1, 1000).pipe(
+        Stream.flatMap(() => Stream.fromEffect(save.pipe(names.invalidating("1"))), { concurrency: 2 }),
+        Stream.runDrain
+      ),
+    "a worker that goes on after any failure": (save) => Effect.forever(Effect.exit(save.pipe(names.invalidating("1"))))
+  })) {
+    test(`ends ${what}`, () =>
+      Effect.gen(function* () {
+        const { close, there } = yield* opened
+        const [worker, closing] = [yield* start(there(form(Effect.sleep(100)))), yield* start(close)]
+        yield* Effect.all([pass(100), Fiber.join(closing)])
+        expect(Exit.isFailure(yield* Fiber.await(worker))).toBe(true)
+      }))
+  }
+
+  test("stops a worker that comes back when it has closed", () =>
     Effect.gen(function* () {
       const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
       const worker = yield* start(
         there(Effect.all([names.delete("1"), Effect.sleep(100), saveAtOnce.pipe(names.invalidating("1"))]))
       )
       yield* Effect.all([close, pass(100)])
-      expect([Exit.isInterrupted(yield* Fiber.await(worker)), yield* name]).toEqual([true, "old"])
+      expect([Exit.isFailure(yield* Fiber.await(worker)), yield* name]).toEqual([true, "old"])
     }))
 
   for (const [what, around] of Object.entries<(rest: Effect.Effect<unknown, unknown, GhostDB>) => ReturnType<Form>>({

@@ -1,5 +1,5 @@
 /**
- * Sends the removal of a failed write once more, a little later.
+ * Sends the removals of a failed write or commit once more, a little later.
  *
  * A write that fails may have left a statement on its way: a stream or a timeout has stopped waiting for it, or its
  * connection has broken. The database then commits after the first removal, and a reader may have cached the old row.
@@ -18,31 +18,40 @@ import * as RetryQueue from "./RetryQueue.js"
 const delay = { open: 5000, closing: 1000 }
 
 /** Waits until the second removal is due. A script that ends with the failure must give its statements some time too. */
-const due = (queue: RetryQueue.RetryQueue, clock: Clock.Clock, failedAt: number) =>
-  Effect.flatMap(Effect.raceFirst(queue.awaitClosing, Fibers.sleepUntil(clock, failedAt + delay.open)), () => {
-    const passed = Fibers.now(clock) - failedAt
-    // A clock that has not moved is a test's, and no test should wait for it.
-    if (passed === 0 || passed >= delay.closing) return Effect.void
-    return Effect.withClock(Effect.sleep(delay.closing - passed), Clocks.real())
-  })
+const due = (context: ClientContext.ClientContext, clock: Clock.Clock, failedAt: number) =>
+  Effect.flatMap(
+    Effect.raceFirst(RetryQueue.of(context).awaitClosing, Fibers.sleepUntil(clock, failedAt + delay.open)),
+    () => {
+      const left = failedAt + delay.closing - Fibers.now(clock)
+      // This sleep is not the Clock's, because a test's clock stands still while its scope closes.
+      return left <= 0 || context.isInProcess ? Effect.void : Effect.withClock(Effect.sleep(left), Clocks.real())
+    }
+  )
 
-/** Starts the fiber that sends the removal when it is due, and when the `previous` one has been sent. */
-export const start = Effect.fnUntraced(function* (removal: Removal, previous: Fiber.RuntimeFiber<void> | undefined) {
-  const { context } = removal.backend
-  const queue = RetryQueue.of(context)
-  const isOpen = () => !queue.isClosed && ClientContext.willClose(context)
-  if (removal.isSentOnce === true || removal.keys.length === 0 || !isOpen()) return previous
+const isOpen = (context: ClientContext.ClientContext) =>
+  context.isOff !== true && !RetryQueue.of(context).isClosed && ClientContext.willClose(context)
+
+/**
+ * Starts a fiber for each client, which sends its removals when they are due and the `previous` fiber has ended. It
+ * gives the last of these fibers.
+ */
+export const start = Effect.fnUntraced(function* (all: ReadonlyArray<Removal>, previous?: Fiber.RuntimeFiber<void>) {
+  const wanted = all.filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
   const clock = yield* Effect.clock
   const failedAt = Fibers.now(clock)
-  const send = Effect.gen(function* () {
-    yield* due(queue, clock, failedAt)
-    if (previous !== undefined) yield* Fibers.stay(Fiber.await(previous))
-    if (isOpen()) yield* AfterWrite.send([removal])
-  })
-  const release = queue.hold({ kind: "write", keys: () => removal.keys })
-  const fiber = yield* Effect.forkDaemon(Effect.interruptible(send))
-  fiber.addObserver(release)
-  // `awaitIdle` would hang on a test clock, so it waits for this fiber only where work ends with its request.
-  if (context.isolatesCallers) ClientContext.tasksOf(context).add(fiber)
-  return fiber
+  let last = previous
+  for (const context of new Set(wanted.map(({ backend }) => backend.context).filter(isOpen))) {
+    const [before, removals] = [last, wanted.filter(({ backend }) => backend.context === context)]
+    const send = Effect.gen(function* () {
+      yield* due(context, clock, failedAt)
+      if (before !== undefined) yield* Fibers.stay(Fiber.await(before))
+      if (isOpen(context)) yield* AfterWrite.send(removals)
+    })
+    const release = RetryQueue.of(context).hold({ kind: "write", keys: () => removals.flatMap(({ keys }) => keys) })
+    last = yield* Effect.forkDaemon(Effect.interruptible(send))
+    last.addObserver(release)
+    // `awaitIdle` would hang on a test clock, so it waits for this fiber only where work ends with its request.
+    if (context.isolatesCallers) ClientContext.tasksOf(context).add(last)
+  }
+  return last
 })

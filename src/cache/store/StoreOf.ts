@@ -170,7 +170,7 @@ export interface StoreOf<
    * - Put it on the statement or its transaction, never around a handler, stream, race or fork.
    * - If the write fails, the removal is sent again five seconds later, in case the database still commits.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
-   * - A client that closes interrupts a fiber that begins a write.
+   * - A client that closes stops a fiber that begins a write.
    * - Several in one pipeline keep their order. In a tracked transaction they wait for its end.
    *
    * @example

@@ -13,45 +13,53 @@ export const run = <Tx, A, E, R>(
   begin: Begin<Tx>,
   body: (tx: Tx) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E | Cause.UnknownException, R> => {
-  const transaction = Effect.uninterruptibleMask((restore) =>
-    Effect.gen(function* () {
-      // These services are how a store in the body learns of the transaction.
-      const runPromiseExit = Runtime.runPromiseExit(yield* Effect.runtime<R>())
-      const interruption = new AbortController()
-      const { signal } = interruption
-      let ofBody: Promise<Exit.Exit<A, E>> | undefined
-      const callback = async (tx: Tx) => {
-        signal.throwIfAborted()
-        const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
-        ofBody = runPromiseExit(restore(effect), { signal })
-        const exit = await ofBody
-        if (Exit.isSuccess(exit)) return exit.value
-        throw rollBack
-      }
-      const rollBack = new Error("the transaction's effect has failed")
-      const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownException>> => {
-        try {
-          return Exit.succeed(await begin(callback))
-        } catch (error) {
-          // A library may give up while the body still runs, as Prisma does at its timeout.
-          interruption.abort()
+  const transaction = (onSuccess: () => void) =>
+    Effect.uninterruptibleMask((restore) =>
+      Effect.gen(function* () {
+        // These services are how a store in the body learns of the transaction.
+        const runPromiseExit = Runtime.runPromiseExit(yield* Effect.runtime<R>())
+        const interruption = new AbortController()
+        const { signal } = interruption
+        let ofBody: Promise<Exit.Exit<A, E>> | undefined
+        const callback = async (tx: Tx) => {
+          signal.throwIfAborted()
+          const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
+          ofBody = runPromiseExit(restore(effect), { signal })
           const exit = await ofBody
-          const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.isInterruptedOnly(exit.cause)
-          return exit !== undefined && (hasFailed || error === rollBack)
-            ? exit
-            : Exit.fail(new Cause.UnknownException(error))
+          if (Exit.isFailure(exit)) throw rollBack
+          onSuccess()
+          return exit.value
         }
-      }
-      const finished = finish()
-      const end = Effect.promise(() => finished)
-      // An interrupted caller waits for the end too: the promise would go on, and might commit after the removals.
-      const stop = Effect.zipRight(
-        Effect.sync(() => interruption.abort()),
-        end
-      )
-      return yield* Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
-    })
-  )
+        const rollBack = new Error("the transaction's effect has failed")
+        const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownException>> => {
+          try {
+            return Exit.succeed(await begin(callback))
+          } catch (error) {
+            // A library may give up while the body still runs, as Prisma does at its timeout.
+            interruption.abort()
+            const exit = await ofBody
+            const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.isInterruptedOnly(exit.cause)
+            return exit !== undefined && (hasFailed || error === rollBack)
+              ? exit
+              : Exit.fail(new Cause.UnknownException(error))
+          }
+        }
+        const finished = finish()
+        const end = Effect.promise(() => finished)
+        // An interrupted caller waits for the end too: the promise would go on, and might commit after the removals.
+        const stop = Effect.zipRight(
+          Effect.sync(() => interruption.abort()),
+          end
+        )
+        return yield* Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
+      })
+    )
   // Nothing tells a savepoint from a second transaction, so each counts as one of another database.
-  return Effect.suspend(() => Transaction.run(transaction, {}))
+  return Effect.suspend(() => {
+    let hasSucceeded = false
+    const onSuccess = () => {
+      hasSucceeded = true
+    }
+    return Transaction.run(transaction(onSuccess), {}, () => hasSucceeded)
+  })
 }

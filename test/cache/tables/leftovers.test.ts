@@ -116,6 +116,14 @@ rule("a cached failure leaves no more than its own TTL needs", { ways: storing, 
   })
 )
 
+rule("nor does a short-lived page that has inherited the tag of the missing row", { ways: unlike, gives: 0 }, (way) =>
+  Effect.gen(function* () {
+    const pages = GhostDB.store("page", Schema.String, { ttl: "1 minute" })
+    yield* pages.getOrElse("1", (yield* way(byKey)).read(gone))
+    return yield* heldAfter(11)
+  })
+)
+
 describe("a version that a load has made in vain still serves an entry", () => {
   // The entry needs less time than the version was made for, so only the shortening could end it.
   const others = GhostDB.store("other", Schema.String, { ttl: "1 hour", tags: ["user:1"] })

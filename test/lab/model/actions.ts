@@ -361,9 +361,13 @@ const sweep = (
 }
 
 const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transaction): Act => {
+  let failedAt: number | undefined
+  const onFailure = Effect.sync(() => (failedAt = scene.moment()))
   const around = (body: Act) =>
-    Effect.ignore(
-      scene.code.Transactions.around(Effect.zipRight(body, rollsBack ? Effect.fail("rolled back") : Effect.void))
+    Effect.zipRight(body, rollsBack ? Effect.fail("rolled back") : Effect.void).pipe(
+      Effect.onError(() => onFailure),
+      scene.code.Transactions.around,
+      Effect.ignore
     )
   if (scene.postponed !== undefined) return around(run(scene, actions))
   const postponed: Array<H.Change> = []
@@ -378,6 +382,9 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
   const body = Effect.ensuring(Effect.zipRight(run({ ...scene, postponed }, actions), Effect.sleep(takes)), commit)
   return call(scene, "transaction", around(body), () => {
     for (const change of postponed) change.ended = scene.moment()
+    // `around` cannot tell a rollback from a commit that has got no answer.
+    for (const { entry, namespace, tag } of failedAt === undefined ? [] : postponed)
+      secondRemoval({ ...scene, namespace }, [entry ? { entry } : { tag: tag! }], failedAt!)
     return "done"
   })
 }
