@@ -28,6 +28,9 @@ const renewalPause = 60_000
 /** The pause after the cache has failed, in milliseconds. */
 const retryDelay = 200
 
+const otherState =
+  "GhostDB outbox: declared tables are invalidated, because the database or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
+
 export interface Mark {
   readonly key: string
   readonly value: string
@@ -132,7 +135,13 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
       "compare",
       // Another process may just have invalidated the table, and a near cache would hear of that too late.
       (some) =>
-        Effect.tap(read(marksOf(some)), backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
+        read(marksOf(some)).pipe(
+          Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
+          Effect.tap((stored) => {
+            const differs = marksOf(some).some(({ key, value }) => (stored.get(key) ?? value) !== value)
+            return differs ? Effect.logInfo(otherState) : Effect.void
+          })
+        ),
       ({ marks }, stored) => (marks.every(({ key, value }) => stored.get(key) === value) ? "record" : "invalidate")
     )
     const invalidate = take(

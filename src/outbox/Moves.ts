@@ -10,8 +10,17 @@ import * as Sha256 from "../cache/keys/Sha256.js"
 import { literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
 
+/** The functions of the conditions that an administrator may have revoked, to harden the database. */
+const needed = [
+  "set_config(text, text, boolean)",
+  "current_setting(text, boolean)",
+  "current_query()",
+  "statement_timestamp()",
+  "pg_trigger_depth()"
+]
+
 /** A condition runs with the writer's rights, and must not fail the write. */
-export const arePossible = "has_function_privilege('public', 'set_config(text, text, boolean)', 'execute')"
+export const arePossible = needed.map((name) => `has_function_privilege('public', '${name}', 'execute')`).join(" and ")
 
 const now = "extract(epoch from statement_timestamp())::text"
 

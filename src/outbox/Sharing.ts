@@ -42,10 +42,10 @@ export const warning = (rule: Rule, others: ReadonlyArray<Installed>): string =>
   const tables = [...new Set(others.map(({ schema, table }) => `${identifier(schema)}.${identifier(table)}`))]
   const listed = tables.slice(0, 3).join(", ") + (tables.length > 3 ? ` and ${tables.length - 3} more` : "")
   const removals = [...new Set(others.map(({ rule }) => `Outbox.removal(${quoted(rule)})`))].join(" and ")
-  const leftover = "If the other table is a leftover, drop it or its triggers ghostdb_on_*"
+  const leftover = "If the other table is a leftover, drop it or its triggers ghostdb_on_*, and flush the cache"
   return rule.kinds === undefined
     ? `GhostDB outbox: the rule ${quoted(rule.name)} is also installed on ${listed}, and each note is applied only once. ` +
         `If another cache is made of that table, both keep old values: give each program's rule a name of its own, run the SQL of ${removals} when no process uses the old name, and flush the caches. ${leftover}`
     : `GhostDB outbox: values that read ${Names.table(rule)} are not cached, because it shares its notes with ${listed}, whose program may discard them. ` +
-        `Give Outbox.table the option schema in each program, and run the SQL of ${removals} when no process uses a declaration without it. ${leftover}`
+        `Give Outbox.table the option schema in each program, run the SQL of ${removals} when no process uses a declaration without it, and flush the caches. ${leftover}`
 }

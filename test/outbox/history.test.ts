@@ -142,23 +142,29 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(Effect.scoped, Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour" })), isolated())
     )
 
-    it.effect("has none while the cache takes reads but no invalidation", () =>
-      Effect.gen(function* () {
-        const client = yield* GhostDB
-        const isUp = yield* Effect.makeLatch(true)
-        const slow: typeof client = {
-          ...client,
-          put: (key, ...rest) =>
-            (key.includes("tag:") ? isUp.await : Effect.void).pipe(Effect.zipRight(client.put(key, ...rest)))
-        }
-        yield* Effect.gen(function* () {
-          yield* Effect.all([create(), cacheAdmin, withoutTriggers, isUp.close])
-          yield* Layer.build(Outbox.layer([members], noPolls))
-          assert.strictEqual(yield* role, "reader")
-          yield* Effect.all([isUp.open, until(isCached())])
-        }).pipe(Effect.ensuring(isUp.open), Effect.scoped, Effect.provideService(GhostDB, slow))
-      }).pipe(isolated())
-    )
+    for (const [what, change] of Object.entries({
+      "a change without a note": withoutTriggers,
+      "a note": run(demote)
+    })) {
+      it.effect(`has none after ${what}, while the cache takes reads but no invalidation`, () =>
+        Effect.gen(function* () {
+          const client = yield* GhostDB
+          const isUp = yield* Effect.makeLatch(true)
+          const slow: typeof client = {
+            ...client,
+            put: (key, ...rest) =>
+              (key.includes("tag:") ? isUp.await : Effect.void).pipe(Effect.zipRight(client.put(key, ...rest)))
+          }
+          yield* Effect.gen(function* () {
+            yield* Effect.all([create(), cacheAdmin, change, isUp.close])
+            yield* Layer.build(Outbox.layer([members], noPolls))
+            // The start waits for a second, and must not take its end for the end of the invalidation.
+            for (const pause of [0, 300]) assert.strictEqual(yield* Effect.delay(role, pause), "reader")
+            yield* Effect.all([isUp.open, until(isCached())])
+          }).pipe(Effect.ensuring(isUp.open), Effect.scoped, Effect.provideService(GhostDB, slow))
+        }).pipe(isolated())
+      )
+    }
 
     it.effect("has none after a failover or a crash has lost commits, with a running process or without", () =>
       Effect.gen(function* () {

@@ -3,8 +3,21 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
+import { recorder } from "../support/recorder.js"
 import { members, role, warm } from "./roles.js"
-import { count, invalidatedBy, isolated, notes, ofUsers, run, serverLayer, start, value } from "./support.js"
+import {
+  count,
+  inTransaction,
+  invalidatedBy,
+  isolated,
+  isStarted,
+  notes,
+  ofUsers,
+  run,
+  serverLayer,
+  start,
+  value
+} from "./support.js"
 
 const partitioned = run(
   "drop table users",
@@ -73,6 +86,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* Outbox.awaitApplied
           assert.strictEqual(yield* role, to)
         }
+      }).pipe(isolated())
+    )
+
+    it.effect("is warned of while the triggers for it are missing, unless writers could not run them", (test) =>
+      Effect.gen(function* () {
+        if (!(yield* hasMerge)) return test.skip()
+        const { layer, lines } = recorder()
+        const warnings = Effect.scoped(Effect.zipRight(Layer.build(Outbox.layer([ofUsers()])), isStarted)).pipe(
+          Effect.provide(layer),
+          Effect.map(() => lines.splice(0).filter(({ text }) => text.includes("has installed triggers")).length)
+        )
+        const after = (...statements: ReadonlyArray<string>) => Effect.zipRight(run(...statements), warnings)
+        const migration = Outbox.migration([ofUsers()])
+        yield* partitioned
+        assert.strictEqual(yield* after(migration), 0)
+        assert.strictEqual(yield* after("drop trigger ghostdb_on_merge_users on users"), 1)
+        assert.strictEqual(yield* after("revoke execute on function current_query() from public", migration), 0)
+        yield* run("create role mover", "grant all on users to mover")
+        yield* inTransaction(run("set local role mover", "update users set n = 1"))
       }).pipe(isolated())
     )
 

@@ -53,7 +53,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const theirs = Outbox.table("members", { role: "text" })
         yield* Effect.gen(function* () {
           const log = yield* logOf(Effect.all([create(), serve(), warm, billing(serve([theirs])), check]))
-          assert.match(log, /not cached.*"public"."members".*option schema/)
+          assert.match(log, /not cached.*"public"."members".*option schema.*flush the caches/)
           assert.notInclude(log, "triggers for other columns")
           assert.include(log, `Outbox.removal("${theirs.name}")`)
           assert.strictEqual(yield* promoted(), "admin,admin,admin")
@@ -91,7 +91,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([create(), inService(warm), run("alter table members rename to former"), create()])
         yield* run("create schema child", "create table child.members () inherits (members)")
-        assert.strictEqual(yield* logOf(inService(warm)), "")
+        assert.notInclude(yield* logOf(inService(warm)), "shares its notes")
         yield* Effect.all([run("create schema archive", "alter table members set schema archive"), create()])
         assert.match(yield* logOf(serve()), /shares its notes with "archive"."members",.*leftover/)
         assert.isFalse(yield* isCached())
