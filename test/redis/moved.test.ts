@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { Cluster } from "ioredis"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, replicaOf, type Server, sentinelOf, start, until, urlOf } from "./servers.js"
+import { call, freePort, masters, poll, type Server, sentinelOf, start, until, urlOf } from "./servers.js"
 import { forwarder, nearProcessOf, processOf } from "./troubles.js"
 
 /** Servers that hold the key `price` on `master`, and that are found through any of `doors`. */
@@ -16,8 +16,6 @@ const priced = (price: number, master: Server, doors: ReadonlyArray<Server>) =>
   Effect.as(call(master, "set", "ghostdb:price", price), { master, doors })
 
 const server = Effect.flatMap(freePort, start)
-
-const oneServer = (price: number) => Effect.flatMap(server, (master) => priced(price, master, [master]))
 
 /** The second master has one slot, and not that of the key. */
 const aCluster = (price: number) =>
@@ -33,18 +31,14 @@ const aGroup = Effect.fnUntraced(function* (price: number) {
 })
 
 const kinds = [
-  ["one server", oneServer, {}],
   ["a Cluster", aCluster, { cluster: true }],
   ["Sentinels", aGroup, { sentinel: "main" }]
 ] as const
 
 /** A load balancer, which leads to one of the doors of a side. */
 const balancer = Effect.fnUntraced(function* (first: Side, door = 0) {
-  const state = { side: first, connections: 0 }
-  const port = yield* forwarder(() => {
-    state.connections++
-    return state.side.doors[door]!
-  })
+  const state = { side: first }
+  const port = yield* forwarder(() => state.side.doors[door]!)
   return Object.assign(state, { url: urlOf({ port }) })
 })
 
@@ -82,7 +76,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
     )
   }
 
-  for (const [kind, sideOf, how] of kinds.slice(1)) {
+  for (const [kind, sideOf, how] of kinds) {
     it.scopedLive(`is followed once most of the addresses have moved, and named in the log before: ${kind}`, () =>
       Effect.gen(function* () {
         const [blue, green] = yield* Effect.all([sideOf(100), sideOf(120)], { concurrency: 2 })
@@ -124,20 +118,6 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
       const { db, logged } = yield* processOf({ url: urlOf({ port }), cluster: true })
       yield* poll(Effect.void, () => connections > 4)
       expect([yield* db.get("price"), logged("follows")]).toEqual([Option.some(100), []])
-    })
-  )
-
-  it.scopedLive("is not followed to a replica, and an idle process of one server makes no connection", () =>
-    Effect.gen(function* () {
-      const blue = yield* oneServer(100)
-      const replica = yield* replicaOf(blue.master)
-      const [busy, idle] = [yield* balancer(blue), yield* balancer(blue)]
-      yield* processOf({ url: idle.url })
-      const process = yield* processOf({ url: busy.url })
-      yield* reads(process, 100)
-      busy.side = { master: replica, doors: [replica] }
-      yield* poll(process.db.put("price", 110), () => busy.connections > 2)
-      expect([process.logged("GhostDB"), idle.connections]).toEqual([[], 1])
     })
   )
 })

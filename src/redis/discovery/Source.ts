@@ -69,14 +69,14 @@ export type Sighting<A> =
 export interface Seeded<A> {
   readonly seeds: () => ReadonlyArray<Address>
   readonly dial: (informant: Address) => ReturnType<Dial>
-  /** Called once in each interval, and says whether a seed is asked in it. */
+  /** False until the first masters are known, with which a seed's answer is compared. */
   readonly needsLook: () => boolean
   readonly look: (connection: Connection, seed: Address) => Promise<Sighting<A>>
   readonly areAlike: (one: A, other: A) => boolean
   /** Most seeds lead to these servers. */
   readonly follow: (servers: A, moved: ReadonlyArray<Address>) => void
   /** This seed leads elsewhere, but most do not. */
-  readonly ignore?: (seed: Address) => void
+  readonly ignore: (seed: Address) => void
 }
 
 /** What `Seeds.ts` offers to those who do not know the kind of the servers. */
