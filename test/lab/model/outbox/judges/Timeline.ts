@@ -135,10 +135,10 @@ export class Timeline {
         ...loads.flatMap(({ began, read }) => (began < at ? [Math.min(read.ended, read.life.gone)] : []))
       )
     const applied = this.#appliedBy(commit, source)
-    // A restore drops the notes that wait.
+    // V36: a restore drops the notes that wait.
     const isDropped = commits.some((later) => later.write === "restore" && at < later.at && later.at < applied)
     if (this.isNoted(commit, nameOf(source)) && !isDropped) return applied
-    // V17: only a declared table is invalidated without a note, by the next check or start.
+    // V17 and V36: only a declared table is invalidated without a note, by the next check or start.
     if (source.rule !== undefined) return Infinity
     // A layer that starts later gives no hit before it has compared the cache with the database, even in an outage.
     if (at < reader.began && this.watches(reader.process, source)) return at

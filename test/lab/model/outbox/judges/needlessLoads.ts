@@ -80,9 +80,10 @@ export const excuseOf = (timeline: Timeline, { began, read }: Load): string | Lo
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
   const dependencies = dependenciesOf(timeline, last)
+  const declared = dependencies.filter(({ source }) => source.rule === undefined)
+  if (declared.some(({ source }) => !timeline.watches(loader, source))) return "L23"
   const isShared = program.processes.some(({ isNeighbour, namesSchema }) => isNeighbour && !namesSchema)
-  const isUnguarded = ({ source }: Dependency) => !source.rule && (isShared || !timeline.watches(loader, source))
-  if (dependencies.some(isUnguarded)) return "L23"
+  if (isShared && declared.length > 0) return "L25"
   // L2 and L7: an invalidation may come during the load, and the loader's near cache may hear of it later.
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
