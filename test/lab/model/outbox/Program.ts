@@ -120,9 +120,12 @@ export interface Alteration {
   readonly table: Table
 }
 
-/** An outage is one of the cache's server. A cut parts a process from the cache, and a reset from the database. */
+/**
+ * An outage is one of the cache's server. A cut parts a process from the cache, a lag delays the cache's replies to it,
+ * and a reset breaks its connections to the database.
+ */
 export interface Trouble {
-  readonly is: "outage" | "cut" | "pause" | "reset"
+  readonly is: "outage" | "cut" | "lag" | "pause" | "reset"
   readonly at: number
   readonly lasts: number
   readonly process: number

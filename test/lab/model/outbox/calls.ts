@@ -169,8 +169,11 @@ export const run = (scene: Scene, call: Call): Run<unknown> =>
       case "read":
         return Effect.gen(function* () {
           const once = read(scene, call)
-          for (let left = call.times ?? 1; left > 0; left--)
+          for (let left = call.times ?? 1; left > 0; left--) {
             yield* call.namespace === undefined ? once : GhostDB.withNamespace(once, call.namespace)
+            // The hit of a near cache takes no time.
+            if (left > 1) yield* Effect.sleep(1)
+          }
         })
       case "transaction":
         return transaction(scene, call)

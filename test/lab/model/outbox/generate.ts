@@ -235,6 +235,26 @@ class Episode {
     this.step(recovery > 0 ? recovery + checked : 400, ...this.reads())
   }
 
+  /** The rules for a part and for the value that is made of it are applied slowly, while others read that value. */
+  ordered(store: number, source: Source): this {
+    const { processes, random } = this
+    const [id, process] = [this.subject.keys[0]!, random.pick(processes)]
+    const subject = { ...this.subject, store }
+    const put = {
+      process,
+      do: "put",
+      table: source.table,
+      id,
+      set: { org: id, team: subject.namespace ?? null }
+    } as const
+    this.step(400, { ...put, table: "users" }, put, this.by(subject))
+    this.troubles.push({ is: "lag", at: this.now + 399, lasts: 400, process })
+    this.step(400, put, { process, do: "awaitApplied" })
+    for (const other of processes) if (other !== process) this.step(0, { process: other, ...subject, times: 60 })
+    this.step(polled, this.by(subject))
+    return this
+  }
+
   draw(): this {
     this.step(400, ...this.reads())
     this.random
@@ -276,6 +296,12 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   const pollRate = setting.processes.reduce((sum, { pollInterval = usualPollInterval }) => sum + 1 / pollInterval, 0)
   for (let now = 0; episodes.length < most.episodes && now * pollRate < most.polls; now = episodes.at(-1)!.now)
     episodes.push(new Episode(random, setting, now).draw())
+  for (const [at, { sources }] of stores.entries()) {
+    const ruled = sourcesOf(setting, at)
+      .slice(sources.length)
+      .find(({ rule }) => rule === "keys")
+    if (ruled) episodes.push(new Episode(random, setting, episodes.at(-1)!.now).ordered(at, ruled))
+  }
   return {
     ...setting,
     steps: episodes.flatMap(({ steps }) => steps),

@@ -27,6 +27,9 @@ export interface Equipment {
 /** A step that has not ended after this time hangs. */
 const patience = 60_000
 
+/** A lag leaves another process the time for a load between two removals. */
+const lag = 20
+
 /** One life of a process, or the other program. */
 interface Running {
   readonly process: Process
@@ -159,6 +162,8 @@ class Run {
       const process = running.get(trouble.process)?.process
       if (trouble.is === "pause") process?.stall(trouble.lasts)
       if (trouble.is === "reset" && process !== undefined) database.reset(process)
+      if (trouble.is === "lag" && process !== undefined)
+        loop.at(trouble.at + trouble.lasts, servers.lag(process, undefined, lag))
       if (trouble.is !== "outage") return
       servers.stop(undefined)
       loop.at(trouble.at + trouble.lasts, () => servers.start(undefined, false))
