@@ -3,7 +3,19 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { Cluster } from "ioredis"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, type Server, sentinelOf, start, until, urlOf } from "./servers.js"
+import {
+  call,
+  freePort,
+  inSync,
+  masters,
+  poll,
+  replicaOf,
+  type Server,
+  sentinelOf,
+  start,
+  until,
+  urlOf
+} from "./servers.js"
 import { forwarder, nearProcessOf, processOf } from "./troubles.js"
 
 /** Servers that hold the key `price` on `master`, and that are found through any of `doors`. */
@@ -22,8 +34,8 @@ const aCluster = (price: number) =>
   Effect.flatMap(masters([16_382, 16_383]), ({ servers }) => priced(price, servers[0]!, servers))
 
 /** The cheaper group has the later epoch, which must not count for the other. */
-const aGroup = Effect.fnUntraced(function* (price: number) {
-  const master = yield* server
+const aGroup = Effect.fnUntraced(function* (price: number, given?: Server) {
+  const master = given ?? (yield* server)
   const settings = [`sentinel config-epoch main ${1000 - price}`, "sentinel down-after-milliseconds main 600000"]
   const doors = yield* Effect.replicateEffect(sentinelOf(master.port, ...settings), 2)
   for (const one of doors) yield* until(one, ["sentinel", "sentinels", "main"], /runid/)
@@ -107,6 +119,26 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
       yield* reads(process, 100)
       port = green.master.port
       yield* reads(process, 120)
+    })
+  )
+
+  it.scopedLive("to a stray group of Sentinels with a later epoch hides no failover of the own group", () =>
+    Effect.gen(function* () {
+      const master = yield* server
+      const replica = yield* Effect.tap(replicaOf(master), inSync)
+      const [own, stray] = yield* Effect.all([aGroup(120, master), aGroup(100)], { concurrency: 2 })
+      const addresses = yield* Effect.forEach([0, 1, 0], (door) => balancer(own, door))
+      const process = yield* processOf({ url: addresses.map(({ url }) => url), sentinel: "main" })
+      yield* reads(process, 120)
+      addresses[2]!.side = stray
+      const hasListener = (door: Server) => until(door, ["client", "list"], / sub=[1-9]/)
+      yield* hasListener(own.doors[0]!)
+      yield* Effect.all([call(own.doors[0]!, "client", "kill", "type", "pubsub"), hasListener(stray.doors[0]!)])
+      yield* poll(Effect.exit(call(own.doors[0]!, "sentinel", "failover", "main")), ({ _tag }) => _tag === "Success")
+      yield* until(replica, ["info", "replication"], /role:master/)
+      yield* call(replica, "set", "ghostdb:price", 130)
+      yield* reads(process, 130)
+      expect(process.logged("follows")).toEqual([])
     })
   )
 
