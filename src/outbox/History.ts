@@ -32,14 +32,16 @@ export type History = <A, E>(query: Query<E>, read: (expression: string) => Effe
 export const make = (): History => {
   let allowed: ReadonlyArray<string> = signs
   return (query, read) => {
-    const attempt = Effect.suspend(() => read(`concat_ws(' ', ${["''", ...allowed].join(", ")})`))
+    const attempt = (some: ReadonlyArray<string>) => read(`concat_ws(' ', ${["''", ...some].join(", ")})`)
     const isAllowed = (sign: string) =>
       Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
-    return Effect.catchIf(attempt, isRefusal, () =>
-      Effect.flatMap(Effect.filter(allowed, isAllowed), (left) => {
-        allowed = left
-        return attempt
-      })
-    )
+    // A pooler in trouble may refuse every query for a while. So a sign counts as refused only if the others then work.
+    const withFewer = Effect.gen(function* () {
+      const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
+      const result = yield* attempt(left)
+      allowed = left
+      return result
+    })
+    return Effect.catchIf(attempt(allowed), isRefusal, () => withFewer)
   }
 }

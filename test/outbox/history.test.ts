@@ -3,12 +3,13 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { assert, describe, it, layer } from "@effect/vitest"
 import { Duration, Effect, Layer, Schedule } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Service from "../../src/backend/Service.js"
+import * as History from "../../src/outbox/History.js"
 import * as Names from "../../src/outbox/Names.js"
 import * as CountingProxy from "../support/CountingProxy.js"
 import * as Postgres from "../support/postgres.js"
@@ -56,6 +57,17 @@ const markKey = ReservedKeys.ofOutbox(Names.queue(members.name))
 const backend = Effect.map(GhostDB, Service.backendOf)
 
 const retried = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.retry(effect, Schedule.spaced(20))
+
+it.effect("a moment in which every query is refused does not switch off the signs of another history", () =>
+  Effect.gen(function* () {
+    const withHistory = History.make()
+    const refused = () => Effect.fail({ code: "XX000" })
+    const expression = withHistory(() => Effect.succeed([]), Effect.succeed)
+    const before = yield* expression
+    yield* Effect.flip(withHistory(refused, refused))
+    assert.strictEqual(yield* Effect.suspend(() => withHistory(() => Effect.succeed([]), Effect.succeed)), before)
+  })
+)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a declared table", (it) => {
