@@ -60,7 +60,7 @@ export interface Marks {
   readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
 }
 
-/** While a table has a doubt, this process takes its tags for expired, as it does those whose expiry waits for a retry. */
+/** A declared table. While its entries may be old, its tags are listed in `Unsent`, so this process's reads of them miss. */
 interface Table extends Unsent.Sender {
   finding: Finding
   /** What is to be done next. */
@@ -117,7 +117,7 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     const marksOf = (some: ReadonlyArray<Finding>) => some.flatMap(({ marks }) => marks)
     const tagsOf = (some: ReadonlyArray<Finding>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
-    /** Takes a step for the tables that are at it. A table that has got a later finding meanwhile stays where that has put it. */
+    /** Takes a step for the tables that are at it. A table whose finding `update` has replaced meanwhile keeps its new step. */
     const take = <A, E>(
       step: Table["step"],
       work: (some: ReadonlyArray<Finding>) => Effect.Effect<A, E>,

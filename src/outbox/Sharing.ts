@@ -31,7 +31,8 @@ export const installed = (schema: string, rules: ReadonlyArray<string>): string 
 
 /**
  * Whether another program may find this table by the name of a rule's queue. A declared table's queue is made of the
- * table's name, and of its schema unless that is `public`. So a table that was renamed only adds notes.
+ * table's name, and of its schema unless that is `public`. So no program takes the notes for a table that was renamed,
+ * whose triggers only cause needless invalidations.
  */
 export const mayBeTaken = (rule: Rule, { table }: Installed): boolean =>
   rule.kinds === undefined ||

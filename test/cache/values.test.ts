@@ -244,11 +244,11 @@ describe("failing open", () => {
     yield* backing.set("b", [2])
     yield* backing.setMany(["b", [2]])
     expect([yield* backing.get("a"), yield* backing.get("b")]).toEqual([undefined, undefined])
-    // A clear that reached no node still holds in this process.
+    // A clear that has reached no node is dropped, as the other writes are.
     yield* store.clear
     yield* nodes.start
     yield* TestClock.adjust("1 minute")
-    expect(yield* store.has("a")).toBe(false)
+    expect(yield* store.has("a")).toBe(true)
     expect(yield* backing.get("a")).toEqual([1])
     const large = "x".repeat(5 * 1024 * 1024)
     expect((yield* Effect.flip(store.set("large", large))).message).toContain("maxRequestBytes")

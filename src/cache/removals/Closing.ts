@@ -9,7 +9,10 @@ export interface Hold {
   readonly kind: "write" | "removal"
   /** The keys that are lost if the client does not wait. */
   readonly keys: () => ReadonlyArray<string>
-  /** Whether a fiber is part of the write. Such a fiber may go on writing, and cannot wait for the write's end. */
+  /**
+   * Whether a fiber is part of the write. Such a fiber may begin further writes while the client closes. If it
+   * closes the client itself, closing does not wait for this hold.
+   */
   readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
 

@@ -168,7 +168,8 @@ export interface StoreOf<
    * - The write is uninterruptible. An interruption, as by `Effect.timeout`, waits for it and for the
    *   removal. So let the database limit a slow write, as by `statement_timeout`.
    * - Put it on the statement or its transaction, never around a handler, stream, race or fork.
-   * - If the write fails, the removal is sent again five seconds later, in case the database still commits.
+   * - If the write fails, the removal is sent again five seconds later, in case the database still commits. That
+   *   is not done for a store with `transactional: false`.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
    * - A client that closes stops a fiber that begins a write.
    * - Several in one pipeline keep their order. In a tracked transaction they wait for its end.
