@@ -318,7 +318,8 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     add(at, a, [{ ...read, key: 1, gives: pick(["failure", "a value that is too large"] as const) }])
     add(at + pick([0, 10, 25, 105]), pick([a, b, b]), [subject.read(pick([1, 15, 200]))])
     if (chance(0.3)) add(at + pick([22, 24, 102, 104]), b, subject.invalidate())
-    return at + 660_000
+    // A server keeps a version for a minute more. One that ended during the next load would cost a load (L4).
+    return at + 720_000
   }
 
   /**
@@ -445,7 +446,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [
         steps.length === 0 &&
         subject.endsByTag &&
-        (effective(subject.stores[0] ?? {}).ttl?.millis ?? Infinity) > 660_000
+        (effective(subject.stores[0] ?? {}).ttl?.millis ?? Infinity) > 720_000
           ? 8
           : 0,
         versionInVain
