@@ -89,9 +89,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is warned of while the triggers for it are missing, unless writers could not run them", (test) =>
+    it.effect("is warned of while the triggers for it are missing, unless writers could not run them", () =>
       Effect.gen(function* () {
-        if (!(yield* hasMerge)) return test.skip()
         const { layer, lines } = recorder()
         const warnings = Effect.scoped(Effect.zipRight(Layer.build(Outbox.layer([ofUsers()])), isStarted)).pipe(
           Effect.provide(layer),
@@ -101,16 +100,18 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const migration = Outbox.migration([ofUsers()])
         yield* partitioned
         assert.strictEqual(yield* after(migration), 0)
-        assert.strictEqual(yield* after("drop trigger ghostdb_on_merge_users on users"), 1)
+        assert.strictEqual(
+          yield* after("drop trigger if exists ghostdb_on_merge_users on users"),
+          (yield* hasMerge) ? 1 : 0
+        )
         assert.strictEqual(yield* after("revoke execute on function current_query() from public", migration), 0)
         yield* run("create role mover", "grant all on users to mover")
         yield* inTransaction(run("set local role mover", "update users set n = 1"))
       }).pipe(isolated())
     )
 
-    it.effect("leaves other bulk writes with their packed notes, and a second migration with nothing to do", (test) =>
+    it.effect("leaves other bulk writes with their packed notes, and a second migration with nothing to do", () =>
       Effect.gen(function* () {
-        if (!(yield* hasMerge)) return test.skip()
         yield* Effect.zipRight(
           partitioned,
           run("insert into teams select generate_series(5, 200)", Outbox.migration([ofUsers()]))
@@ -119,6 +120,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const before = yield* triggers
         yield* run(Outbox.migration([ofUsers()]))
         assert.strictEqual(yield* triggers, before)
+        // Older versions have a note for each row of a partitioned table.
+        if (!(yield* hasMerge)) return
         const writes = {
           "insert into users select generate_series(3, 50)": 1,
           "insert into users select generate_series(3, 100) on conflict (id) do update set n = 1": 2,
