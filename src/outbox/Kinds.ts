@@ -2,7 +2,9 @@
  * The kinds of columns by which a reader can narrow a table. Equal values of these have one text, so the reader's tag
  * is the trigger's. That is not so for `numeric`, `citext` or `char(n)`.
  */
+import * as Redacted from "effect/Redacted"
 import { literal } from "./Quote.js"
+import * as Secrets from "./Secrets.js"
 
 /**
  * The values that `where` takes for each kind of column. `"integer"` is for `smallint`, `integer` and `bigint`, and
@@ -15,6 +17,12 @@ export interface Values {
   readonly integer: number | bigint | string
   readonly uuid: string
   readonly text: string
+  /**
+   * A text or a uuid whose values appear only as their SHA-256 digests, such as a session's token.
+   *
+   * @since 0.6.0
+   */
+  readonly secret: string | Redacted.Redacted<string>
 }
 
 /**
@@ -29,7 +37,8 @@ export type Kind = keyof Values
 const types: { readonly [Name in Kind]: string } = {
   integer: "oid = any ('{int2, int4, int8}'::regtype[])",
   uuid: "oid = 'uuid'::regtype",
-  text: "oid = any ('{text, varchar}'::regtype[]) or typtype = 'e'"
+  text: "oid = any ('{text, varchar}'::regtype[]) or typtype = 'e'",
+  secret: "oid = any ('{text, varchar, uuid}'::regtype[]) or typtype = 'e'"
 }
 
 export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" && Object.hasOwn(types, kind)
@@ -41,12 +50,23 @@ export const nameOf = (column: string, kind: Kind | undefined): string => `${col
  * The text that a trigger gives for a value, or undefined if that is in doubt. PostgreSQL also finds the row 7 by
  * `"007"`, and a uuid without its dashes.
  */
-export const textOf = (kind: Kind, value: unknown): string | undefined => {
+const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefined => {
   if (kind === "integer" && (typeof value === "bigint" || Number.isSafeInteger(value))) return String(value)
   if (typeof value !== "string") return undefined
   if (kind === "integer") return /^(?:0|-?[1-9]\d*)$/.test(value) ? value : undefined
   if (kind === "text") return value
   return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined
+}
+
+/** The texts of which a trigger gives one for a reader's value, or undefined if that is in doubt. */
+export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null> | undefined => {
+  if (value === null) return [null]
+  if (kind === "secret") {
+    const plain = Redacted.isRedacted(value) ? Redacted.value(value) : value
+    return typeof plain === "string" ? Secrets.hashesOf(plain) : undefined
+  }
+  const text = textOf(kind, value)
+  return text === undefined ? undefined : [text]
 }
 
 /**

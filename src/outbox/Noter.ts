@@ -5,6 +5,7 @@
 import * as Names from "./Names.js"
 import { array, body, identifier, literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
+import * as Secrets from "./Secrets.js"
 import * as TableTags from "./TableTags.js"
 
 /** The most rows in a note. */
@@ -38,15 +39,21 @@ const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpcha
 /**
  * An expression for a column's value as a text. JSON writes dates in ISO 8601, and as a text a bigint keeps its digits.
  */
-const textOf = (row: string, column: string) => `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
+const textOf = (row: string, { kinds }: Rule, column: string) => {
+  const text = `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
+  return kinds?.get(column) === "secret" ? Secrets.hashed(text) : text
+}
+
+/** An expression for a column's name in a note. */
+const nameOf = ({ kinds }: Rule, column: string) => literal(Secrets.notedName(column, kinds?.get(column)))
 
 /** Texts that the source of a trigger function has if it notes all columns of the rule. */
-export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", column))
+export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", rule, column))
 
-const objectOf = ({ columns }: Rule, value: (column: string, at: number) => string) =>
-  `jsonb_build_object(${columns.map((column, at) => `${literal(column)}, ${value(column, at)}`).join(", ")})`
+const objectOf = (rule: Rule, value: (column: string, at: number) => string) =>
+  `jsonb_build_object(${rule.columns.map((column, at) => `${nameOf(rule, column)}, ${value(column, at)}`).join(", ")})`
 
-export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (column) => textOf(row, column))
+export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (column) => textOf(row, rule, column))
 
 /** Reads the changed rows into `changes`, but stops after one more than a note holds. */
 const readChanges = (rule: Rule) => {
@@ -74,7 +81,7 @@ const firstId = Names.firstId("txid_current()")
 
 /** Opens a cursor whose rows are the packs of all changed rows. It is planned each time, for the number of those. */
 const openPacks = (rule: Rule) => {
-  const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", column))].join(", ")} from `)
+  const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
   const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
   const before = `select jsonb_agg(${objectOf(rule, (_, at) => `c${at}`)}), count(*)::int
               from (select *, (row_number() over () - 1) / ${packSize} as pack from (select distinct * from (`
@@ -91,8 +98,8 @@ const openPacks = (rule: Rule) => {
  */
 const openSummary = (rule: Rule) => {
   const ofColumn = (column: string) => {
-    const entry = (value: string) => `jsonb_build_object(${literal(column)}, ${value})`
-    const texts = `select distinct ${textOf("r", column)} collate "C" as text from changed as r limit ${TableTags.mostValues + 1}`
+    const entry = (value: string) => `jsonb_build_object(${nameOf(rule, column)}, ${value})`
+    const texts = `select distinct ${textOf("r", rule, column)} collate "C" as text from changed as r limit ${TableTags.mostValues + 1}`
     return `select unnest(case when count(*) > ${TableTags.mostValues} then array[${entry("true")}]
                 else array_agg(${entry("text")}) end) from (${texts}) as texts`
   }

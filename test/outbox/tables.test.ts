@@ -1,11 +1,12 @@
 /** Declared tables: which writes invalidate which readers, and that each doubt ends in a miss. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Layer, Logger, Schema } from "effect"
+import { Cause, Effect, Exit, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Postgres from "../support/postgres.js"
+import { expectMisses, load, logOf, missedAfter, nextLoad, type Read, readersOf, store } from "./readers.js"
 import {
   count,
   drained,
@@ -33,40 +34,6 @@ const schema = run(
 )
 
 const prepared = Effect.zipRight(schema, startIdle([todos, orgs]))
-
-const store = GhostDB.store("reader", Schema.Number, { ttl: "1 hour" })
-
-let loads = 0
-
-const load = (...rows: ReadonlyArray<Outbox.Rows>) => Effect.map(Outbox.reads(...rows), () => ++loads)
-
-type Read = Effect.Effect<number, never, GhostDB>
-
-const readersOf = (all: Readonly<Record<string, Outbox.Rows>>): Record<string, Read> =>
-  Object.fromEntries(Object.entries(all).map(([name, rows]) => [name, store.getOrElse(name, load(rows))]))
-
-/** The names of the readers that load again after a write. */
-const missedAfter = <E, R>(readers: Readonly<Record<string, Read>>, write: Effect.Effect<unknown, E, R>) =>
-  Effect.gen(function* () {
-    const before = yield* Effect.all(readers)
-    yield* write
-    const after = yield* Effect.all(readers)
-    return Object.keys(readers)
-      .filter((name) => after[name] !== before[name])
-      .join(" ")
-  })
-
-/** Asserts which readers each statement invalidates. */
-const expectMisses = (readers: Readonly<Record<string, Read>>, cases: Readonly<Record<string, string>>) =>
-  Effect.forEach(Object.entries(cases), ([statement, names]) =>
-    Effect.map(missedAfter(readers, run(statement)), (missed) => assert.strictEqual(missed, names, statement))
-  )
-
-const logOf = <E, R>(effect: Effect.Effect<unknown, E, R>) => {
-  const lines: Array<string> = []
-  const logger = Logger.make(({ message }) => void lines.push(String(message)))
-  return Effect.map(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger)), () => lines.join("\n"))
-}
 
 /** A statement that makes a function has the layer check its triggers, which it otherwise does every five seconds. */
 const check = run("create or replace function nothing() returns int language sql as 'select 1'")
@@ -123,11 +90,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* prepared
         const pages = GhostDB.store("page", Schema.Number, { ttl: "1 hour" })
         const common = GhostDB.store("common", Schema.Number, { ttl: "1 hour", namespace: "common" })
-        const page = (inner: Read) =>
-          pages.getOrElse(
-            "page",
-            Effect.map(inner, () => ++loads)
-          )
+        const page = (inner: Read) => pages.getOrElse("page", Effect.map(inner, nextLoad))
         const readers = {
           a: GhostDB.withNamespace(usual.one!, "a"),
           b: GhostDB.withNamespace(usual.two!, "b"),
@@ -407,7 +370,7 @@ it("Outbox.table refuses what it cannot declare, and its types follow its column
   assert.throws(
     // @ts-expect-error
     () => Outbox.table("todos", { price: "numeric" }),
-    /Outbox.table of "todos".*"integer", "uuid" or "text"/
+    /Outbox.table of "todos".*"integer", "uuid", "text" or "secret"/
   )
   assert.throws(() => Outbox.table("todos", ["id"] as never), /columns are an object/)
   assert.throws(() => Outbox.table(""), /table is a name/)

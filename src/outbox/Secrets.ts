@@ -1,0 +1,39 @@
+/**
+ * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a note holds
+ * no secret, and a process that does not know the kind applies the note as that of a text column with another name.
+ */
+import * as Sha256 from "../cache/keys/Sha256.js"
+import type { Kind } from "./Kinds.js"
+
+/** A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values. */
+export const notedName = (column: string, kind: Kind | undefined): string =>
+  kind === "secret" ? `sha256(${column})` : column
+
+/** An expression for the hash of a text, which is the same in every encoding of the database. */
+export const hashed = (text: string): string => `encode(sha256(convert_to(${text}, 'UTF8')), 'hex')`
+
+/** The spellings that PostgreSQL takes for a uuid. */
+const anyUuid = /^\{?(?:[\da-f]{4}-?){8}\}?$/i
+
+const asUuid = (text: string) =>
+  text
+    .toLowerCase()
+    .replace(/[{}-]/g, "")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
+
+/** The hashes that a trigger may give for a reader's value. The column may be a `uuid`, which has one text for all spellings. */
+export const hashesOf = (text: string): ReadonlyArray<string> =>
+  [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
+
+/** A last word by which a name only speaks of a secret, as `token_type` does. */
+const aboutSecret = /^(?:id|uuid|type|kind|name|label|status|state|scope|version|count|at)$/
+
+/** Whether a column seems to hold secrets without that kind. An integer is a count or a reference, as `token_count` is. */
+export const isExposed = (column: string, kind: Kind): boolean => {
+  const words = (column.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())
+  return (
+    (kind === "text" || kind === "uuid") &&
+    words.some((word) => /(?:token|secret|password)(?:s|key|hash)?$/.test(word)) &&
+    !aboutSecret.test(words.at(-1) ?? "")
+  )
+}
