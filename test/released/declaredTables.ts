@@ -1,7 +1,7 @@
 /** The declared tables of each release's `tables.sql`, their readers, and processes that watch them. */
 import { Context, Effect, Layer, Option, Record, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import type { Rows } from "effect-ghostdb/Outbox"
+import type { Rows, Rule } from "effect-ghostdb/Outbox"
 import { noPolls, session } from "../outbox/support.js"
 import { host } from "../support/host.js"
 import { patient } from "./namedStores.js"
@@ -70,22 +70,23 @@ export type ReaderName = keyof typeof readers
 
 export const readerNames = Record.keys(readers)
 
-/**
- * Starts a process of a release with its own client, pool and outbox. The outbox does not poll, so the process applies
- * notes only in `applyNotes`.
- */
-export const startProcess = (release: Release, node: string) =>
+/** Starts a release's own client, pool and outbox, and runs effects with them. The outbox does not poll. */
+export const startLayers = (release: Release, node: string, tables: ReadonlyArray<Rule>) =>
   Effect.gen(function* () {
     const { Client, GhostDB, Outbox, SocketTransport } = release
-    const tables = of(release)
     const client = Client.layer({ nodes: [node], attemptTimeout: "1 minute", deadline: "2 minutes" })
-    const layer = Layer.provideMerge(
-      Outbox.layer(Object.values(tables), noPolls),
-      Layer.provide(client, SocketTransport.layer)
-    )
+    const layer = Layer.provideMerge(Outbox.layer(tables, noPolls), Layer.provide(client, SocketTransport.layer))
     const onOwnPool = yield* session(undefined, {})
     const db = Context.get(yield* onOwnPool(Layer.build(layer)), GhostDB)
-    const inProcess = <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
+    return <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
+  })
+
+/** Starts a process of a release, which applies notes only in `applyNotes`. */
+export const startProcess = (release: Release, node: string) =>
+  Effect.gen(function* () {
+    const { GhostDB, Outbox } = release
+    const tables = of(release)
+    const inProcess = yield* startLayers(release, node, Object.values(tables))
 
     const entryOf = (store: string, name: ReaderName) => {
       const { isCommon, rows, tenant }: Reader = readers[name]

@@ -1,13 +1,16 @@
 /** The tags and triggers of declared tables are a stored format, which releases share with the sources. */
 import { readFileSync } from "node:fs"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Record } from "effect"
-import { count, isolated, run, serverLayer } from "../outbox/support.js"
+import { Effect, Option, Record, Schema } from "effect"
+import type { Table } from "effect-ghostdb/Outbox"
+import { count, isolated, run, serverLayer, value } from "../outbox/support.js"
 import * as Postgres from "../support/postgres.js"
 import * as DeclaredTables from "./declaredTables.js"
-import { isSince, load, releases, sources } from "./releases.js"
+import { patient } from "./namedStores.js"
+import { isSince, load, type Release, releases, sources } from "./releases.js"
 
-const { longText, oddText, readerNames, schemas, startNode, startProcess, storedTags, uuid } = DeclaredTables
+const { longText, oddText, readerNames, schemas, startLayers, startNode, startProcess, storedTags, uuid } =
+  DeclaredTables
 
 const recorded = await Promise.all(
   releases
@@ -39,6 +42,24 @@ const writes: ReadonlyArray<readonly [string, ReadonlyArray<DeclaredTables.Reade
   ['truncate todos, orgs, "sales:eu"."lines/é"', readerNames]
 ]
 
+/** Starts a process with its own declaration of `sessions`, and a store of that name which reads sessions by token. */
+const startSessions = (name: string, release: Release, node: string, table: Table) =>
+  Effect.gen(function* () {
+    const { GhostDB, Outbox } = release
+    const inProcess = yield* startLayers(release, node, [table])
+    const store = GhostDB.store(name, Schema.String, { ...patient, key: Schema.Number })
+    const missing = inProcess(Effect.filter([1, 2], (id) => Effect.map(store.get(id), Option.isNone)))
+    const load = (id: number) =>
+      store.getOrElse(id, Effect.as(Outbox.reads(table.where({ token: `hush ${id}` })), name))
+    const applyNotes = inProcess(Outbox.awaitApplied)
+    yield* applyNotes
+    const fill = inProcess(Effect.forEach([1, 2], load)).pipe(
+      Effect.zipRight(missing),
+      Effect.repeat({ until: ({ length }) => length === 0 })
+    )
+    return { applyNotes, fill, missing }
+  })
+
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("declared tables", (it) => {
     describe.each(recorded)("of $name", ({ release, sql, tags }) => {
@@ -51,6 +72,60 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             assert.isNotEmpty(tags[name], name)
             assert.includeMembers([...stored[name]], tags[name]!, name)
           }
+        }).pipe(isolated())
+      )
+
+      it.effect(
+        "meet a secret column, whichever process applies a note, and learn its values only by their own triggers",
+        () =>
+          Effect.gen(function* () {
+            const tables = {
+              secret: sources.Outbox.table("sessions", { token: "secret" }),
+              text: release.Outbox.table("sessions", { token: "text" }),
+              without: release.Outbox.table("sessions")
+            }
+            yield* run("create table sessions (token text)", sources.Outbox.migration([tables.secret]))
+            const { address, node } = yield* startNode
+            const stored = Effect.map(node.entries, (entries) => JSON.stringify(entries))
+            const secret = yield* startSessions("secret", sources, address, tables.secret)
+            type Process = typeof secret
+            const startEarlier = (name: "text" | "without") =>
+              Effect.zipRight(
+                run(release.Outbox.migration([tables[name]])),
+                startSessions(name, release, address, tables[name])
+              )
+            /** The missing entries of `secret` and of another process, after a write that one of them has applied. */
+            const missing = (other: Process, applying: Process, token = "hush 1") =>
+              Effect.all([
+                secret.fill,
+                other.fill,
+                run(`insert into sessions values ('${token}')`),
+                applying.applyNotes
+              ]).pipe(
+                Effect.zipRight(Effect.all([secret.missing, other.missing])),
+                Effect.map((all) => all.join(" and "))
+              )
+
+            const without = yield* startEarlier("without")
+            assert.strictEqual(yield* missing(without, without), "1 and 1,2")
+            assert.strictEqual(yield* missing(without, secret), "1 and 1,2")
+            assert.notInclude(yield* stored, "hush")
+
+            const text = yield* startEarlier("text")
+            assert.strictEqual(yield* missing(text, text), "1 and 1")
+            assert.strictEqual(yield* missing(text, secret), "1 and 1,2")
+            assert.strictEqual(yield* missing(text, secret, "unread"), " and 1,2")
+            assert.notInclude(yield* stored, "unread")
+          }).pipe(isolated())
+      )
+
+      it.effect("have the sources' trigger functions", () =>
+        Effect.gen(function* () {
+          const functions = value(
+            "select md5(string_agg(prosrc, '' order by proname)) from pg_proc where proname ^@ 'ghostdb_note_'"
+          )
+          const before = yield* Effect.zipRight(run(...schemas.plain, sql), functions)
+          assert.strictEqual(yield* Effect.zipRight(run(currentSql), functions), before)
         }).pipe(isolated())
       )
 

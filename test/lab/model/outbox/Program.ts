@@ -57,6 +57,8 @@ export interface ProcessPlan {
   readonly lacks?: Table
   /** It is of an earlier deploy, which declares only the column `id`. */
   readonly isEarlier?: true
+  /** It declares `team` with the kind `"secret"`, and gives `where` the teams as `Redacted`. */
+  readonly hasSecret?: true
   readonly lacksSingleWrites?: true
   readonly failOpen?: true
   readonly near?: { readonly listens?: true }

@@ -49,10 +49,10 @@ const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
     history.reads.push(...reads.values())
 
     const declare = (sources: ReadonlyArray<Source>, keys: ReadonlyArray<number>) => {
-      const rowsOf = (source: Source) => {
-        const table = service.declared(source.table)
-        return source.by ? keys.map((key) => table.where(selectionOf(source, key, namespace))) : [table.all]
-      }
+      const rowsOf = (source: Source) =>
+        source.by
+          ? keys.map((key) => service.where(source.table, selectionOf(source, key, namespace)))
+          : [service.declared(source.table).all]
       const tags = sources.flatMap((source) => (source.rule === "tags" ? keys.map((key) => tagOf(source, key)) : []))
       return Effect.zipRight(
         Outbox.reads(...sources.filter(({ rule }) => !rule).flatMap(rowsOf)),

@@ -279,12 +279,17 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   const random = Random.make(seed, "outbox")
   const shareOfRules = random.pick([0, 0, 0.3, 0.8])
   const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
+  const kinds = Random.make(seed, "kinds")
+  const shareOfSecrets = kinds.pick([0, 0.5, 0.5, 1])
   const setting: Program = {
     seed,
     server: { kind: Random.make(seed, "server").pick(servers) },
     stores,
     processes: [
-      ...several(random.pick([1, 2, 2, 2, 3]), () => processPlan(random, stores)),
+      ...several(random.pick([1, 2, 2, 2, 3]), () => ({
+        ...processPlan(random, stores),
+        ...flag(kinds, shareOfSecrets, "hasSecret")
+      })),
       ...(seed % 10 === 0
         ? [{ pollInterval: 1000, isNeighbour: true, ...flag(random, 0.4, "namesSchema") } as const]
         : [])

@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Layer, Schema } from "effect"
+import { Layer, Redacted, Schema } from "effect"
 import * as Package from "effect-ghostdb"
 import { GhostDB, GhostDBMemory, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -13,6 +13,7 @@ import {
   nearTtl,
   type ProcessPlan,
   type Program,
+  type Selection,
   type Source,
   schemaOf,
   sourcesOf,
@@ -38,9 +39,16 @@ export const make = (program: Program, plan: ProcessPlan) => {
       absenceTtl: hasAbsences && "1 hour"
     })
   )
+  const columns = { id: "integer", org: "integer", team: plan.hasSecret ? "secret" : "text" } as const
   const declared = (table: Table): Outbox.Table =>
-    Outbox.table(table, plan.isEarlier ? { id: "integer" } : { id: "integer", org: "integer", team: "text" }, {
+    Outbox.table(table, plan.isEarlier ? { id: "integer" } : columns, {
       schema: plan.isNeighbour && plan.namesSchema && schemaOf(plan)
+    })
+
+  const where = (table: Table, { team, ...rest }: Selection) =>
+    declared(table).where({
+      ...rest,
+      ...(team && { team: team.map((name) => (plan.hasSecret && name !== null ? Redacted.make(name) : name)) })
     })
 
   const rulesOf = (store: (typeof stores)[number], at: number) =>
@@ -71,7 +79,7 @@ export const make = (program: Program, plan: ProcessPlan) => {
     ...tables.filter((table) => isDeclared(table) && table !== plan.lacks).map(declared),
     ...stores.map(rulesOf).reverse().flat()
   ]
-  return { stores, declared, rules }
+  return { stores, declared, where, rules }
 }
 
 export type Service = ReturnType<typeof make>

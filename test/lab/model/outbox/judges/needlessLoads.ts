@@ -28,12 +28,15 @@ const loadsOf = (timeline: Timeline, read: Read, before: number) => {
 /** The rows that a load depends on. Each entry of a batch gets the tags of all, and an outer one those of its parts. */
 const dependenciesOf = (timeline: Timeline, { batch, parts, read }: Load): ReadonlyArray<Dependency> => {
   const plan = timeline.planOf(read.life.process)
+  const hasSecrets = timeline.history.program.processes.some(({ hasSecret, isEarlier }) => hasSecret && !isEarlier)
   const own = (timeline.history.program.stores[read.store]?.sources ?? []).flatMap((source) =>
     batch.map((key) => {
       const selection = selectionOf(source, key, read.namespace)
       // L23: a column that the process has not declared stands for the whole table.
       const isExact = source.rule !== undefined || !plan.isEarlier || source.by === "id"
-      return { source: { ...source, schema: schemaOf(plan) }, selection: isExact ? selection : {} }
+      // L23: a process that takes a column for a secret does not tell its plain values apart.
+      const isHidden = source.rule === undefined && source.by === "team" && !plan.hasSecret && hasSecrets
+      return { source: { ...source, schema: schemaOf(plan) }, selection: isExact && !isHidden ? selection : {} }
     })
   )
   const origins = parts.flatMap((part) => (part.origin ? [part.origin] : loadsOf(timeline, part, part.ended)))
