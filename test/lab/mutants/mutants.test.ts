@@ -1,0 +1,131 @@
+/** The logic of `npm run lab -- mutate`. Stryker itself is not installed for these tests. */
+import { execFileSync } from "node:child_process"
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import process from "node:process"
+import { describe, expect, it } from "vitest"
+import { hasGit } from "../../support/tools.js"
+import { choose, type Judged, type Mutant, mutantsOf, show, type Verdict } from "./mutants.js"
+import { BadRequest, changedSince, requestOf } from "./request.js"
+import { roundsFor } from "./rounds.js"
+
+const request = (line: string) => requestOf(process.cwd(), line.split(" ").filter(Boolean))
+const file = "src/cache/lookup/NamedTags.ts"
+
+describe("the arguments", () => {
+  it("name lines, files and folders", () => {
+    expect(request(`${file}:66-99 ./${file}:7`).places).toEqual([
+      { file, first: 66, last: 99 },
+      { file, first: 7, last: 7 }
+    ])
+    const files = request("src/cache/").places.map(({ file }) => file)
+    expect(files).toContain(file)
+    expect(files).not.toContain("src/cache/README.md")
+  })
+
+  it.each([
+    [file, "test/cache/tables/reads.test.ts", "test/outbox/tables.test.ts"],
+    ["src/outbox/Guard.ts", "test/outbox/tables.test.ts", "test/outbox/drain.test.ts"],
+    ["src/cache/audit/Undeclared.ts", "test/outbox/audits.test.ts", "test/cache/tags.test.ts"],
+    [`${file} --tests near/ --tests cache/tags`, "test/cache/tags.test.ts", "test/cache/named-tags.test.ts"]
+  ])("%s is judged by %s, and not by %s", (line, fit, unfit) => {
+    expect(request(line).tests).toContain(fit)
+    expect(request(line).tests).not.toContain(unfit)
+  })
+
+  it.each([
+    ["", "Name a place"],
+    ["src/nothing.ts", "There is no file"],
+    ["test/setup.ts", "has no source"],
+    ["src/cache:3", "is a folder"],
+    [`${file}:9-3`, "names no line"],
+    [`${file}:0`, "names no line"],
+    [`${file} --sample 1.5`, "whole number"],
+    [`${file} --seed 3`, "needs --sample"],
+    [`${file} --sample 3 --again`, "takes new mutants"],
+    [`${file} --tests nowhere`, "No test file"],
+    [`${file} --fast`, "--fast"],
+    ["src/GhostDB.ts", "Name its tests"],
+    ["--since no-such-branch", "knows no revision"]
+  ])("%j is refused", (line, message) => {
+    expect(() => request(line)).toThrow(BadRequest)
+    expect(() => request(line)).toThrow(message)
+  })
+})
+
+it.skipIf(!hasGit)("a change has its committed, uncommitted and new lines, and the neighbours of removed ones", () => {
+  const root = mkdtempSync(join(tmpdir(), "changes-"))
+  const write = (name: string, lines: string) => writeFileSync(join(root, name), `${[...lines].join("\n")}\n`)
+  const git = (line: string) =>
+    execFileSync("git", `-c user.name=a -c user.email=a@example.com -c commit.gpgsign=false ${line}`.split(" "), {
+      cwd: root
+    })
+  mkdirSync(join(root, "src"))
+  write("src/a.ts", "abcdefghi")
+  write("src/same.ts", "z")
+  for (const line of ["init -q", "add .", "commit -qm first"]) git(line)
+  write("src/a.ts", "aXYcdefghi")
+  git("commit -qam second")
+  write("src/a.ts", "aXYcdeghZ")
+  write("src/new.ts", "n")
+  write("src/README.md", "r")
+  expect(changedSince(root, "HEAD~")).toEqual([
+    { file: "src/a.ts", first: 2, last: 3 },
+    { file: "src/a.ts", first: 6, last: 7 },
+    { file: "src/a.ts", first: 9, last: 9 },
+    { file: "src/new.ts", first: 1, last: Number.MAX_SAFE_INTEGER }
+  ])
+})
+
+/** The mutants that make a 0 of the digit in each line. */
+const mutantsIn = (lines: ReadonlyArray<string>) =>
+  mutantsOf(
+    file,
+    lines.join("\n"),
+    lines.map((_, line) => ({ location: { start: { line, column: 2 }, end: { line, column: 3 } }, replacement: "0" }))
+  )
+
+const lines = Array.from({ length: 40 }, (_, at) => `f(${1 + (at % 9)})`)
+const all = mutantsIn(lines)
+const everything = { places: [{ file, first: 1, last: 40 }], again: false, sample: undefined, seed: 1 }
+const judged = (mutant: Mutant, verdict: Verdict, killer?: string): Judged => ({ ...mutant, verdict, killer })
+
+describe("the choice of mutants", () => {
+  it("keeps to the lines", () => {
+    const chosen = choose(all, { ...everything, places: [{ file, first: 2, last: 3 }] }, [])
+    expect(chosen.map((mutant) => show(mutant, ""))).toEqual([
+      `${file}:2\n  - f(2)\n  + f(0)`,
+      `${file}:3\n  - f(3)\n  + f(0)`
+    ])
+  })
+
+  it("draws a sample by its seed, and leaves out judged mutants even if their lines have moved", () => {
+    const draw = (seed: number) => choose(all, { ...everything, sample: 10, seed }, [])
+    expect(draw(1)).toHaveLength(10)
+    expect(draw(1)).toEqual(draw(1))
+    expect(draw(2)).not.toEqual(draw(1))
+    const record = draw(1).map((mutant) => judged(mutant, "killed"))
+    const moved = mutantsIn(["g(1)", ...lines]).slice(1)
+    const rest = choose(moved, { ...everything, places: [{ file, first: 1, last: 41 }], sample: 99 }, record)
+    expect([...rest.map(({ first }) => first - 1), ...record.map(({ first }) => first)].sort((a, b) => a - b)).toEqual(
+      all.map(({ first }) => first)
+    )
+  })
+
+  it("takes again those whose last verdict has left them alive", () => {
+    const verdicts = ["survived", "unreached", "spared", "survived", "hung"] as const
+    const record = [...verdicts.map((verdict, at) => judged(all[at]!, verdict)), judged(all[3]!, "killed")]
+    expect(choose(all, { ...everything, again: true }, record)).toEqual(all.slice(0, 3))
+  })
+})
+
+it("a mutant meets the killers of its neighbours first, then the quick tests, and no more than its time allows", () => {
+  const tests = [900, 300, 600, 200].map((millis) => ({ id: `a.test.ts#${millis}`, millis, hits: 1 }))
+  const order = (millis: number) =>
+    roundsFor(all[0]!, tests, [judged(all[1]!, "killed", "a.test.ts#600")], millis)
+      .flat()
+      .map(({ millis }) => millis)
+  expect(order(Infinity)).toEqual([600, 200, 300, 900])
+  expect(order(700)).toEqual([600, 200])
+})
