@@ -3,13 +3,12 @@
  * locks then name the tables, also those behind views, policies and functions. The answer depends on the role, the
  * `search_path` and the schema of the moment, so none is kept.
  */
-import type * as SqlClient from "@effect/sql/SqlClient"
-import type * as SqlError from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import type { Answer, Statements } from "../cache/audit/Undeclared.js"
+import type { Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 
 /** These are in milliseconds. A statement that takes longer is only planned. */
@@ -53,14 +52,12 @@ const reasonOf = (error: unknown): string =>
 const mayRead = (text: string) => /\bselect\b/i.test(text)
 
 const inTransaction = (
-  sql: SqlClient.SqlClient,
+  pool: Pool,
   statements: Statements,
   names: { readonly declared: ReadonlyArray<string>; readonly listed: ReadonlyArray<string> }
-): Effect.Effect<Answer, SqlError.SqlError> =>
+): Effect.Effect<Answer, Failure> =>
   Effect.gen(function* () {
-    const connection = yield* sql.reserve
-    const run = <Row>(text: string, parameters: ReadonlyArray<unknown> = []) =>
-      Effect.map(connection.executeUnprepared(text, [...parameters], undefined), (rows): ReadonlyArray<Row> => rows)
+    const { run } = yield* pool
     yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
     const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
     const [oids] = yield* run<Record<keyof typeof names, string>>(prepare, lists)
@@ -81,7 +78,7 @@ const inTransaction = (
 
 /** `declared` are the load's tables and `listed` those of the outbox, by their quoted names. */
 export const ask = (
-  sql: SqlClient.SqlClient,
+  pool: Pool,
   statements: Statements,
   names: Parameters<typeof inTransaction>[2]
 ): Effect.Effect<Answer> =>
@@ -90,7 +87,7 @@ export const ask = (
       tables: [],
       unknown: new Map(Array.from(statements.keys(), (text) => [text, reason]))
     })
-    const asked = Effect.catchAll(inTransaction(sql, statements, names), (error) =>
+    const asked = Effect.catchAll(inTransaction(pool, statements, names), (error) =>
       Effect.succeed(without(reasonOf(error)))
     )
     // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.

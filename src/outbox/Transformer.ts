@@ -1,18 +1,27 @@
 /** Sees the statements of an effect, by the hook that Effect's SQL clients have for changing them. */
-import * as Statement from "@effect/sql/Statement"
+import type * as Statement from "@effect/sql/Statement"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
+import { globalValue } from "effect/GlobalValue"
 import * as Option from "effect/Option"
-import type { Database } from "../cache/audit/Undeclared.js"
 import * as Traversals from "../cache/context/Traversals.js"
+import { transformerKey } from "../runtime/EffectInternals.js"
+
+/** This is `Statement.currentTransformer`, found by its key, so that a program with a driver needs no `@effect/sql`. */
+export const current = /* @__PURE__ */ globalValue(transformerKey, () =>
+  FiberRef.unsafeMake(Option.none<Statement.Statement.Transformer>())
+)
 
 /** A transformer of the user's runs first. In a batched traversal, resolvers run outside the effect, and get the hook too. */
-export const observe: Database["observe"] = (effect, onStatement) =>
+export const observe = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>
+): Effect.Effect<A, E, R> =>
   Traversals.apart(
     "statements",
     <B, F, S>(part: Effect.Effect<B, F, S>) =>
-      Effect.flatMap(FiberRef.get(Statement.currentTransformer), (outer) =>
-        Statement.withTransformer(part, (statement, ...rest) =>
+      Effect.locallyWith(part, current, (outer) =>
+        Option.some<Statement.Statement.Transformer>((statement, ...rest) =>
           Effect.tap(Option.isSome(outer) ? outer.value(statement, ...rest) : Effect.succeed(statement), (final) =>
             onStatement(...final.compile())
           )

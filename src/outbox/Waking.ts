@@ -13,6 +13,7 @@ import { quoted } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Listen from "./Listen.js"
 import * as Names from "./Names.js"
+import * as Pool from "./Pool.js"
 import * as Session from "./Session.js"
 
 /** The default of `pollInterval`, in milliseconds. */
@@ -22,7 +23,8 @@ export const usualInterval = 200
 const silentPolls = 100
 
 export interface Settings {
-  readonly sql: SqlClient.SqlClient
+  /** Undefined if the layer runs on a driver. */
+  readonly sql: SqlClient.SqlClient | undefined
   readonly listen: boolean | undefined
   readonly pollInterval: number
   readonly rules: ReadonlyArray<string>
@@ -41,8 +43,11 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
       Effect.logWarning(
         `GhostDB outbox: ${reason}, so a change may wait for the pollInterval of ${Duration.format(Duration.millis(pollInterval))}: ${remedy}, shorten pollInterval, or accept that with listen: false`
       )
-    if (!(yield* Listen.isPossible(sql))) {
-      return yield* warn("the SQL client cannot LISTEN", "use @effect/sql-pg with more than one connection")
+    if (sql === undefined || !(yield* Listen.isPossible(sql))) {
+      return yield* warn(
+        `the ${sql === undefined ? "layer's driver" : "SQL client"} cannot LISTEN`,
+        "use @effect/sql-pg with more than one connection"
+      )
     }
 
     const isAnySilent = () => silent().length > 0
@@ -57,7 +62,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
     // A notification only saves time: the next poll finds what a lost one would have announced.
     yield* until(() => listen === true || silent().length < rules.length).pipe(
-      Effect.flatMap(() => listenOnce(settings)),
+      Effect.flatMap(() => listenOnce(sql, settings)),
       Effect.catchAllCause((cause) =>
         Effect.zipRight(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
       ),
@@ -71,14 +76,14 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
  * Listens until the connection is silent. Commits from before its `LISTEN` are not announced, and not every driver tells
  * when that has taken effect. So the layer notifies itself until it hears something, unless a poll comes as soon.
  */
-const listenOnce = ({ pollInterval, sql, wake }: Settings): Effect.Effect<void, unknown> =>
+const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {
     let hasHeard = false
     yield* Effect.gen(function* () {
       for (let pause = usualInterval; pause < pollInterval; pause *= 2) {
         yield* Effect.sleep(pause)
         if (hasHeard) return
-        yield* Effect.ignore(Session.make(sql)("select pg_notify($1, 'listening')::text", Names.channel))
+        yield* Effect.ignore(Session.make(Pool.ofClient(sql))("select pg_notify($1, 'listening')::text", Names.channel))
       }
     }).pipe(Effect.withTracerEnabled(false), Fibers.forkScoped)
     const hear = Effect.suspend(() => {

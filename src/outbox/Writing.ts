@@ -6,7 +6,21 @@
 /** The first word, after any parentheses and comments. It does not match behind a nested comment. */
 const firstWord = /^(?:[\s(]|--[^\n\r]*[\n\r]|\/\*(?:(?!\*\/|\/\*).)*\*\/)*([a-z]+)/is
 
-const readers = ["select", "values", "table", "show", "with"]
+/** A statement's first word in lower case, or the empty text if that is in doubt, and the rest of the statement. */
+export const firstWordOf = (text: string): readonly [word: string, rest: string] => {
+  const [start = "", word = ""] = firstWord.exec(text) ?? []
+  return [word.toLowerCase(), text.slice(start.length)]
+}
+
+/** These statements write only if they name a write, as a `WITH` can. */
+const wrappers = ["with", "explain", "copy"]
+
+/** These change no rows: they read, or concern the session, its cursors and its savepoints. */
+const readers = [
+  ...["select", "values", "table", "show", ...wrappers],
+  ...["set", "reset", "discard", "deallocate", "lock", "listen", "unlisten", "notify"],
+  ...["declare", "fetch", "move", "close", "savepoint", "release"]
+]
 
 /** A word before a parenthesis, as a called function's name is. */
 const calls = /(?<![\p{L}\p{N}_$])[\p{L}\p{N}_$]+(?="?\s*\()/gu
@@ -28,10 +42,10 @@ export const wordsOf = (json: string): ReadonlySet<string> => {
 }
 
 export const mayWrite = (text: string, functions: ReadonlySet<string>): boolean => {
-  const first = firstWord.exec(text)?.[1]?.toLowerCase() ?? ""
+  const [first] = firstWordOf(text)
   if (!readers.includes(first) || /;\s*[^\s;]/.test(text)) return true
-  // Only a WITH at the top of a statement can have a write in it.
-  if (first === "with" && /\b(?:insert|update|delete|merge)\b/i.test(text)) return true
+  if (wrappers.includes(first) && /\b(?:insert|update|delete|merge|execute)\b/i.test(text)) return true
+  if (first === "copy" && !/\bto\s+stdout\b/i.test(text)) return true
   return functions.size > 0 && calledIn(text).some((word) => functions.has(word))
 }
 

@@ -119,6 +119,10 @@ export const parseOptions = (): SchemaAST.ParseOptions => {
 /** The key of `SqlClient.TransactionConnection`, which this package cannot import: `@effect/sql` is optional. */
 export const transactionKey = "@effect/sql/SqlClient/TransactionConnection"
 
+/** The keys of `SqlClient.SqlClient` and of `Statement.currentTransformer`, likewise. */
+export const clientKey = "@effect/sql/SqlClient"
+export const transformerKey = "@effect/sql/Statement/currentTransformer"
+
 const unbatched = "the requests of loads in a batched traversal are sent one by one"
 
 /** Reports each member that is missing. */

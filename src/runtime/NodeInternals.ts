@@ -14,6 +14,10 @@ export type ResourceClass = new (type: string) => Resource
 /** The part of `node:async_hooks` that is used here. */
 interface AsyncHooks {
   readonly AsyncResource: ResourceClass
+  readonly createHook: (callbacks: {
+    readonly init: (id: number, type: string, triggerId: number, resource: object) => void
+  }) => { readonly enable: () => void; readonly disable: () => void }
+  readonly executionAsyncResource: () => object
   readonly AsyncLocalStorage: new () => {
     readonly run: <A>(store: number, f: () => A) => A
     readonly getStore: () => number | undefined

@@ -4,10 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Statement from "effect/sql/Statement"
-import type { Database } from "../cache/audit/Undeclared.js"
 
 /** A transformer of the user's runs first. */
-export const observe: Database["observe"] = (effect, onStatement) =>
+export const observe = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>
+): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const outer = fiber.getRef(Statement.CurrentTransformer)
     return Effect.provideService(effect, Statement.CurrentTransformer, (statement, ...rest) =>

@@ -1,0 +1,48 @@
+/** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlError from "@effect/sql/SqlError"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
+import * as Silent from "./Silent.js"
+
+/**
+ * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.
+ *
+ * @category errors
+ * @since 0.6.0
+ */
+export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb/DriverError")("DriverError", {
+  cause: Schema.Unknown
+}) {
+  override get message(): string {
+    const { cause } = this
+    // A connection that each address of a name has refused fails with an error that has only a code.
+    const reason = cause instanceof Error ? cause.message || Reflect.get(cause, "code") : cause
+    return `a query of the outbox has failed: ${String(reason)}`
+  }
+}
+
+export type Failure = SqlError.SqlError | DriverError
+
+export interface Connection {
+  /** Runs a statement without preparing it, because a prepared one would keep the plan that was made for an empty table. */
+  readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
+  /** Gives up a connection that has fallen silent, and tells what must become of its query. */
+  readonly abandon: () => "leave" | "interrupt"
+}
+
+/** Reserves a connection until the scope closes. */
+export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
+
+/**
+ * This comment ends the outbox's own statements. An SQL client may be built on a driver that has the hook, which must
+ * not make the outbox wait for itself.
+ */
+export const signature = "\n/* ghostdb outbox */"
+
+export const ofClient = (sql: SqlClient.SqlClient): Pool =>
+  Effect.map(sql.reserve, (connection) => ({
+    run: (text, parameters = []) => connection.executeUnprepared(text + signature, [...parameters], undefined),
+    abandon: () => Silent.abandon(connection)
+  }))

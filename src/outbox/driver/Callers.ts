@@ -1,0 +1,71 @@
+/**
+ * Tells audits which loads a driver's statement belongs to. A promise belongs to the loads of the fiber that has made it,
+ * and so do the promises that its callbacks make. An `AsyncLocalStorage` would not do: one callback of Effect's scheduler
+ * runs the fibers of many loads, and of none. The hook of Node.js is enabled only while an audited load runs.
+ */
+import * as Effect from "effect/Effect"
+import * as Undeclared from "../../cache/audit/Undeclared.js"
+import * as Enclosing from "../../cache/tags/Enclosing.js"
+import * as Fibers from "../../runtime/Fibers.js"
+import * as NodeInternals from "../../runtime/NodeInternals.js"
+import type { Step } from "./Steps.js"
+
+/** These resources run a callback for their maker. A socket runs callbacks for whoever uses it later. */
+const continuations = ["PROMISE", "Microtask", "TickObject", "Immediate", "Timeout"]
+
+const owners = /* @__PURE__ */ new WeakMap<object, Enclosing.Loads>()
+
+let tracking: ReturnType<typeof track>
+let isNeeded = false
+let runningLoads = 0
+
+const current = (): Enclosing.Loads => {
+  const fiber = Fibers.running()
+  if (fiber !== undefined) return Enclosing.of(fiber)
+  return (tracking && owners.get(tracking.resource())) ?? Enclosing.none
+}
+
+/** Undefined in a runtime that has no such hook, or one that is never called, as Bun's. */
+const track = () => {
+  const hooks = NodeInternals.asyncHooks()
+  let isCalled = false
+  const hook = hooks?.createHook({
+    init: (_id, type, _trigger, resource) => {
+      isCalled = true
+      const loads = continuations.includes(type) ? current() : Enclosing.none
+      if (loads.length > 0) owners.set(resource, loads)
+    }
+  })
+  hook?.enable()
+  void Promise.resolve()
+  hook?.disable()
+  return hooks && hook && isCalled ? { hook, resource: hooks.executionAsyncResource } : undefined
+}
+
+/** Is called when a driver gets the hook. */
+export const need = (): void => {
+  isNeeded = true
+}
+
+/** Runs an audited load. `ifBlind` runs if this runtime may hide some of its statements. */
+export const observe = <A, E, R>(load: Effect.Effect<A, E, R>, ifBlind: Effect.Effect<void>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => {
+    if (!isNeeded) return load
+    tracking ??= track()
+    const begin = Effect.sync(() => runningLoads++ === 0 && tracking?.hook.enable())
+    const end = Effect.sync(() => --runningLoads === 0 && tracking?.hook.disable())
+    return Effect.acquireUseRelease(
+      begin,
+      () => (tracking === undefined ? Effect.zipRight(ifBlind, load) : load),
+      () => end
+    )
+  })
+
+/** Gives the function that reports statements of the caller, unless the caller works for no audited load. */
+export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>) => void) | undefined => {
+  const loads = runningLoads === 0 ? Enclosing.none : current()
+  if (loads.length === 0) return undefined
+  return (steps, parameters) => {
+    for (const step of steps) if (step.control === undefined) Undeclared.note(loads, step.text, parameters)
+  }
+}

@@ -1,0 +1,33 @@
+/** A proxy that stands in for an object of a driver. The object itself stays as it is, for the outbox's own queries. */
+
+export type Members = Record<PropertyKey, unknown>
+
+/**
+ * `members` take the place of the object's own. If a program replaces one of them, as a spy or a tracer does, it replaces
+ * the proxy's: its function calls the hook, which would otherwise call that function again.
+ */
+export const make = <A extends object>(
+  target: A,
+  members: Members,
+  apply?: (...parts: Array<unknown>) => unknown
+): A => {
+  const isReplaced = (key: PropertyKey) => Object.hasOwn(members, key) && key in target
+  const proxy: A = new Proxy(target, {
+    ...(apply && { apply: (_, __, parts) => apply(...parts) }),
+    get: (_, key) => {
+      if (isReplaced(key)) return members[key]
+      const member: unknown = Reflect.get(target, key)
+      const isMethod = typeof member === "function" && key !== "constructor" && !Object.hasOwn(target, key)
+      // A function's own `call` and `apply` must call the proxy.
+      if (!isMethod || apply !== undefined) return member
+      // A method may use private fields, which a proxy lacks. One that returns its object returns the proxy.
+      return (...parts: Array<unknown>) => {
+        const result: unknown = Reflect.apply(member, target, parts)
+        return result === target ? proxy : result
+      }
+    },
+    set: (_, key, value) => Reflect.set(isReplaced(key) ? members : target, key, value),
+    defineProperty: (_, key, how) => Reflect.defineProperty(isReplaced(key) ? members : target, key, how)
+  })
+  return proxy
+}

@@ -1,0 +1,53 @@
+/** The hook for PGlite, which has one connection. */
+
+import { Connection, inCallback, type Sender } from "./Connection.js"
+import type { Hooked } from "./Driver.js"
+import * as Facade from "./Facade.js"
+import { checkIdle, type Lease, Lender } from "./Lender.js"
+
+interface Result {
+  readonly rows: ReadonlyArray<unknown>
+}
+
+interface Queryable {
+  readonly query: (text: string, parameters?: Array<unknown>, options?: unknown) => Promise<Result>
+  readonly exec: (text: string, options?: unknown) => Promise<ReadonlyArray<Result>>
+}
+
+export interface PGlite extends Queryable {
+  readonly sql?: (this: Queryable, ...parts: Array<unknown>) => unknown
+  readonly transaction: <A>(body: (tx: Queryable) => Promise<A>) => Promise<A>
+}
+
+/** `transaction` is the only way to have PGlite to oneself. The outbox ends that transaction, and begins its own. */
+const leaseOf = async (pglite: PGlite): Promise<Lease> => {
+  await checkIdle(async (text) => (await pglite.exec(text))[0]?.rows ?? [])
+  return new Promise((resolve, reject) => {
+    const hold = async (tx: Queryable) => {
+      await tx.exec("commit")
+      await new Promise<void>((release) =>
+        resolve({ query: async (text, parameters) => (await tx.query(text, [...parameters])).rows, release })
+      )
+    }
+    pglite.transaction(hold).catch(reject)
+  })
+}
+
+export const ofPGlite = (pglite: PGlite): Hooked => {
+  const hook = <A extends Queryable>(self: A, sender: Sender, more: Facade.Members = {}): A => {
+    const members: Queryable = {
+      query: (text, parameters, options) =>
+        sender.send({ text, parameters: parameters ?? [] }, () => self.query(text, parameters, options)),
+      exec: (text, options) => sender.send({ text, parameters: [] }, () => self.exec(text, options))
+    }
+    // The method `sql` gives the text of its template to the `query` of its object.
+    const sql = (...parts: Array<unknown>) => pglite.sql?.apply(members, parts)
+    return Facade.make(self, { ...members, sql, ...more })
+  }
+  const lender = new Lender()
+  const connection = new Connection(pglite, { lender, lease: () => leaseOf(pglite) })
+  lender.offer(connection)
+  const transaction: PGlite["transaction"] = (body) =>
+    inCallback(pglite, (sender) => pglite.transaction((tx) => body(hook(tx, sender))))
+  return { proxy: hook(pglite, connection, { transaction }), lender }
+}

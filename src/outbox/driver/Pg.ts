@@ -1,0 +1,134 @@
+/** The hook for a `Pool` or a `Client` of node-postgres. */
+import * as Predicate from "effect/Predicate"
+import { Connection, ofPool, type Sender, type Statement } from "./Connection.js"
+import type { Hooked } from "./Driver.js"
+import * as Facade from "./Facade.js"
+import { ifIdle, type Lease, Lender } from "./Lender.js"
+
+type Callback = (...parts: Array<unknown>) => void
+
+interface Queryable {
+  readonly query: (...parts: Array<unknown>) => Promise<{ readonly rows: ReadonlyArray<unknown> }>
+}
+
+export interface Client extends Queryable {
+  readonly on: (event: "error", listener: () => void) => unknown
+  readonly off: (event: "error", listener: () => void) => unknown
+  readonly end: (callback: () => void) => unknown
+}
+
+interface PoolClient extends Client {
+  readonly release: Callback
+}
+
+export interface Pool extends Queryable {
+  readonly connect: () => Promise<PoolClient>
+  readonly options?: { readonly max?: number }
+  readonly totalCount: number
+  readonly idleCount: number
+  readonly waitingCount: number
+}
+
+const isCallback = (value: unknown): value is Callback => typeof value === "function"
+
+/** A query is a text, its options, or an object such as a cursor. A stream has its cursor as a member. */
+const statementOf = (query: unknown, values: unknown): Statement => {
+  const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
+  if (text === undefined && Predicate.isObject(cursor)) return statementOf(cursor, undefined)
+  return { text: typeof text === "string" ? text : undefined, parameters: [values, own].find(Array.isArray) ?? [] }
+}
+
+/** Calls back outside the promise, so that an exception of the callback is uncaught, as it is without the hook. */
+const callBack = (result: Promise<Array<unknown>>, callback: Callback): undefined =>
+  void result.then(
+    (parts) => queueMicrotask(() => callback(...parts)),
+    (failure: unknown) => queueMicrotask(() => callback(...(Array.isArray(failure) ? failure : [failure])))
+  )
+
+/** `query` in all its forms: with a promise, with a callback, and with an object that sends itself. */
+const queryOf =
+  (self: Queryable, sender: Sender, isPool: boolean) =>
+  (...parts: Array<unknown>) => {
+    const [query, values] = parts
+    if (typeof query !== "string" && !Predicate.isRecord(query)) return self.query(...parts)
+    const statement = statementOf(query, values)
+    if (!isPool && Predicate.hasProperty(query, "submit")) {
+      sender.pass(statement, () => self.query(...parts))
+      return query
+    }
+    const given = parts.findIndex(isCallback)
+    const callback = given > 0 || isPool ? parts[given] : Object(query).callback
+    if (!isCallback(callback)) return sender.send(statement, () => self.query(...parts))
+    const run = () =>
+      new Promise<Array<unknown>>((resolve, reject) => {
+        self.query(query, given === 1 ? undefined : values, (...all: Array<unknown>) =>
+          all[0] ? reject(all) : resolve(all)
+        )
+      })
+    return callBack(sender.send(statement, run), callback)
+  }
+
+const ignore = () => {}
+
+/** Without a listener, the error of a connection that breaks between two queries would end the process. */
+const leaseOf = (client: Client, isPooled: boolean, release: (isBroken: boolean) => void = ignore): Lease => {
+  let hasFailed = false
+  client.on("error", ignore)
+  return {
+    query: async (text, parameters) => {
+      hasFailed = true
+      const { rows } = await client.query(text, [...parameters])
+      hasFailed = false
+      return rows
+    },
+    // A client outside a pool is not replaced if it ends.
+    abandon: isPooled ? () => client.end(ignore) : undefined,
+    release: () => {
+      release(hasFailed)
+      client.off("error", ignore)
+    }
+  }
+}
+
+export const ofClient = (client: Client): Hooked => {
+  const lender = new Lender()
+  const connection = new Connection(client, { lender, lease: async () => ifIdle(leaseOf(client, false)) })
+  lender.offer(connection)
+  return { proxy: Facade.make(client, { query: queryOf(client, connection, false) }), lender }
+}
+
+export const ofPgPool = (pool: Pool): Hooked => {
+  const lender = new Lender({
+    isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
+    lease: async () => {
+      const client = await pool.connect()
+      return leaseOf(client, true, (isBroken) => client.release(isBroken))
+    }
+  })
+
+  // A client keeps its proxy, by which libraries know a connection that they have set up.
+  const clients = new WeakMap<Client, { connection: Connection; members: Facade.Members; proxy: PoolClient }>()
+  const hook = (client: PoolClient) => {
+    const connection = new Connection(pool, { lender, lease: async () => ifIdle(leaseOf(client, true)) })
+    const members: Facade.Members = { query: queryOf(client, connection, false) }
+    return { connection, members, proxy: Facade.make(client, members) }
+  }
+  const checkOut = async (): Promise<PoolClient> => {
+    const client = await pool.connect()
+    const known = clients.get(client) ?? hook(client)
+    clients.set(client, known)
+    // The pool gives a client a new `release` each time.
+    const { release } = client
+    known.members.release = (...parts: Array<unknown>) => known.connection.release(() => release(...parts))
+    return known.proxy
+  }
+  const connect = (callback?: Callback) => {
+    if (callback === undefined) return checkOut()
+    const parts = checkOut().then(
+      (client) => [undefined, client, client.release],
+      (error: unknown) => [error, undefined, ignore]
+    )
+    return callBack(parts, callback)
+  }
+  return { proxy: Facade.make(pool, { query: queryOf(pool, ofPool(pool), true), connect }), lender }
+}

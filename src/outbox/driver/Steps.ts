@@ -1,0 +1,45 @@
+/** Splits the text of a query into its statements, and tells those that begin and end a transaction. */
+import * as Writing from "../Writing.js"
+
+/** `prepare` ends a transaction for its connection, and leaves the commit to a later `COMMIT PREPARED`. */
+export type Control = "begin" | "commit" | "rollback" | "prepare"
+
+export type Step = { readonly control: Control } | { readonly control?: undefined; readonly text: string }
+
+/** A semicolon, or something in which a semicolon ends nothing: a comment, a string, or a quoted name. */
+const tokens =
+  /;|--[^\n\r]*|\/\*.*?\*\/|(?<![\w$])e'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$).*?\1/gis
+
+const split = (text: string): ReadonlyArray<string> => {
+  if (!text.includes(";")) return [text]
+  const ends = Array.from(text.matchAll(tokens)).flatMap(({ 0: token, index }) => (token === ";" ? [index] : []))
+  return [...ends, text.length].map((end, at) => text.slice((ends[at - 1] ?? -1) + 1, end))
+}
+
+const isBlank = (text: string) => /^(?:\s|--[^\n\r]*(?![^\n\r])|\/\*(?:(?!\*\/).)*\*\/)*$/s.test(text)
+
+const stepsOf = (text: string): ReadonlyArray<Step> => {
+  const [word, rest] = Writing.firstWordOf(text)
+  switch (word) {
+    case "begin":
+    case "start":
+      return [{ control: "begin" }]
+    case "prepare":
+      return /^\s+transaction\s+'/i.test(rest) ? [{ control: "prepare" }] : [{ text }]
+    case "commit":
+    case "end":
+    case "rollback":
+    case "abort": {
+      // A rollback to a savepoint ends nothing, and undoes no more than the hook has seen.
+      if (/^(?:\s+(?:work|transaction))?\s+to\b/i.test(rest)) return []
+      const end = { control: word === "commit" || word === "end" ? "commit" : "rollback" } as const
+      return /^[\s\w]*\band\s+chain\b/i.test(rest) ? [end, { control: "begin" }] : [end]
+    }
+    default:
+      return word === "" && isBlank(text) ? [] : [{ text }]
+  }
+}
+
+/** An unknown text, as that of a file, is one statement without words, which counts as a write. */
+export const of = (text: string | undefined): ReadonlyArray<Step> =>
+  text === undefined ? [{ text: "" }] : split(text).flatMap(stepsOf)
