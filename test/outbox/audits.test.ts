@@ -71,6 +71,32 @@ const ofUsers = query("select name from users where id = $1", 1)
 const joined = query("select name from todos join users on users.id = author where org_id = $1", 7)
 const readsTodos = Outbox.reads(todos.where({ org_id: 7 }))
 
+const storeOf = (own: object = {}) => GhostDB.store(`store ${keys++}`, Schema.String, { ...options, ...own })
+
+/** How a store is invalidated beside its tables: by its options, by a step of its load, or by a write of another key. */
+interface Means {
+  readonly own?: object
+  readonly inLoad?: Effect.Effect<void>
+  readonly write?: (store: ReturnType<typeof storeOf>) => Effect.Effect<unknown, unknown, GhostDB>
+}
+
+const allMeans = {
+  nothing: {},
+  "a list of tags": { own: { tags: ["users"] } },
+  "tags of the key": { own: { tags: (_: string, key: string) => [`user:${key}`] } },
+  "tags of the value": { own: { tags: (value: string) => [value] } },
+  dependsOn: { inLoad: GhostDB.dependsOn(["user:1"]) },
+  clear: { own: { clearable: true } },
+  "tables: false": { own: { audit: { tables: false } } },
+  delete: { write: (store) => store.delete("2") },
+  put: { write: (store) => store.put("2", "a") },
+  invalidating: { write: (store) => Effect.void.pipe(store.invalidating("2")) }
+} satisfies Record<string, Means>
+
+type Read = (
+  declare: Effect.Effect<unknown, unknown, GhostDB | SqlClient.SqlClient>
+) => Effect.Effect<unknown, unknown, GhostDB | SqlClient.SqlClient>
+
 describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
   layer(serverLayer, { excludeTestServices: true, timeout: 60_000 })((it) => {
     type Test = Parameters<ReturnType<typeof isolated>>[0]
@@ -174,27 +200,84 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
     )
 
     test(
-      "stores that are invalidated by hand raise no alarm",
+      "stores that may lag, belong to a rule, hold no tags or read no table of the outbox raise no alarm",
       Effect.gen(function* () {
-        const byHand = {
-          list: { tags: ["users"] },
-          key: { tags: (_: string, key: string) => [`user:${key}`] },
-          value: { tags: (value: string) => [value] },
-          clear: { clearable: true },
-          lagging: { audit: false },
-          exempt: { audit: { tables: false } }
-        } as const
-        for (const [name, own] of Object.entries(byHand)) {
-          const store = GhostDB.store(name, Schema.String, { ...options, ...own })
-          expect([name, yield* missing(store.getOrElse("1", ofUsers))]).toEqual([name, ""])
-        }
-        expect(yield* missing(load(GhostDB.dependsOn(["user:1"]), ofUsers))).toBe("")
+        expect(yield* missing(storeOf({ audit: false }).getOrElse("1", ofUsers))).toBe("")
         expect(yield* missing(load(query("select * from colours")))).toBe("")
         expect(yield* missing(ruled.getOrElse("1", ofUsers))).toBe("")
         expect(yield* missing(GhostDB.forSchema(Schema.String, { ttl: 60 }).getOrElse("1", ofUsers))).toBe("")
-        const deleted = GhostDB.store("deleted", Schema.String, options)
-        expect(yield* missing(Effect.zipRight(deleted.getOrElse("1", ofUsers), deleted.delete("1")))).toBe("")
-        expect(yield* missing(deleted.getOrElse("2", ofUsers))).toBe("")
+      })
+    )
+
+    test(
+      "a load that declares a table is reported for the others, however else and whenever its store is invalidated",
+      Effect.gen(function* () {
+        const declarations = {
+          nothing: Effect.void,
+          "one table": readsTodos,
+          "no rows of one table": Outbox.reads(todos.where({ org_id: [] })),
+          "both tables": Effect.zipRight(readsTodos, Outbox.reads(users.all))
+        }
+        for (const [means, { inLoad = Effect.void, own, write }] of Object.entries<Means>(allMeans)) {
+          for (const [declared, declare] of Object.entries(declarations)) {
+            for (const order of write ? ["in an earlier test", "before the load", "after the load"] : ["never"]) {
+              const name = `${means}, ${declared}, written ${order}`
+              const store = storeOf(own)
+              const writeIf = (when: string) => (when === order && write ? write(store) : Effect.void)
+              const read = store.getOrElse("1", Effect.zipRight(Effect.zipRight(inLoad, declare), joined))
+              yield* missing(writeIf("in an earlier test"))
+              const found = yield* missing(Effect.all([writeIf("before the load"), read, writeIf("after the load")]))
+              const isExcused = declared === "nothing" ? means !== "nothing" : means === "tables: false"
+              const lacking = declared === "nothing" ? "todos, users" : declared === "both tables" ? "" : "users"
+              expect([name, found]).toEqual([name, isExcused ? "" : lacking])
+            }
+          }
+        }
+      })
+    )
+
+    test(
+      "a later test loads an entry again only if its store is also invalidated by hand",
+      Effect.gen(function* () {
+        const inner = load(Outbox.reads(users.all), ofUsers)
+        const ways = {
+          declared: (read: Read) => read(Outbox.reads(users.where({ id: 1 }))),
+          inherited: (read: Read) => read(inner),
+          "of a tenant": (read: Read) => GhostDB.withNamespace(read(Outbox.reads(users.all)), "acme")
+        }
+        for (const [means, { inLoad = Effect.void, own, write }] of Object.entries<Means>(allMeans)) {
+          for (const [way, wrap] of Object.entries(ways)) {
+            let loads = 0
+            const [store, count] = [storeOf(own), Effect.sync(() => void loads++)]
+            const read: Read = (declare) => store.getOrElse("1", Effect.as(Effect.all([count, inLoad, declare]), "a"))
+            const reports = [yield* reportOf(Effect.all([wrap(read), write?.(store) ?? Effect.void]))]
+            reports.push(yield* reportOf(Effect.void))
+            yield* GhostDB.flush
+            expect([means, way, ...reports, loads]).toEqual([means, way, "", "", means === "nothing" ? 2 : 4])
+          }
+        }
+      })
+    )
+
+    test(
+      "entries of declared tables cost a suite one more load each, and crowd out no entry that is invalidated by hand",
+      Effect.gen(function* () {
+        let [loads, colour] = [0, "red"]
+        const counted = Effect.sync(() => loads++)
+        const read = load(counted, Outbox.reads(users.where({ id: 1 })))
+        yield* Effect.all([
+          read,
+          reportOf(
+            storeOf().getOrElse(
+              "colour",
+              Effect.sync(() => colour)
+            )
+          )
+        ])
+        loads = 0
+        for (const reads of [60, 5, 0, 5]) expect(yield* reportOf(Effect.replicateEffect(read, reads))).toBe("")
+        expect(loads).toBe(2 * 70)
+        expect(yield* reportOf(Effect.sync(() => (colour = "blue")))).toContain(":colour")
       })
     )
 

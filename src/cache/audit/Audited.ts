@@ -29,7 +29,7 @@ export interface Read {
   readonly test: Test | undefined
   /** Gives the reports of the outdated entries among these keys. */
   readonly check: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Error>>
-  /** Gives the keys whose entries are there, and equal to a fresh load. */
+  /** Gives the keys whose entries are there, are invalidated by hand, and are equal to a fresh load. */
   readonly confirm: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string>>
 }
 

@@ -10,15 +10,22 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import * as AsyncContext from "../../runtime/AsyncContext.js"
 import * as Clocks from "../../runtime/Clocks.js"
+import * as Owners from "../context/Owners.js"
 import type { Wanted } from "../load/Source.js"
+import * as OfTables from "../tags/OfTables.js"
 import * as Alarm from "./Alarm.js"
 import * as AtOnce from "./AtOnce.js"
 import * as Audited from "./Audited.js"
 import * as Round from "./Round.js"
+import type { Suspect } from "./Suspect.js"
 
-/** A test also checks this many entries of earlier tests. All of them would make the time of a suite quadratic. */
+/**
+ * A test also checks this many entries of earlier tests, if they are invalidated by hand. All of them would make the time
+ * of a suite quadratic.
+ */
 const inherited = 50
 
 /** These limits are in milliseconds of real time: a test may end with a node that hangs, on a clock that stands still. */
@@ -40,22 +47,51 @@ export const remember = <A, E, R>(
         Fiber.join,
         (fiber) => Fiber.interruptFork(fiber)
       )
+    /** Finds the entries of some keys, and forgets the keys that no later test has to check. */
+    const find = (keys: ReadonlyArray<string>) =>
+      Effect.map(within(limits.lookup, Round.find(subject, keys)), (all = []) => {
+        const byHand = all.filter((entry) => !isLeftToTables(client, subject, entry))
+        const kept = new Set(byHand.map(({ key }) => key))
+        for (const key of keys) if (!kept.has(key) && client.reads.get(key) === read) client.reads.delete(key)
+        return { all, byHand }
+      })
     const read: Audited.Read = {
       test,
-      check: (keys) => asCaller(outdated(subject, keys)),
-      confirm: (keys) => asCaller(confirmed(subject, keys))
+      check: (keys) => asCaller(Effect.flatMap(find(keys), ({ all }) => outdated(subject, keys, all))),
+      confirm: (keys) => asCaller(Effect.flatMap(find(keys), ({ byHand }) => confirmed(subject, byHand)))
     }
     for (const { key } of keys) client.reads.set(key, read)
   })
+
+/**
+ * Whether only declared tables invalidate an entry, so that no writer can forget to. Any other tag, a written key of its
+ * store, or a store that need not declare all its tables shows that the program also invalidates by hand.
+ */
+const isLeftToTables = <A, E, R>(
+  { written }: Audited.Audited,
+  { entries, settings }: Round.Subject<A, E, R>,
+  { found }: Suspect
+): boolean => {
+  const tags = Owners.given(found.compared?.entry?.tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key) ?? [])
+  return (
+    tags.length > 0 &&
+    tags.every((tag) => tag.startsWith(OfTables.prefix)) &&
+    !written.has(entries.name.text) &&
+    settings.audit.skipsTables !== true
+  )
+}
 
 /** Gives undefined if the effect takes too long. */
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
   Effect.raceFirst(Effect.disconnect(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
-const outdated = <A, E, R>(subject: Round.Subject<A, E, R>, keys: ReadonlyArray<string>) =>
+const outdated = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  keys: ReadonlyArray<string>,
+  entries: ReadonlyArray<Suspect>
+) =>
   Effect.gen(function* () {
     const findings: Array<Error> = []
-    const entries = (yield* within(limits.lookup, Round.find(subject, keys))) ?? []
     if (entries.length === 0) return findings
     const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
       isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
@@ -74,9 +110,8 @@ const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
     return !(error instanceof Error) || Predicate.hasProperty(error, "_tag")
   })
 
-const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, keys: ReadonlyArray<string>) =>
+const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, entries: ReadonlyArray<Suspect>) =>
   Effect.gen(function* () {
-    const entries = (yield* within(limits.lookup, Round.find(subject, keys))) ?? []
     const differing = (yield* within(limits.lookup, AtOnce.differing(subject, entries))) ?? entries
     return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
   })
