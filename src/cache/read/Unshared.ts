@@ -13,7 +13,7 @@ import { type LoadCall, type LookupError, reasonOfEnd } from "../load/Source.js"
 import * as Lookup from "../lookup/Lookup.js"
 import type { Missing } from "../lookup/Verdict.js"
 import { LoadTimeout } from "../options/LoadTimeout.js"
-import * as TransactionWarnings from "../transactions/Warnings.js"
+import * as InTransactions from "./InTransactions.js"
 
 /** Finds the values of distinct keys, and leaves out those that have none. A stale value is not reloaded. */
 export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R>, keys: ReadonlyArray<string>) {
@@ -31,7 +31,7 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   }
   if (missing[0] === undefined) return values
   yield* Lookup.reportOutages(call, missing)
-  if (call.transaction?._tag === "Untracked") yield* TransactionWarnings.untracked(call.backend)
+  yield* InTransactions.warn(call, missing[0].key)
   const loaded = yield* limited(call, missing[0].key, load(call, missing))
   return new Map([...loaded, ...values])
 })

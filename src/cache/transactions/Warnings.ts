@@ -32,3 +32,10 @@ export const notStored = (backend: Backend, store: string): Effect.Effect<void> 
       "but removes their keys. If they are not in your database, as sessions are not, give the store the option " +
       "transactional: false. If they are, transactional: true ends this warning"
   )
+
+export const onlyInTransactions = (backend: Backend, store: string): Effect.Effect<void> =>
+  once(
+    backend,
+    `GhostDB transactions: nearly all reads of the store ${shown(store)} are in transactions, where nothing is cached. ` +
+      "If each request runs in a transaction, read the store outside it, and begin the transaction inside the load"
+  )

@@ -1,0 +1,61 @@
+/**
+ * Notices a store that caches nothing because nearly all its reads are in transactions, as when each request has one.
+ * Only reads in a transaction do any work for this.
+ */
+import * as Effect from "effect/Effect"
+import * as Fibers from "../../runtime/Fibers.js"
+import { Lru } from "../../runtime/Lru.js"
+import type { Call } from "../lookup/Call.js"
+import { statsOf } from "../stats/ReadCounts.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import * as Warnings from "../transactions/Warnings.js"
+
+/** The share of a store's reads that counts as nearly all. */
+const nearlyAll = 0.95
+
+/** So many repeats are a habit if they go on for a minute, and `surely` many at any pace. Fewer may be a job at the start. */
+const repeats = { habit: 100, period: 60_000, surely: 1000 }
+
+/** A store remembers the keys of so many transactions. */
+const keptKeys = 1000
+
+/** The transactions that have read a store. One is a repeat if an earlier one began with the same key, which could have hit. */
+class Repeats {
+  readonly #transactions = new WeakSet<object>()
+  readonly #keys = new Lru<string, true>(keptKeys)
+  #count = 0
+  #since: number | undefined = undefined
+
+  /** Counts a read, and tells whether the repeats are a habit. */
+  add(transaction: object, key: string, now: number): boolean {
+    if (this.#transactions.has(transaction)) return false
+    this.#transactions.add(transaction)
+    if (this.#keys.use(key) === undefined) {
+      this.#keys.set(key, true)
+      return false
+    }
+    this.#since ??= now
+    return ++this.#count >= (now - this.#since < repeats.period ? repeats.surely : repeats.habit)
+  }
+}
+
+const ofStores = /* @__PURE__ */ new WeakMap<StoreStats.Recorder, Repeats>()
+
+const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
+  const { getHits, getMisses, missReasons } = statsOf(reads)
+  return (missReasons.transaction ?? 0) >= nearlyAll * (numbers.hits + numbers.misses + getHits + getMisses)
+}
+
+/** Gives the warnings for a call that is about to load this key, and perhaps others. */
+export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
+  const { backend, bypass, caller, entries, transaction } = call
+  if (transaction?._tag === "Untracked") return Warnings.untracked(backend)
+  // A transaction inside another store's load is where it belongs.
+  if (transaction === undefined || bypass !== "transaction" || caller.loads.length > 0) return Effect.void
+  const recorder = StoreStats.of(backend.context, entries.name)
+  const own = ofStores.get(recorder) ?? new Repeats()
+  ofStores.set(recorder, own)
+  return own.add(transaction, key, Fibers.now(caller.clock)) && isNearlyAll(recorder)
+    ? Warnings.onlyInTransactions(backend, recorder.store)
+    : Effect.void
+}
