@@ -16,10 +16,10 @@ import type { Caller } from "../lookup/Caller.js"
 import * as Lookup from "../lookup/Lookup.js"
 import type { Verdict } from "../lookup/Verdict.js"
 import * as Settings from "../options/Settings.js"
+import * as InTransactions from "../read/InTransactions.js"
 import { Reader } from "../read/Reader.js"
 import type { Ingredient } from "../tags/Dependencies.js"
 import * as Enclosing from "../tags/Enclosing.js"
-import * as TransactionWarnings from "../transactions/Warnings.js"
 import * as Warnings from "../Warnings.js"
 import { ReadAccess } from "./Access.js"
 import * as Internals from "./Internals.js"
@@ -89,10 +89,10 @@ const read = Effect.fnUntraced(function* <A, F, R, K>(
   }
   // A request whose lookup has failed, for any reason, is passed on.
   const missing = verdicts.filter((verdict) => verdict._tag === "Miss")
-  if (missing.length === 0) return
+  if (missing[0] === undefined) return
   // A lookup that has died has counted nothing.
   for (const { key, reason } of missing) reader.countMiss(key, reason)
-  if (reader.transaction?._tag === "Untracked") yield* TransactionWarnings.untracked(backend)
+  yield* InTransactions.warn(reader, missing[0].key)
   for (const [{ key }, outcome] of zip(missing, yield* Load.unshared(reader, missing))) {
     const cause = requests.failureOf(key)
     if (cause !== undefined) requests.finish(key, Exit.failCause(cause), outcome.ingredient)
