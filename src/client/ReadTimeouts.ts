@@ -75,11 +75,15 @@ const race = <A, E>(
   const givenUp = Effect.suspend(() => orElse(breaker.fault))
   // The failure comes in a later turn, so that a caller who reads in a loop cannot starve the probe.
   if (breaker.isSilent(node)) return Effect.zipRight(Effect.yieldNow(), givenUp)
+  let waiting: Silence.Waiting | undefined
   const silence = Fibers.async<A, E>((resume) => {
-    const waiting = breaker.watch(node, () => resume(givenUp))
-    return Effect.sync(() => waiting.end())
+    waiting = breaker.watch(node, () => resume(givenUp))
+    return Effect.sync(() => waiting?.end())
   })
-  return Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence)))
+  // A request fails with a fault, after which its command goes on. A whole command fails with an error.
+  const onFailure = (failure: E) =>
+    Effect.sync(() => waiting !== undefined && !(failure instanceof Error) && breaker.failed(node, waiting))
+  return Effect.tapError(Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence))), onFailure)
 }
 
 /** Requests to one node, of which those without an outcome fail if it falls silent. */
@@ -130,7 +134,9 @@ class Watched implements Exchanges {
   }
 
   onFault(index: number, fault: Fault): void {
-    if (this.#settle(index)) this.exchanges.onFault(index, fault)
+    if (!this.#settle(index)) return
+    if (this.#waiting !== undefined) this.breaker.failed(this.node, this.#waiting)
+    this.exchanges.onFault(index, fault)
   }
 
   #watch(): Silence.Waiting {
