@@ -187,7 +187,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       if (read.isOutage === true) return
       // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
-      else entries.hold(key, new Miss(), settings.absenceLifetime)
+      else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)
       return
     }
     JsonValue.freeze(read.value)

@@ -30,7 +30,9 @@ export const isSuspect = ({ context }: Backend, store: string): boolean => store
 /** Warns if one of these keys of a tenant has an entry outside any namespace too. */
 export const check = (backend: Backend, store: string, keys: ReadonlyArray<string>): Effect.Effect<void> => {
   const outside = keys.slice(0, mostKeys).map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  return Effect.flatMap(ReadTimeout.within(backend, readTimeout).getMany(outside, { strict: true }), (reads) => {
+  // A near cache must not hold these misses: a later read of such a key would take one for its own.
+  const options = { strict: true, holdFor: 0 } as const
+  return Effect.flatMap(ReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) => {
     if (!reads.some((read) => Either.isRight(read) && read.right._tag === "Hit")) return Effect.void
     storesOf(backend.context).set(store, true)
     return Warnings.missedOutside(backend.context, store)
