@@ -29,7 +29,7 @@ export const layer = <R>(
       yield* Undeclared.watch(context, {
         observe: (load, onStatement) =>
           Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, blind)),
-        ask: (statements, declared) => TablesRead.ask(pool, statements, { declared, listed }),
+        ask: TablesRead.make(pool, listed),
         hasTables: listed.length > 0,
         stores: rules.flatMap(({ store }) => store ?? [])
       })

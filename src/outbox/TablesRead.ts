@@ -1,14 +1,14 @@
 /**
  * Asks PostgreSQL which tables some statements read, for audits in tests. They run again in a read-only transaction, whose
- * locks then name the tables, also those behind views, policies and functions. The answer depends on the role, the
- * `search_path` and the schema of the moment, so none is kept.
+ * locks then name the tables, also those behind views, policies and functions.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
-import type { Answer, Statements } from "../cache/audit/Undeclared.js"
-import type { Failure, Pool } from "./Pool.js"
+import type { Answer, Database, Statements } from "../cache/audit/Undeclared.js"
+import * as KeptAnswers from "./KeptAnswers.js"
+import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 
 /** These are in milliseconds. A statement that takes longer is only planned. */
@@ -52,12 +52,11 @@ const reasonOf = (error: unknown): string =>
 const mayRead = (text: string) => /\bselect\b/i.test(text)
 
 const inTransaction = (
-  pool: Pool,
+  { run }: Connection,
   statements: Statements,
   names: { readonly declared: ReadonlyArray<string>; readonly listed: ReadonlyArray<string> }
 ): Effect.Effect<Answer, Failure> =>
   Effect.gen(function* () {
-    const { run } = yield* pool
     yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
     const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
     const [oids] = yield* run<Record<keyof typeof names, string>>(prepare, lists)
@@ -76,22 +75,24 @@ const inTransaction = (
     return { tables: rows.map(({ listed, name }) => ({ name, isListed: listed === "true" })), unknown }
   }).pipe(Effect.scoped)
 
-/** `declared` are the load's tables and `listed` those of the outbox, by their quoted names. */
-export const ask = (
-  pool: Pool,
-  statements: Statements,
-  names: Parameters<typeof inTransaction>[2]
-): Effect.Effect<Answer> =>
-  Effect.gen(function* () {
+/** `listed` are the tables of the outbox and `declared` those of a load, by their quoted names. */
+export const make = (pool: Pool, listed: ReadonlyArray<string>): Database["ask"] => {
+  const kept = KeptAnswers.make()
+  return Effect.fnUntraced(function* (statements, declared) {
     const without = (reason: string): Answer => ({
       tables: [],
       unknown: new Map(Array.from(statements.keys(), (text) => [text, reason]))
     })
-    const asked = Effect.catchAll(inTransaction(pool, statements, names), (error) =>
-      Effect.succeed(without(reasonOf(error)))
+    const asked = pool.pipe(
+      Effect.flatMap((own) =>
+        kept(own, { statements, declared }, inTransaction(own, statements, { declared, listed }))
+      ),
+      Effect.scoped,
+      Effect.catchAll((error) => Effect.succeed(without(reasonOf(error))))
     )
     // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
     const fiber = yield* Effect.forkDaemon(asked)
     const answer = yield* RealTime.timeoutOption(Fiber.join(fiber), limits.all)
     return Option.getOrElse(answer, () => without("the database has not answered in time"))
   })
+}
