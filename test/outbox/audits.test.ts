@@ -4,6 +4,8 @@ import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Exit, Layer, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Pool from "../../src/outbox/Pool.js"
+import * as TablesRead from "../../src/outbox/TablesRead.js"
 import { defectOf } from "../support/exits.js"
 import * as Postgres from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
@@ -154,6 +156,62 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         const asMember = inTransaction(run("set local role member", "select * from todos"))
         expect(yield* missing(load(readsTodos, query("select * from todos")))).toBe("")
         expect(yield* missing(load(readsTodos, asMember))).toBe("users")
+      })
+    )
+
+    test(
+      "a query that was right is reported once the schema, its rows or its parameters make it read another table",
+      Effect.gen(function* () {
+        const reader = "language plpgsql as 'begin return (select min(id) from users); end'"
+        const readsIf = (name: string) =>
+          `create function ${name}(int) returns int language plpgsql as 'begin if $1 > 0 then return First_User(); end if; return 0; end'`
+        yield* run(
+          "create view shown as select id from todos",
+          "create role guest",
+          "create role staff",
+          "grant select on todos, users to guest, staff",
+          "create table archive.todos (id int)",
+          "create table loose (id int)",
+          "alter table events attach partition loose for values from (10) to (20)",
+          `create function first_user() returns int ${reader}`,
+          "create function constant() returns int language sql as 'select 1'",
+          readsIf("sometimes")
+        )
+        const asGuest = inTransaction(run("set local role guest", "select * from todos"))
+        const setting = (name: string) => (to: string) =>
+          inTransaction(
+            Effect.all([query(`select set_config('${name}', $1, true)`, to), query("select id from todos")])
+          )
+        type Query = Effect.Effect<unknown, unknown, SqlClient.SqlClient>
+        const changed = (read: Query, ...statements: ReadonlyArray<string>) => [read, read, statements] as const
+        const given = <A>(read: (value: A) => Query, first: A, second: A) => [read(first), read(second), []] as const
+        const cases = {
+          view: changed(query("select * from shown"), "create or replace view shown as select id from users"),
+          function: changed(query("select constant()"), `create or replace function constant() returns int ${reader}`),
+          parameter: given((id) => query("select SOMETIMES($1::int)", id), 0, 1),
+          partition: changed(query("select * from loose"), "alter table events detach partition loose"),
+          search_path: given(setting("search_path"), "public", "archive"),
+          policy: changed(
+            asGuest,
+            "alter table todos enable row level security",
+            "create policy own on todos to guest using (author in (select id from users))"
+          ),
+          role: given(setting("role"), "staff", "guest"),
+          member: changed(setting("role")("staff"), "grant guest to staff")
+        }
+        const found: Array<string> = []
+        const declare = Outbox.reads(todos.all, events.all)
+        for (const [name, [before, after, statements]] of Object.entries(cases)) {
+          expect([name, yield* missing(load(declare, before))]).toEqual([name, ""])
+          yield* run(...statements)
+          found.push(yield* missing(load(declare, after)))
+        }
+        expect(found.join()).toBe("users,users,users,loose,todos,users,users,users")
+
+        yield* run("create view few as select sometimes(id) from todos where org_id = 8")
+        expect(yield* missing(load(declare, query("select * from few")))).toBe("")
+        yield* run("insert into todos values (1, 8)")
+        expect(yield* missing(load(declare, query("select * from few")))).toBe("users")
       })
     )
 
@@ -330,6 +388,35 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         expect(yield* reportOf(renaming(1))).toBe("")
         expect(yield* reportOf(renaming(2))).toContain("at the end of the test")
         expect(yield* missing(Effect.provide(load(ofUsers), App))).toBe("users")
+      }).pipe(isolated())
+    )
+
+    it.effect("a query is repeated only once, and then costs one statement for each load", () =>
+      Effect.gen(function* () {
+        const pool = Pool.ofClient(yield* SqlClient.SqlClient)
+        let sent = 0
+        const counted: Pool.Pool = Effect.map(pool, ({ abandon, run }) => ({
+          abandon,
+          run: (text, parameters) =>
+            Effect.suspend(() => Effect.zipRight(Effect.succeed(sent++), run(text, parameters)))
+        }))
+        const ask = TablesRead.make(counted, [])
+        const costs: Array<number> = []
+        yield* run(
+          ...schema,
+          "create function org() returns text language sql as $$select current_setting('app.org')$$"
+        )
+        for (const id of ["1", "2", "3"]) {
+          const texts = [
+            "select set_config('app.org', $1, true)",
+            "select name from users where name = $1 or name = org()"
+          ]
+          const { tables } = yield* ask(new Map(texts.map((text) => [text, [id]])), [])
+          expect(tables).toEqual([{ name: "users", isListed: false }])
+          costs.push(sent)
+          yield* run("truncate users")
+        }
+        expect(costs).toEqual([9, 10, 11])
       }).pipe(isolated())
     )
 
