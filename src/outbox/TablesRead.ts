@@ -44,9 +44,15 @@ const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyA
   return [...(/advisory/i.test(text) ? [] : [`explain (analyze, timing off) ${text}`]), `explain ${text}`]
 }
 
+/** The codes of bad data, raised exceptions and syntax errors. Their messages may quote a value, which may be a secret. */
+const quotesValues = /^(?:22|P0|42601)/
+
 /** The message of the driver's own error. */
-const reasonOf = (error: unknown): string =>
-  Predicate.hasProperty(error, "cause") && error.cause !== undefined ? reasonOf(error.cause) : String(error)
+const reasonOf = (error: unknown): string => {
+  if (Predicate.hasProperty(error, "cause") && error.cause !== undefined) return reasonOf(error.cause)
+  const code = Predicate.hasProperty(error, "code") ? String(error.code) : ""
+  return quotesValues.test(code) ? `it fails with PostgreSQL's error ${code}` : String(error)
+}
 
 /** Other statements, such as `lock` and `show`, cannot be planned, and give no rows of a table. */
 const mayRead = (text: string) => /\bselect\b/i.test(text)

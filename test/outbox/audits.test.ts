@@ -373,6 +373,23 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
       })
     )
 
+    test(
+      "the warning of a query that fails quotes none of its values",
+      Effect.gen(function* () {
+        const { layer: logger, lines } = recorder()
+        for (const failing of [
+          query("select 'hush'::uuid"),
+          query("select $1::text::int", "hush"),
+          query("select 1 'hush'")
+        ]) {
+          const read = storeOf().getOrElse("1", Effect.as(Effect.zipRight(readsTodos, Effect.ignore(failing)), "none"))
+          expect(yield* missing(Effect.provide(read, logger))).toBe("")
+        }
+        expect(JSON.stringify(lines)).toContain("22P02")
+        expect(JSON.stringify(lines)).not.toContain("hush")
+      })
+    )
+
     it.effect("a test that builds its own layers is checked before they close, with its last write applied", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([users]), "insert into users values (1, 'Ann')")
