@@ -414,8 +414,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         let sent = 0
         const counted: Pool.Pool = Effect.map(pool, ({ abandon, run }) => ({
           abandon,
-          run: (text, parameters) =>
-            Effect.suspend(() => Effect.zipRight(Effect.succeed(sent++), run(text, parameters)))
+          run: <Row>(...query: Parameters<typeof run>) => Effect.tap(run<Row>(...query), () => void sent++)
         }))
         const ask = TablesRead.make(counted, [])
         const costs: Array<number> = []
