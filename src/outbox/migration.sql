@@ -1,6 +1,7 @@
 do $ghostdb___$
 declare
   usual text := current_setting('lock_timeout');
+  usual_messages text := current_setting('client_min_messages');
   deadlock_timeout int := (select setting from pg_settings where name = 'deadlock_timeout');
   home text;
   locks text[];
@@ -450,7 +451,10 @@ $ghostdb__$;
         end loop;
       end if;
       perform set_config('lock_timeout', '100', true);
+      -- Each "if exists" would send a notice with this whole statement, and some drivers print those.
+      perform set_config('client_min_messages', 'warning', true);
       for at in done + 1..last loop execute works[at]; end loop;
+      perform set_config('client_min_messages', usual_messages, true);
       perform set_config('lock_timeout', usual, true);
       done := last;
       since := clock_timestamp();
