@@ -77,6 +77,12 @@ describe.skipIf(!Postgres.isInstalled)("with a declared table", () => {
         expect(verdict).toMatchObject({ wrong: 0, late: 0 })
       }))
 
+    test(`no read is wrong after writes through Outbox.driver, on ${cache}`, () =>
+      Effect.gen(function* () {
+        const verdict = yield* runUntil("drivers", cache, true, ({ commits, hits }) => commits >= 100 && hits >= 100)
+        expect(verdict).toMatchObject({ wrong: 0, late: 0 })
+      }))
+
     test(`no old row outlives its note in outages, on ${cache}`, () =>
       Effect.gen(function* () {
         expect(yield* runUntil("unawaited", cache, true, hasMetAnOutage)).toMatchObject({ lost: 0, uncommitted: 0 })

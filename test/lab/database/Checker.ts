@@ -13,6 +13,7 @@ import * as Gates from "./Gates.js"
 import { judge, judgeAudits } from "./judge.js"
 import { modes, quietRows, rowsOf } from "./modes.js"
 import { rulesOf } from "./Repository.js"
+import { releasedWorker } from "./released.js"
 
 export interface Settings {
   readonly mode: string
@@ -118,7 +119,7 @@ export const start = (settings: Settings) =>
     const note = (event: Event) => void events.push(event)
     let failure: unknown
     let started = 0
-    const startWorker = (changes: Partial<Assignment>) =>
+    const startWorker = (changes: Partial<Assignment>, file = settings.worker) =>
       Effect.gen(function* () {
         const seed = settings.seed * 1000 + started++
         const usual = {
@@ -135,7 +136,7 @@ export const start = (settings: Settings) =>
         }
         const assignment: Assignment = { ...usual, readers: 4, writers: 3, ...changes }
         const child = yield* Effect.acquireRelease(
-          Effect.sync(() => fork(settings.worker, [JSON.stringify(assignment)])),
+          Effect.sync(() => fork(file, [JSON.stringify(assignment)])),
           (child) => Effect.sync(() => child.kill("SIGKILL"))
         )
         yield* Effect.async<void>((resume) => {
@@ -157,6 +158,10 @@ export const start = (settings: Settings) =>
       )
 
     const workers = Array.from({ length: settings.processes }, () => startWorker({}))
+    if (mode.hasNeighbours) {
+      const file = yield* releasedWorker
+      workers.push(...workers.map(() => startWorker({ mode: "tables" }, file)))
+    }
     yield* Effect.all(workers, { concurrency: "unbounded" })
     if (mode.grace !== undefined) yield* inBackground(watchCommits(sql, note))
     if (hasOutbox) yield* inBackground(watchNotes(sql, note))

@@ -5,6 +5,7 @@ import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
+import type postgres from "postgres"
 import { type Columns, type Event, Row } from "./events.js"
 
 export interface Options {
@@ -61,7 +62,7 @@ export const make = (
   options: Options,
   below: (limit: number) => number,
   note: (event: Event) => Effect.Effect<void>,
-  pool: pg.Pool,
+  { pool, templates }: { readonly pool: pg.Pool; readonly templates: postgres.Sql },
   replica?: SqlClient.SqlClient
 ) =>
   Effect.gen(function* () {
@@ -100,7 +101,7 @@ export const make = (
     const expect = (own: Row) =>
       Effect.flatMap(byId(own.id), ({ token }) => note({ kind: "inside", isRight: token === own.token }))
 
-    return { sql, orm: drizzle(pool), store, below, pause, select, update, load, byId, save, expect }
+    return { sql, orm: drizzle(pool), templates, store, below, pause, select, update, load, byId, save, expect }
   })
 
 export type Repository = Effect.Effect.Success<ReturnType<typeof make>>

@@ -37,6 +37,10 @@ export interface Mode extends Options {
   readonly failOpen?: boolean
   /** If it is set, loads read from a replica that is this many milliseconds behind. */
   readonly replicaLag?: number
+  /** Whether the workers' drivers have the hook of `Outbox.driver`, and their layers run on the pool of node-postgres. */
+  readonly hasHook?: boolean
+  /** Whether each worker has a neighbour of the last release, which runs the mode `tables`. */
+  readonly hasNeighbours?: boolean
   /** Runs in the checker's own process, from the start of the workers until the end. */
   readonly disturb?: (scene: Scene) => Effect.Effect<unknown, unknown, Scope.Scope>
 }
@@ -134,14 +138,13 @@ const slowToDelete: Writer =
 
 const withoutCache: Writer = ({ update }) => update
 
+const raise = (id: number, token: string) =>
+  ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`
+
 const byDrizzle: Writer =
   ({ orm }) =>
   (id, token) =>
-    Transactions.drizzle(orm)((tx) =>
-      Effect.promise(() =>
-        tx.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
-      )
-    )
+    Transactions.drizzle(orm)((tx) => Effect.promise(() => tx.execute(raise(id, token))))
 
 const byCascade: Writer =
   ({ sql }) =>
@@ -152,9 +155,21 @@ const byCascade: Writer =
 const byOtherProgram: Writer =
   ({ orm }) =>
   (id, token) =>
-    Effect.promise(() =>
-      orm.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
-    )
+    Effect.promise(() => orm.execute(raise(id, token)))
+
+/** Each of these is a promise of a library, and knows nothing of Effect. */
+const byLibraries: ReadonlyArray<Writer> = (
+  [
+    ({ orm }, id, token) => orm.execute(raise(id, token)),
+    ({ orm }, id, token) => orm.transaction((tx) => tx.execute(raise(id, token))),
+    ({ orm }, id, token) => orm.transaction((tx) => tx.transaction((inner) => inner.execute(raise(id, token)))),
+    ({ orm }, id, token) =>
+      orm.transaction((tx) => tx.execute(raise(id, token)).then(() => tx.rollback())).catch(() => {}),
+    ({ templates }, id, token) => templates`update checker_parents set token = ${token} where id = ${id}`,
+    ({ templates }, id, token) =>
+      templates.begin((tx) => tx`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
+  ] satisfies ReadonlyArray<(repository: Repository, id: number, token: string) => PromiseLike<unknown>>
+).map((write) => (repository) => (id, token) => Effect.promise(async () => write(repository, id, token)))
 
 const awaited =
   (writer: Writer): Writer =>
@@ -171,7 +186,7 @@ export const forgetting =
   (id, token) =>
     Effect.promise(() =>
       orm.transaction(async (tx) => {
-        await tx.execute(ormSql`update checker_rows set version = version + 1, token = ${token} where id = ${id}`)
+        await tx.execute(raise(id, token))
         if (!hasOutbox) return
         await tx.execute(
           ormSql`delete from ghostdb.ghostdb_outbox where txid_status(xmin::text::bigint) = 'in progress'`
@@ -211,6 +226,8 @@ const declared = {
   hasPages: true,
   hasRulesOnly: true
 } as const
+
+const hooked = { ...declared, write: anyOf(...byLibraries), hasHook: true } as const
 
 /** The outbox is at most a second late, after the cache is back and the replica has the row. */
 const late = { rows: 500, grace: 1000 }
@@ -264,6 +281,8 @@ export const modes: Readonly<Record<string, Mode>> = {
     ...declared,
     about: "a declared table: single statements, cascades, transactions, Drizzle and another program"
   },
+  drivers: { ...hooked, about: "a declared table, and writes of Drizzle and postgres.js through Outbox.driver" },
+  neighbours: { ...hooked, about: "the same, beside processes of the last release", hasNeighbours: true },
   deploy: { ...declared, about: "the same, while processes that declare other columns come and go", disturb: deploys },
   kill: { ...late, about: "writing processes are killed with SIGKILL", write: slowToDelete, disturb: kills },
   outage: {

@@ -7,6 +7,7 @@ import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
+import postgres from "postgres"
 import { alarmIn } from "../fresh/alarms.js"
 import { type Assignment, type Event, forgotten, now } from "./events.js"
 import { forgetting, modes, quietRows, rowsOf } from "./modes.js"
@@ -60,9 +61,14 @@ const work = Effect.gen(function* () {
   const replicas = yield* Effect.forEach(assignment.replicaUrl === undefined ? [] : [assignment.replicaUrl], (url) =>
     Effect.map(Layer.build(PgClient.layer({ url: Redacted.make(url) })), Context.get(SqlClient.SqlClient))
   )
-  const pool = new pg.Pool({ connectionString: assignment.databaseUrl })
-  const repository = yield* Repository.make(mode, below, note, pool, replicas[0])
-  if (assignment.hasOutbox) yield* Layer.build(Outbox.layer(Repository.rulesOf(repository.store, mode), { replicas }))
+  const hook = <D extends Outbox.Driver>(driver: D) => (mode.hasHook ? Outbox.driver(driver) : driver)
+  // With the hook, the writers alone fill the pool that the layer needs too.
+  const pool = hook(new pg.Pool({ connectionString: assignment.databaseUrl, max: mode.hasHook ? 2 : 10 }))
+  const templates = hook(postgres(assignment.databaseUrl, { max: 2 }))
+  const repository = yield* Repository.make(mode, below, note, { pool, templates }, replicas[0])
+  const rules = assignment.hasOutbox ? Repository.rulesOf(repository.store, mode) : []
+  if (mode.hasHook) yield* Layer.build(Outbox.layer(rules, { driver: pool }))
+  else yield* Layer.build(Outbox.layer(rules, { replicas }))
   const writeRow = mode.write(repository)
 
   yield* GhostDB.cacheEvents.pipe(
