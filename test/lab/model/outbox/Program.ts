@@ -60,6 +60,8 @@ export interface ProcessPlan {
   /** It declares `team` with the kind `"secret"`, and gives `where` the teams as `Redacted`. */
   readonly hasSecret?: true
   readonly lacksSingleWrites?: true
+  /** Its statements and its layer use a pool behind `Outbox.driver`, in place of an SQL client. */
+  readonly hasDriver?: true
   readonly failOpen?: true
   readonly near?: { readonly listens?: true }
   /** It is another service, with a cache in its memory, whose `search_path` finds other tables of the same names. */

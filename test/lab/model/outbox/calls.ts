@@ -1,9 +1,10 @@
 /** Makes the calls of a program, and records them. */
 import { SqlClient } from "@effect/sql"
-import { Effect, Either } from "effect"
+import { Effect, Either, Option } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type { Database } from "./Database.js"
+import * as Driver from "./driver.js"
 import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
 import type * as Plan from "./Program.js"
 import { type Call, isSelected, type Source, selectionOf, sourcesOf } from "./Program.js"
@@ -26,7 +27,25 @@ export interface Scene {
 
 type Run<A> = Effect.Effect<A, unknown, GhostDB | SqlClient.SqlClient>
 
-const send = (text: string) => Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe<Version>(text))
+const driverOf = Effect.map(Effect.serviceOption(Driver.Driver), Option.getOrUndefined)
+
+const send = (text: string): Run<ReadonlyArray<Version>> =>
+  Effect.gen(function* () {
+    const driver = yield* driverOf
+    return yield* driver ? Driver.send<Version>(driver, text) : (yield* SqlClient.SqlClient).unsafe<Version>(text)
+  })
+
+const usesCache = (call: Call): boolean =>
+  call.do === "transaction" ? call.actions.some(usesCache) : call.do === "read" || call.do === "awaitApplied"
+
+/** On a driver, only a transaction that uses the cache tells it of itself, as the guide says. */
+const inTransaction = (scene: Scene, call: Plan.Transaction, body: Run<unknown>): Run<unknown> =>
+  Effect.gen(function* () {
+    const driver = yield* driverOf
+    if (driver === undefined) return yield* (yield* SqlClient.SqlClient).withTransaction(body)
+    const transaction = Driver.transaction(driver, body)
+    return yield* scene.mark === undefined && usesCache(call) ? Transactions.around(transaction) : transaction
+  })
 
 const pause = (millis: number | undefined) => (millis === undefined ? Effect.void : Effect.sleep(millis))
 
@@ -122,16 +141,17 @@ const writing = (scene: Scene, waits: boolean, body: (mark: string) => Run<unkno
     })
   })
 
-const transaction = (scene: Scene, { actions, rollsBack, takes }: Plan.Transaction) =>
+const transaction = (scene: Scene, plan: Plan.Transaction) =>
   writing(scene, true, (mark) =>
     Effect.gen(function* () {
+      const { actions, rollsBack, takes } = plan
       const body = Effect.gen(function* () {
         scene.say(scene.mark === undefined ? "begins a transaction" : "sets a savepoint")
         for (const call of actions) yield* run({ ...scene, mark }, call)
         yield* pause(takes)
         if (rollsBack) yield* Effect.fail("it rolls back")
       })
-      const result = yield* Effect.either((yield* SqlClient.SqlClient).withTransaction(body))
+      const result = yield* Effect.either(inTransaction(scene, plan, body))
       if (Either.isRight(result)) return
       // A transaction goes on after the rollback of a savepoint.
       if (scene.mark === undefined) yield* Effect.fail(result.left)
@@ -141,10 +161,10 @@ const transaction = (scene: Scene, { actions, rollsBack, takes }: Plan.Transacti
 
 const statement = (scene: Scene, text: string, isAround = false) => {
   const { history, mark, process, say } = scene
-  const hasSingleWrites = !history.program.processes[process?.life.process ?? 0]?.lacksSingleWrites
+  const { hasDriver, lacksSingleWrites } = history.program.processes[process?.life.process ?? 0] ?? {}
   say(text)
-  if (!isAround || process === undefined || mark !== undefined)
-    return writing(scene, hasSingleWrites, (mark) => send(`${text} ${mark}`))
+  if (!isAround || hasDriver || process === undefined || mark !== undefined)
+    return writing(scene, hasDriver || !lacksSingleWrites, (mark) => send(`${text} ${mark}`))
   return writing(scene, true, (mark) =>
     Effect.gen(function* () {
       const connection = yield* (yield* SqlClient.SqlClient).reserve

@@ -280,6 +280,7 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   const shareOfRules = random.pick([0, 0, 0.3, 0.8])
   const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
   const kinds = Random.make(seed, "kinds")
+  const drivers = Random.make(seed, "drivers")
   const shareOfSecrets = kinds.pick([0, 0.5, 0.5, 1])
   const setting: Program = {
     seed,
@@ -288,7 +289,8 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
     processes: [
       ...several(random.pick([1, 2, 2, 2, 3]), () => ({
         ...processPlan(random, stores),
-        ...flag(kinds, shareOfSecrets, "hasSecret")
+        ...flag(kinds, shareOfSecrets, "hasSecret"),
+        ...flag(drivers, 0.3, "hasDriver")
       })),
       ...(seed % 10 === 0
         ? [{ pollInterval: 1000, isNeighbour: true, ...flag(random, 0.4, "namesSchema") } as const]

@@ -8,6 +8,7 @@ import { GhostDB, GhostDBMemory, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Cache, Code } from "../Servers.js"
+import * as Driver from "./driver.js"
 import {
   columnOfRule,
   nearTtl,
@@ -97,5 +98,9 @@ export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, strea
   const Cache = isNeighbour ? GhostDBMemory() : near ? Layer.provide(nearCache, client) : client
   const Database = pool(stream).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: !lacksSingleWrites }))
   const options = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
+  if (plan.hasDriver) {
+    const driver = Driver.poolOf(stream)
+    return Layer.provideMerge(Outbox.layer(rules, { ...options, driver }), Layer.merge(Driver.layer(driver), Cache))
+  }
   return Outbox.layer(rules, options).pipe(Layer.provideMerge(Database), Layer.provideMerge(Cache))
 }

@@ -1,0 +1,41 @@
+/** The SQL of a process that has a pool of node-postgres behind `Outbox.driver`, and no tracked SQL client. */
+import type { Duplex } from "node:stream"
+import { Context, Effect, Exit, Layer } from "effect"
+import * as Outbox from "effect-ghostdb/Outbox"
+import pg from "pg"
+
+/** Two connections, so that waiting writers often have to lend one to the outbox. */
+export const poolOf = (stream: () => Duplex): pg.Pool =>
+  Outbox.driver(new pg.Pool({ stream, user: "postgres", max: 2 })).on("error", () => {})
+
+/** The pool, or in a transaction its client. */
+export class Driver extends Context.Tag("model/Driver")<Driver, pg.Pool | pg.PoolClient>() {}
+
+export const layer = (pool: pg.Pool) => Layer.succeed(Driver, pool)
+
+export const send = <Row>(driver: pg.Pool | pg.PoolClient, text: string) =>
+  Effect.map(
+    Effect.tryPromise(() => driver.query(text)),
+    ({ rows }): ReadonlyArray<Row> => rows
+  )
+
+const ignore = () => {}
+
+/** A transaction or a savepoint, by the statements that a library sends. */
+export const transaction = <A, E, R>(driver: pg.Pool | pg.PoolClient, body: Effect.Effect<A, E, R>) => {
+  const between = (client: pg.PoolClient, begin: string, commit: string, rollback: string) =>
+    Effect.uninterruptibleMask((restore) =>
+      Effect.gen(function* () {
+        yield* send(client, begin)
+        const exit = yield* Effect.exit(restore(Effect.provideService(body, Driver, client)))
+        yield* send(client, Exit.isSuccess(exit) ? commit : rollback)
+        return yield* exit
+      })
+    )
+  if ("release" in driver) return between(driver, "savepoint s", "release s", "rollback to s; release s")
+  return Effect.acquireUseRelease(
+    Effect.tryPromise(async () => (await driver.connect()).on("error", ignore)),
+    (client) => between(client, "begin", "commit", "rollback"),
+    (client) => Effect.sync(() => client.off("error", ignore).release())
+  )
+}
