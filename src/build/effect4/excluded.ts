@@ -17,6 +17,7 @@ export const files: Readonly<Record<string, string>> = {
   "src/cache/codec/UnionTags.ts": "part of the fast parser",
   "test/cache/fast-parser.test.ts": "tests the fast parser",
   "test/cache/traversals.test.ts": "Effect 4 has no batched traversals: its resolvers collect requests by themselves",
+  "test/outbox/drivers/without-sql.test.ts": "Effect 4 has the SQL client itself",
   "test/outbox/page.test.ts": "the main line's documents",
   "test/outbox/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",
   "test/lab/effect4/": "tests this program",

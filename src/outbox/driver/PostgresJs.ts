@@ -91,7 +91,7 @@ const leaseOf = ({ options }: Client, sql: Reserved, release: () => void): Lease
     try {
       const rows: RawRows = await Object(sql.unsafe(text, [...parameters])).raw()
       const { from } = options.transform.column
-      const names = new Map(from && text.match(/\b[a-z_][a-z_\d]*/g)?.map((word) => [from(word), word]))
+      const names = new Map(from && text.match(/\b[a-z][a-z\d]*(?:_[a-z\d]+)*\b/g)?.map((word) => [from(word), word]))
       const columns = rows.columns?.map(({ name }) => names.get(name) ?? name) ?? []
       return rows.map((row) =>
         Object.fromEntries(row.map((value, at) => [columns[at], value && decoder.decode(value)]))
