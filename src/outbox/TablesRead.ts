@@ -23,10 +23,10 @@ const prepare = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
 
 /**
  * The tables that are locked for reading, except PostgreSQL's own. A table's triggers cover its partitions and children,
- * so those count as their ancestors do.
+ * so those count as their ancestors do. Before PGlite 0.4, the only backend has the id 0, and its locks have none.
  */
 const locked = `with recursive read(member) as (
-    select relation from pg_locks where pid = pg_backend_pid() and locktype = 'relation' and relation >= 16384
+    select relation from pg_locks where coalesce(pid, 0) = pg_backend_pid() and locktype = 'relation' and relation >= 16384
       and mode in ('AccessShareLock', 'RowShareLock')),
   family(member, ancestor) as (
     select member, member from read union select member, inhparent from family join pg_inherits on inhrelid = ancestor)

@@ -1,11 +1,22 @@
 /** The audit of declared tables, for the queries of each library on each driver. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Layer, Schema } from "effect"
+import { Cause, Effect, Exit, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
 import { serverLayer } from "../support.js"
-import { drivers, exec, items, type Library, migrate, owners, pairs, promised, withCache } from "./support.js"
+import {
+  drivers,
+  exec,
+  items,
+  type Library,
+  migrate,
+  owners,
+  pairs,
+  promised,
+  startIdle,
+  withCache
+} from "./support.js"
 
 const audited = <A, E, R>(test: (log: Array<string>) => Effect.Effect<A, E, R>) =>
   withCache(test, GhostDB.audited(GhostDBTest))
@@ -14,7 +25,7 @@ const start = (connect) =>
   Effect.gen(function* () {
     const raw = yield* connect
     yield* migrate(raw)
-    yield* Layer.build(Outbox.layer([items, owners], { driver: raw }))
+    yield* startIdle({ driver: raw })
     return raw
   })
 

@@ -2,7 +2,7 @@
 
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Exit, Layer, Scope } from "effect"
+import { Effect, Exit, Fiber, Layer, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
 import * as Postgres from "../../support/postgres.js"
@@ -112,7 +112,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
             yield* promised(() => exec(driver, `begin; ${rename(1)}`))
             const waiting = yield* Effect.fork(Outbox.awaitApplied)
             yield* promised(() => exec(driver, "select pg_sleep(0.02)").then(() => exec(driver, "rollback")))
-            yield* Effect.flatten(waiting.await)
+            yield* Fiber.join(waiting)
             assert.deepStrictEqual(log, [])
 
             yield* promised(() => exec(raw, "begin").then(() => exec(raw, `select pg_sleep(0.01); ${rename(2)}`)))
@@ -143,7 +143,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                 "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
               yield* until(promised(async () => (await admin.query(end)).rows.length > 0))
               yield* promised(() => other.query("rollback"))
-              yield* waiting.await
+              yield* Fiber.await(waiting)
               yield* promised(() => libraries[name].Drizzle(driver).transaction((tx) => tx.run(rename(id))))
               assert.isFalse(yield* isCached(id))
             }

@@ -1,4 +1,5 @@
 /** The drivers that the hook takes, the libraries on top of them, and an outbox that runs on a driver. */
+import { assert } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
 import { PrismaPg } from "@prisma/adapter-pg"
 import { sql as drizzleSql } from "drizzle-orm"
@@ -163,6 +164,8 @@ const kyselyOnOne = (client) =>
 /** Calls the adapter as Prisma's client does, which sends `COMMIT` itself and then tells the adapter. */
 const prisma = (pool): Library => {
   const factory = new PrismaPg(pool)
+  // The adapter takes the pool of another copy of pg for its options, and would connect to the default address.
+  assert.isTrue(factory.externalPool === pool, "the adapter has another copy of pg")
   let connected: Promise<unknown> | undefined
   const adapter = () => {
     connected ??= factory.connect()
