@@ -9,7 +9,7 @@ import * as TablesRead from "../../src/outbox/TablesRead.js"
 import { defectOf } from "../support/exits.js"
 import * as Postgres from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
-import { inTransaction, isolated, noPolls, run, serverLayer, start, track, value } from "./support.js"
+import { connect, inTransaction, isolated, noPolls, run, Server, serverLayer, start, track, value } from "./support.js"
 
 const users = Outbox.table("users", { id: "integer" })
 const todos = Outbox.table("todos", { org_id: "integer" })
@@ -434,6 +434,30 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         }
         expect(costs).toEqual([9, 10, 11])
       }).pipe(isolated())
+    )
+
+    it.effect("with two outboxes in either order, the one that has a load's tables reports them, and none warns", () =>
+      Effect.gen(function* () {
+        const { layer: logger, lines } = recorder()
+        yield* Effect.all([switchOn, run(...schema, "create database elsewhere")])
+        const elsewhere = Effect.provideService(SqlClient.SqlClient, yield* connect(yield* Server, "elsewhere"))
+        yield* elsewhere(run("create table users (id int)"))
+        const outboxes = [start([users, todos]), elsewhere(start([rule]))]
+        for (const order of [outboxes, outboxes.toReversed()]) {
+          const found = Effect.all([missing(load(joined)), missing(load(readsTodos, joined))])
+          const test = Effect.zipRight(Effect.all(order), Effect.provide(found, logger))
+          expect(yield* Effect.scoped(test)).toEqual(["todos, users", "users"])
+        }
+        expect(lines).toEqual([])
+      }).pipe(isolated())
+    )
+
+    it.effect("a database that cannot be asked gives the reason for each query", () =>
+      Effect.gen(function* () {
+        const ask = TablesRead.make(Effect.fail(new Outbox.DriverError({ cause: "refused" })), [])
+        const answer = yield* ask(new Map([["select 1", []]]), [])
+        expect(answer).toEqual({ tables: [], unknown: new Map([["select 1", "refused"]]) })
+      })
     )
 
     it.effect("a client that is not audited raises no alarm", () =>

@@ -1,10 +1,11 @@
 /** Programs whose tables have one name, in schemas of their own, must not keep old values because they share a queue. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Logger } from "effect"
+import { Effect, Layer } from "effect"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
+import { logOf } from "./readers.js"
 import { create, entriesOf, inService, isCached, members, role, serve, warm } from "./roles.js"
 import { connect, isolated, ofUsers, run, Server, serverLayer, until, value, withSingleWrites } from "./support.js"
 
@@ -26,12 +27,6 @@ const program = (name: string) =>
     return as
   })
 
-const logOf = <E, R>(effect: Effect.Effect<unknown, E, R>) => {
-  const lines: Array<string> = []
-  const logger = Logger.make(({ message }) => void lines.push(String(message)))
-  return Effect.map(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger)), () => lines.join("\n"))
-}
-
 /** A statement that makes a function has the layers check their triggers. */
 const check = withSingleWrites(run("create or replace function nothing() returns int language sql as 'select 1'"))
 
@@ -52,8 +47,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           })
         const theirs = Outbox.table("members", { role: "text" })
         yield* Effect.gen(function* () {
-          const log = yield* logOf(Effect.all([create(), serve(), warm, billing(serve([theirs])), check]))
+          const log = yield* logOf(Effect.all([create(), serve(), warm, billing(serve([theirs])), check, check]))
           assert.match(log, /not cached.*"public"."members".*option schema.*flush the caches/)
+          assert.lengthOf(log.match(/not cached, because it shares/g) ?? [], 2, "each layer warns once")
           assert.notInclude(log, "triggers for other columns")
           assert.include(log, `Outbox.removal("${theirs.name}")`)
           assert.strictEqual(yield* promoted(), "admin,admin,admin")

@@ -174,12 +174,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const unwatched = store.getOrElse("unwatched", load(orgs.all, todos.all))
         const readers = {
           unwatched,
+          first: store.getOrElse("first", load(todos.all, orgs.all)),
+          apart: store.getOrElse("apart", Effect.zipRight(load(todos.all), load(orgs.all))),
           outer: store.getOrElse("outer", unwatched),
           plain: Effect.orDie(plain.getOrElse("a", load(orgs.all))),
           elsewhere: Effect.provide(usual.orgs!, otherCache),
           orgs: usual.orgs!
         }
-        const log = yield* logOf(expectMisses(readers, { "select 1": "unwatched outer plain elsewhere" }))
+        const log = yield* logOf(expectMisses(readers, { "select 1": "unwatched first apart outer plain elsewhere" }))
         assert.match(log, /the table "todos" are not cached.*cannot hold tags/s)
       }).pipe(withSingleWrites, isolated())
     )
