@@ -10,7 +10,10 @@ import * as Fibers from "../../runtime/Fibers.js"
 import * as NodeInternals from "../../runtime/NodeInternals.js"
 import type { Step } from "./Steps.js"
 
-/** These resources run a callback for their maker. A socket runs callbacks for whoever uses it later. */
+/**
+ * These resources run a callback for their maker, and so does a library's own `AsyncResource`, as Prisma has one for each
+ * query. A socket runs callbacks for whoever uses it later.
+ */
 const continuations = ["PROMISE", "Microtask", "TickObject", "Immediate", "Timeout"]
 
 const owners = /* @__PURE__ */ new WeakMap<object, Enclosing.Loads>()
@@ -32,7 +35,8 @@ const track = () => {
   const hook = hooks?.createHook({
     init: (_id, type, _trigger, resource) => {
       isCalled = true
-      const loads = continuations.includes(type) ? current() : Enclosing.none
+      const isContinuation = continuations.includes(type) || resource instanceof hooks.AsyncResource
+      const loads = isContinuation ? current() : Enclosing.none
       if (loads.length > 0) owners.set(resource, loads)
     }
   })

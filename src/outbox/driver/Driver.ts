@@ -36,7 +36,7 @@ const make = (given: unknown): Hooked => {
   if (has<Pg.Client>(given, "query", "connect", "escapeIdentifier")) return Pg.ofClient(given)
   if (has<PostgresJs.Client>(given, "unsafe", "begin", "reserve", "options")) return PostgresJs.ofPostgresJs(given)
   if (has<PGlite.PGlite>(given, "query", "exec", "transaction")) return PGlite.ofPGlite(given)
-  const drivers = "the driver is a Pool or Client of pg, a client of postgres.js 3.4 or newer, or a PGlite"
+  const drivers = "the driver is a Pool or Client of pg, a client of postgres.js, or a PGlite"
   if (has(given, "withTransaction")) throw illegal(`${drivers}. Effect's SqlClient needs Transactions.track instead`)
   if (has(given, "transaction") || has(given, "$transaction")) {
     throw illegal(`${drivers}, not a library's object. Give the library what Outbox.driver returns`)

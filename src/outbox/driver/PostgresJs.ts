@@ -3,7 +3,8 @@ import * as Predicate from "effect/Predicate"
 import { Connection, inCallback, ofPool, type Sender } from "./Connection.js"
 import type { Hooked } from "./Driver.js"
 import * as Facade from "./Facade.js"
-import { ifIdle, type Lease, Lender } from "./Lender.js"
+import { ifIdle, Lender } from "./Lender.js"
+import * as Leases from "./PostgresJsLeases.js"
 import * as Query from "./PostgresJsQuery.js"
 
 type Made = (...parts: Array<unknown>) => object
@@ -22,17 +23,16 @@ interface Reserved extends Sql {
 export interface Client extends Sql {
   readonly begin: (...parts: Array<unknown>) => Promise<unknown>
   readonly reserve: () => Promise<Reserved>
-  readonly options: {
-    readonly max: number
-    readonly transform: { readonly column: { readonly from?: ((name: string) => string) | undefined } }
-  }
-}
-
-type RawRows = ReadonlyArray<ReadonlyArray<Uint8Array | null>> & {
-  readonly columns?: ReadonlyArray<{ readonly name: string }>
+  readonly options: Leases.Client["options"] & { readonly max: number }
 }
 
 const isTemplate = (value: unknown): value is ReadonlyArray<string> => Array.isArray(value) && "raw" in value
+
+/** Whether a helper's row, or one of its rows, has a query among its values. */
+const hasFragment = (rows: unknown): boolean =>
+  [rows]
+    .flat()
+    .some((row) => Predicate.isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
 
 /** Hooks a client, a reserved connection or a transaction. `more` are the members that only some of them have. */
 const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A => {
@@ -47,6 +47,7 @@ const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A =>
   return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, ...more }, (...parts) => {
     const [made, [first, ...values]] = [sql(...parts), parts]
     if (isTemplate(first)) return Query.follow(made, { strings: first, values, isPlain: false }, sender)
+    if (hasFragment(first)) return Query.remember(made, { strings: undefined, values, isPlain: true })
     // The name may be that of a function which writes.
     const isName = typeof first === "string" && values.length === 0
     return isName ? Query.remember(made, { strings: [first], values, isPlain: true }) : made
@@ -77,43 +78,12 @@ const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
   return Object.assign(promise, { cancel, signal: withSignal })
 }
 
-const decoder = /* @__PURE__ */ new TextDecoder()
-
-/**
- * The outbox's use of a reserved connection. Raw rows escape the client's transforms of values, and the words of the query
- * tell the true names of the columns. Version 3 throws outside all promises if a closed connection gets a query, and its
- * pool has taken such a connection back already.
- */
-const leaseOf = ({ options }: Client, sql: Reserved, release: () => void): Lease => {
-  let closed: { readonly error: unknown } | undefined
-  const query: Lease["query"] = async (text, parameters) => {
-    if (closed !== undefined) throw closed.error
-    try {
-      const rows: RawRows = await Object(sql.unsafe(text, [...parameters])).raw()
-      const { from } = options.transform.column
-      const names = new Map(from && text.match(/\b[a-z][a-z\d]*(?:_[a-z\d]+)*\b/g)?.map((word) => [from(word), word]))
-      const columns = rows.columns?.map(({ name }) => names.get(name) ?? name) ?? []
-      return rows.map((row) =>
-        Object.fromEntries(row.map((value, at) => [columns[at], value && decoder.decode(value)]))
-      )
-    } catch (error) {
-      const { code, severity, syscall } = Object(error)
-      if (severity === "FATAL" || syscall !== undefined || /^CONNECTION_/.test(code)) closed = { error }
-      throw error
-    }
-  }
-  return { query, release: () => closed === undefined && release() }
-}
-
 export const ofPostgresJs = (client: Client): Hooked => {
   /** How many connections the user's transactions and reservations have or wait for. */
   let held = 0
   const lender = new Lender({
     isFull: () => held >= client.options.max,
-    lease: async () => {
-      const reserved = await client.reserve()
-      return leaseOf(client, reserved, reserved.release)
-    }
+    lease: () => Leases.ofPool(client)
   })
   const hold = () => {
     let isHeld = true
@@ -136,7 +106,7 @@ export const ofPostgresJs = (client: Client): Hooked => {
   }
 
   const hookReserved = (sql: Reserved, letGo: () => void) => {
-    const lease = async () => ifIdle(leaseOf(client, sql, () => {}))
+    const lease = async () => ifIdle(Leases.ofReserved(client, sql))
     const connection = new Connection(client, { lender, lease })
     const release = () =>
       connection.release(() => {

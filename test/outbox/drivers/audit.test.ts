@@ -1,4 +1,5 @@
 /** The audit of declared tables, for the queries of each library on each driver. */
+import { AsyncResource } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
 import { Cause, Effect, Exit, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
@@ -100,6 +101,23 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
           )
           const woken = Effect.all([isLoading.await, query("owners"), hasRead.open])
           assert.deepStrictEqual(yield* findings(Effect.all([woken, waking], { concurrency: 2 })), [])
+        })
+      )
+    )
+
+    it.effect("it follows a query that starts when it is awaited, in a resource of its own, as Prisma's does", () =>
+      audited((log) =>
+        Effect.gen(function* () {
+          const pool = Outbox.driver(yield* start(drivers["a Pool of pg"]))
+          const lazy = (table: string) => ({
+            // biome-ignore lint/suspicious/noThenProperty: it stands for a library's lazy promise
+            then: (...parts) =>
+              new AsyncResource("query")
+                .runInAsyncScope(() => later().then(() => pool.query(`select from ${table}`)))
+                .then(...parts)
+          })
+          const both = load("lazy", [items.all], async () => [await lazy("items"), await lazy("owners")])
+          assert.deepStrictEqual([yield* findings(both), log], [["lazy: owners"], []])
         })
       )
     )

@@ -133,6 +133,12 @@ const ofPostgresJs: Forms = {
   "a write in a fragment": (sql, id) =>
     sql`with done as (${sql`delete from items where id = ${id} returning 1`}) select`,
   "a list of fragments": (sql, id) => sql`with done as (${[sql`delete from items`, sql`where id = ${id}`]}) select`,
+  "a function in a helper's fragment": async (sql, id) => {
+    await sql.unsafe(
+      `create function gone(int) returns int language sql as 'delete from items where id = $1 returning 1'`
+    )
+    await sql`select * from (values ${sql([[sql`gone(${id})`]])}) as a`
+  },
   values: (sql, id) => sql`update items set name = 'new' where id = ${id} returning id`.values(),
   execute: (sql, id) => sql.unsafe(rename(id)).execute(),
   catch: (sql, id) => sql.unsafe(rename(id)).catch(assert.fail),

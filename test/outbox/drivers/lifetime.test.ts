@@ -152,6 +152,20 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
       )
     }
 
+    it.effect("the layer can be the first to use a connection of postgres.js, which fetches no types", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          yield* migrate(yield* pgPool(url))
+          const sql = Outbox.driver(yield* postgresJs(url, { fetch_types: false, max: 1 }))
+          yield* startIdle({ driver: sql })
+          yield* fill(1)
+          yield* promised(() => sql.unsafe(rename(1)))
+          assert.isFalse(yield* isCached(1))
+        })
+      )
+    )
+
     it.effect("a commit whose connection breaks gives the driver's error, and has invalidated if it took effect", () =>
       withCache(() =>
         Effect.gen(function* () {
