@@ -143,7 +143,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                 "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
               yield* until(promised(async () => (await admin.query(end)).rows.length > 0))
               yield* promised(() => other.query("rollback"))
-              yield* Fiber.await(waiting)
+              yield* Fiber.join(waiting)
               yield* promised(() => libraries[name].Drizzle(driver).transaction((tx) => tx.run(rename(id))))
               assert.isFalse(yield* isCached(id))
             }
