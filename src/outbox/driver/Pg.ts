@@ -70,21 +70,27 @@ const queryOf =
 
 const ignore = () => {}
 
-/** Without a listener, the error of a connection that breaks between two queries would end the process. */
-const leaseOf = (client: Client, isPooled: boolean, release: (isBroken: boolean) => void = ignore): Lease => {
-  let hasFailed = false
+/**
+ * Without a listener, the error of a connection that breaks between two queries would end the process. A client outside a
+ * pool has no `release`, and is never ended, since nothing would replace it.
+ */
+const leaseOf = (client: Client, release?: (isBroken: boolean) => void): Lease => {
+  let isBroken = false
   client.on("error", ignore)
   return {
     query: async (text, parameters) => {
-      hasFailed = true
-      const { rows } = await client.query(text, [...parameters])
-      hasFailed = false
-      return rows
+      try {
+        return (await client.query(text, [...parameters])).rows
+      } catch (error) {
+        // Only the server's refusal of a statement leaves the connection fit for use. Its class 57P ends the session.
+        const { code, severity } = Object(error)
+        isBroken ||= severity === undefined || severity === "FATAL" || /^57P/.test(code)
+        throw error
+      }
     },
-    // A client outside a pool is not replaced if it ends.
-    abandon: isPooled ? () => client.end(ignore) : undefined,
+    abandon: release && (() => client.end(ignore)),
     release: () => {
-      release(hasFailed)
+      release?.(isBroken)
       client.off("error", ignore)
     }
   }
@@ -92,7 +98,7 @@ const leaseOf = (client: Client, isPooled: boolean, release: (isBroken: boolean)
 
 export const ofClient = (client: Client): Hooked => {
   const lender = new Lender()
-  const connection = new Connection(client, { lender, lease: async () => ifIdle(leaseOf(client, false)) })
+  const connection = new Connection(client, { lender, lease: async () => ifIdle(leaseOf(client)) })
   lender.offer(connection)
   return { proxy: Facade.make(client, { query: queryOf(client, connection, false) }), lender }
 }
@@ -102,25 +108,42 @@ export const ofPgPool = (pool: Pool): Hooked => {
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: async () => {
       const client = await pool.connect()
-      return leaseOf(client, true, (isBroken) => client.release(isBroken))
+      return leaseOf(client, (isBroken) => client.release(isBroken))
     }
   })
 
-  // A client keeps its proxy, by which libraries know a connection that they have set up.
-  const clients = new WeakMap<Client, { connection: Connection; members: Facade.Members; proxy: PoolClient }>()
-  const hook = (client: PoolClient) => {
-    const connection = new Connection(pool, { lender, lease: async () => ifIdle(leaseOf(client, true)) })
+  /** Gives a client its hook, and a function for each time that the pool hands it out. */
+  const hook = (client: PoolClient): (() => PoolClient) => {
+    let discard = ignore
+    const lease = async () => ifIdle(leaseOf(client, (isBroken) => isBroken && discard()))
+    const connection = new Connection(pool, { lender, lease })
     const members: Facade.Members = { query: queryOf(client, connection, false) }
-    return { connection, members, proxy: Facade.make(client, members) }
+    const proxy = Facade.make(client, members)
+    return () => {
+      // The pool gives a client a new `release` each time.
+      const { release } = client
+      let releasedBy: "user" | "outbox" | undefined
+      members.release = (...parts: Array<unknown>) => {
+        if (releasedBy === "outbox") return
+        releasedBy = "user"
+        connection.release(() => release(...parts))
+      }
+      // A broken client would keep its place in a full pool until its writer has waited, in vain.
+      discard = () => {
+        if (releasedBy !== undefined) return
+        releasedBy = "outbox"
+        connection.release(() => release(true))
+      }
+      return proxy
+    }
   }
+  // A client keeps its proxy, by which libraries know a connection that they have set up.
+  const hooks = new WeakMap<Client, () => PoolClient>()
   const checkOut = async (): Promise<PoolClient> => {
     const client = await pool.connect()
-    const known = clients.get(client) ?? hook(client)
-    clients.set(client, known)
-    // The pool gives a client a new `release` each time.
-    const { release } = client
-    known.members.release = (...parts: Array<unknown>) => known.connection.release(() => release(...parts))
-    return known.proxy
+    const handOut = hooks.get(client) ?? hook(client)
+    hooks.set(client, handOut)
+    return handOut()
   }
   const connect = (callback?: Callback) => {
     if (callback === undefined) return checkOut()

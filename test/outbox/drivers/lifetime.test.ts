@@ -169,7 +169,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
     it.effect("a commit whose connection breaks gives the driver's error, and has invalidated if it took effect", () =>
       withCache(() =>
         Effect.gen(function* () {
-          const pool = Outbox.driver(yield* drivers["a Pool of pg"])
+          const pool = Outbox.driver(yield* pgPool(yield* database, { max: 1 }))
           yield* migrate(pool)
           yield* startIdle({ driver: pool })
           yield* fill(1)
