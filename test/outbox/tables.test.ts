@@ -376,6 +376,12 @@ it("Outbox.table refuses what it cannot declare, and its types follow its column
   )
   assert.throws(() => Outbox.table("todos", ["id"] as never), /columns are an object/)
   assert.throws(() => Outbox.table(""), /table is a name/)
+  assert.throws(() => Outbox.table("todos", { "": "text" }), /a column is a name/)
+  for (const option of ["schema", "cache"]) {
+    assert.throws(() => Outbox.table("todos", {}, { [option]: "" }), `${option} is a name`)
+    assert.isEmpty(Outbox.table("todos", {}, { [option]: "shop" }).warnings)
+    assert.include(Outbox.table("todos", {}, { [`${option}s`]: "shop" }).warnings?.join(), `${option}s`)
+  }
   // @ts-expect-error
   todos.where({ other: 1 })
   // @ts-expect-error
