@@ -99,6 +99,10 @@ const inCluster = <A, E>(test: Effect.Effect<A, E, TestCluster | Scope.Scope>) =
 const whateverFails = (test: (refused: Step | "none") => Effect.Effect<void, never, TestCluster | Scope.Scope>) =>
   Effect.forEach(["none", ...steps] as const, (refused) => inCluster(test(refused)), all)
 
+const markKeys = before.flatMap(({ marks }) => marks.map(({ key }) => key))
+
+const minute = Effect.all([settle, TestClock.adjust("1 minute"), settle])
+
 const refusal = Effect.dieMessage("refused")
 
 describe.each(Object.entries(changes))("if a table has changed in %s", (name, findings) => {
@@ -172,8 +176,7 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const { first, other } = yield* running
-      const minute = Effect.all([settle, TestClock.adjust("1 minute"), settle])
-      const lose = other.backend.delete(before.flatMap(({ marks }) => marks.map(({ key }) => key)))
+      const lose = other.backend.delete(markKeys)
       first.ahead.set("compare", refusal)
       yield* Effect.all([lose, minute, Effect.sync(() => first.ahead.clear()), minute])
       expect(yield* leftBy(before)).toBe("first,second")
@@ -184,4 +187,15 @@ it.effect(
       yield* Effect.all([first.close, TestClock.adjust("29 days")])
       expect(yield* leftBy(findingsOf("ba"))).toBe("first,second")
     }).pipe(inCluster)
+)
+
+it.effect("a process does not put a lost mark back while the invalidation for it is still due", () =>
+  Effect.gen(function* () {
+    const { first, other } = yield* running
+    const changed = findingsOf("ba")
+    first.ahead.set("invalidate", refusal)
+    yield* Effect.all([first.update(changed), other.backend.delete(markKeys), minute])
+    yield* until(Effect.sync(() => first.done.includes("record")))
+    expect(yield* Effect.zipRight(first.close, leftBy(changed))).toBe("second")
+  }).pipe(inCluster)
 )

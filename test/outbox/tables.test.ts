@@ -395,7 +395,7 @@ it("Outbox.table refuses what it cannot declare, and its types follow its column
 it.effect("Outbox.reads does nothing outside a load, and refuses a bare table", () =>
   Effect.gen(function* () {
     yield* Outbox.reads(todos.all)
-    const exit = yield* Effect.exit(Outbox.reads(todos as never))
+    const exit = yield* Effect.exit(Outbox.reads(orgs.all, todos as never))
     assert.match(Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "", /Outbox.reads.*table.all/)
   })
 )
