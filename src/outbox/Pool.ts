@@ -31,7 +31,11 @@ export type Failure = SqlError.SqlError | DriverError
 export interface Connection {
   /** Runs a statement without preparing it, because a prepared one would keep the plan that was made for an empty table. */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
-  /** Gives up a connection that has fallen silent, and tells what must become of its query. */
+  /** Runs several statements as one transaction, and gives the rows of the last. If it is there, it replaces `begin`. */
+  readonly atOnce?:
+    | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
+    | undefined
+  /** Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end. */
   readonly abandon: () => "leave" | "interrupt"
 }
 
@@ -39,8 +43,8 @@ export interface Connection {
 export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
 
 /**
- * This comment ends the outbox's own statements. An SQL client may be built on a driver that has the hook, which must
- * not make the outbox wait for itself.
+ * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped driver,
+ * the hook ignores them, so that the outbox does not wait for itself.
  */
 export const signature = "\n/* ghostdb outbox */"
 

@@ -54,8 +54,8 @@ const reasonOf = (error: unknown): string => {
   return quotesValues.test(code) ? `it fails with PostgreSQL's error ${code}` : String(error)
 }
 
-/** Other statements, such as `lock` and `show`, cannot be planned, and give no rows of a table. */
-const mayRead = (text: string) => /\bselect\b/i.test(text)
+/** Other statements, such as `lock` and `show`, cannot be planned, and give no rows of a table. An unknown text is empty. */
+const mayRead = (text: string) => /^$|\bselect\b|^\s*(?:copy|execute)\b/i.test(text)
 
 const inTransaction = (
   { run }: Connection,

@@ -11,15 +11,15 @@ import * as NodeInternals from "../../runtime/NodeInternals.js"
 import type { Step } from "./Steps.js"
 
 /**
- * These resources run a callback for their maker, and so does a library's own `AsyncResource`, as Prisma has one for each
- * query. A socket runs callbacks for whoever uses it later.
+ * The kinds of asynchronous resource that inherit their creator's loads. So does a library's own `AsyncResource`, as Prisma
+ * has one for each query. Sockets do not, because later callers reuse them.
  */
 const continuations = ["PROMISE", "Microtask", "TickObject", "Immediate", "Timeout"]
 
 const owners = /* @__PURE__ */ new WeakMap<object, Enclosing.Loads>()
 
 let tracking: ReturnType<typeof track>
-let isNeeded = false
+let isEnabled = false
 let runningLoads = 0
 
 const current = (): Enclosing.Loads => {
@@ -47,20 +47,23 @@ const track = () => {
 }
 
 /** Is called when a driver gets the hook. */
-export const need = (): void => {
-  isNeeded = true
+export const enable = (): void => {
+  isEnabled = true
 }
 
-/** Runs an audited load. `ifBlind` runs if this runtime may hide some of its statements. */
-export const observe = <A, E, R>(load: Effect.Effect<A, E, R>, ifBlind: Effect.Effect<void>): Effect.Effect<A, E, R> =>
+/** Runs an audited load. `ifUntracked` runs if this runtime may hide some of its statements. */
+export const observe = <A, E, R>(
+  load: Effect.Effect<A, E, R>,
+  ifUntracked: Effect.Effect<void>
+): Effect.Effect<A, E, R> =>
   Effect.suspend(() => {
-    if (!isNeeded) return load
+    if (!isEnabled) return load
     tracking ??= track()
     const begin = Effect.sync(() => runningLoads++ === 0 && tracking?.hook.enable())
     const end = Effect.sync(() => --runningLoads === 0 && tracking?.hook.disable())
     return Effect.acquireUseRelease(
       begin,
-      () => (tracking === undefined ? Effect.zipRight(ifBlind, load) : load),
+      () => (tracking === undefined ? Effect.zipRight(ifUntracked, load) : load),
       () => end
     )
   })

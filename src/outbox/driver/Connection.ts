@@ -40,8 +40,8 @@ export class Connection implements Sender, Lendable {
   readonly #driver: object
   readonly #lending: Lending | undefined
   #transaction: Writes | undefined
-  /** While the outbox has the connection, the user's statements are held here. */
-  #loan: { readonly held: Array<() => void>; readonly ended: Promise<void> } | undefined
+  /** While the outbox has the connection, the user's statements are held here. `ended` is there once it has it. */
+  #loan: { readonly held: Array<() => void>; ended?: Promise<void> } | undefined
   /** The commits that wait for their notes. A connection that is back in its pool is not the hook's to lend. */
   #waiting = new Set<object>()
 
@@ -53,8 +53,17 @@ export class Connection implements Sender, Lendable {
 
   send<A>(statement: Statement, run: () => Promise<A>): Promise<A> {
     const steps = stepsOf(statement)
-    if (this.#loan === undefined) return this.#send(steps, run)
-    return new Promise((resolve) => this.#inTurn(() => resolve((async () => this.#send(steps, run))())))
+    return this.whenFree(() => this.#send(steps, run))
+  }
+
+  /** Runs something of the user's at once, or in its turn after the outbox's loan. */
+  whenFree<A>(run: () => Promise<A>): Promise<A> {
+    if (this.#loan === undefined) return run()
+    return new Promise((resolve) => this.#inTurn(() => resolve((async () => run())())))
+  }
+
+  get isInTransaction(): boolean {
+    return this.#transaction !== undefined
   }
 
   pass(statement: Statement, run: () => void): void {
@@ -65,7 +74,7 @@ export class Connection implements Sender, Lendable {
     })
   }
 
-  /** Gives the connection back to its pool by `run`. A transaction that is left open is none that the hook knows. */
+  /** Returns the connection to its pool by `run`, after any loan. The hook forgets a transaction that is still open. */
   release(run: () => void): void {
     this.#waiting = new Set()
     this.#lending?.lender.withdraw(this)
@@ -80,10 +89,7 @@ export class Connection implements Sender, Lendable {
     const { lease, lender } = this.#lending
     const held: Array<() => void> = []
     let end = () => {}
-    const ended = new Promise<void>((resolve) => {
-      end = resolve
-    })
-    this.#loan = { held, ended }
+    this.#loan = { held }
     const takeBack = () => {
       this.#loan = undefined
       // One of the held statements may end a transaction, and so start the next loan.
@@ -91,23 +97,32 @@ export class Connection implements Sender, Lendable {
       end()
       lender.serve()
     }
-    return lease().then(
-      (own): Lease => ({
-        query: own.query,
-        abandon: () => {
-          own.abandon?.()
-          end()
-        },
-        release: () => {
-          own.release()
+    const begin = (own: Lease) => {
+      const ended = new Promise<void>((resolve) => {
+        end = resolve
+      })
+      this.#loan = { held, ended }
+      return own
+    }
+    return lease()
+      .then(begin)
+      .then(
+        (own): Lease => ({
+          query: own.query,
+          abandon: () => {
+            own.abandon?.()
+            end()
+          },
+          release: () => {
+            own.release()
+            takeBack()
+          }
+        }),
+        (error: unknown) => {
           takeBack()
+          throw error
         }
-      }),
-      (error: unknown) => {
-        takeBack()
-        throw error
-      }
-    )
+      )
   }
 
   #inTurn(run: () => void): void {
@@ -122,23 +137,23 @@ export class Connection implements Sender, Lendable {
     let result = run()
     if (before !== undefined && this.#transaction === undefined) this.#lending?.lender.serve()
     if (begun !== undefined) {
-      // It is safe to take a transaction for ended: its writes then wait too early, and its commit waits for everything.
+      // If this query fails, no transaction counts as open. If that is wrong, later writes only wait needlessly.
       result = result.catch((error: unknown) => {
         if (this.#transaction === begun) this.#transaction = undefined
         this.#lending?.lender.serve()
         throw error
       })
     }
-    // No error proves a rollback, so a failed commit waits too.
+    // A commit that reports an error may still have succeeded, so it waits too.
     const waiting = this.#waiting
     return committed === undefined ? result : result.finally(() => this.#await(committed, waiting))
   }
 
-  /** Gives the writes that these steps commit, if there are any. The earliest writes' wait covers later ones too. */
+  /** Updates the transaction's state, and gives the writes that the steps commit. The first commit's wait covers later ones. */
   #follow(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
     let committed: Writes | undefined
     const commit = (writes: Writes) => {
-      if (writes.areAny) committed ??= writes
+      if (writes.hasWritten) committed ??= writes
     }
     for (const step of steps) {
       const open = this.#transaction

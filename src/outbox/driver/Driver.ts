@@ -57,12 +57,12 @@ const hooked = (given: object) => {
 }
 
 export const hook = <D extends Driver>(driver: D): D => {
-  Callers.need()
+  Callers.enable()
   // The proxy has all the members of its driver.
   return hooked(driver).proxy as D
 }
 
-/** The driver without its hook, by which writers find the outbox, and the outbox's way to its connections. */
+/** Gives the unwrapped driver as the id by which writers find the outbox, and a pool for the outbox's queries. */
 export const databaseOf = (given: Driver): { readonly id: object; readonly pool: Pool } => {
   const { driver, lender } = hooked(given)
   const attempt = <A>(run: () => Promise<A>) =>
@@ -71,10 +71,14 @@ export const databaseOf = (given: Driver): { readonly id: object; readonly pool:
     attempt(() => lender.lease()),
     (lease) => Effect.sync(() => lease.release())
   )
+  // A query is uninterruptible, because the driver would go on with it. The caller states the type of its rows.
+  const asEffect =
+    <Value>(query: (text: string, parameters: ReadonlyArray<Value>) => Promise<ReadonlyArray<unknown>>) =>
+    <Row>(text: string, parameters: ReadonlyArray<Value> = []) =>
+      Effect.uninterruptible(attempt(() => query(text, parameters) as Promise<ReadonlyArray<Row>>))
   const pool: Pool = Effect.map(leased, (lease) => ({
-    // The driver would go on with an interrupted query. Its rows are as the text of the query says.
-    run: <Row>(text: string, parameters: ReadonlyArray<unknown> = []) =>
-      Effect.uninterruptible(attempt(() => lease.query(text, parameters) as Promise<ReadonlyArray<Row>>)),
+    run: asEffect(lease.query),
+    atOnce: lease.atOnce && asEffect(lease.atOnce),
     abandon: () => {
       lease.abandon?.()
       return "leave"

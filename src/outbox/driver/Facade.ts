@@ -3,8 +3,8 @@
 export type Members = Record<PropertyKey, unknown>
 
 /**
- * `members` take the place of the object's own. If a program replaces one of them, as a spy or a tracer does, it replaces
- * the proxy's: its function calls the hook, which would otherwise call that function again.
+ * `members` take the place of the object's own. A spy that replaces one of them changes only the proxy. On the driver,
+ * the spy and the hook would call each other for ever.
  */
 export const make = <A extends object>(
   target: A,

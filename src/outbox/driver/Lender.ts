@@ -7,6 +7,8 @@
 /** A connection that the outbox has to itself. */
 export interface Lease {
   readonly query: (text: string, parameters: ReadonlyArray<unknown>) => Promise<ReadonlyArray<unknown>>
+  /** Runs several statements as one transaction, if the lease keeps no connection between two queries. */
+  readonly atOnce?: (text: string, parameters: ReadonlyArray<string>) => Promise<ReadonlyArray<unknown>>
   /** Ends a query that gets no answer, if the driver has a way. */
   readonly abandon?: (() => void) | undefined
   readonly release: () => void
@@ -67,22 +69,27 @@ export class Lender {
   }
 }
 
-/**
- * Fails if a connection is in a transaction that the hook has not seen, which the outbox would commit. The two times are
- * equal only in a transaction's first statement, and only by the simple protocol.
- */
-export const checkIdle = async (simpleQuery: (text: string) => Promise<ReadonlyArray<unknown>>): Promise<void> => {
-  const rows = await simpleQuery("select 1 where transaction_timestamp() = statement_timestamp()")
-  if (rows.length === 0) throw new Error("its connection is in a transaction that has not begun through Outbox.driver")
-}
+export const unseenTransaction = (): Error =>
+  new Error("its connection is in a transaction that has not begun through Outbox.driver, or was left open")
 
-/** Puts {@link checkIdle} before a lease's first query, so that a check without an answer is abandoned like any query. */
+/** The two times are equal only in a transaction's first statement, and only by the simple protocol. */
+const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
+
+/**
+ * Makes a lease refuse all queries if its connection is in a transaction, which the outbox would commit. The check may
+ * wait behind a slow statement of the user's, so until it has passed, the connection is not closed for its silence.
+ */
 export const ifIdle = (lease: Lease): Lease => {
   let checked: Promise<void> | undefined
+  let hasPassed = false
+  const check = async () => {
+    if ((await lease.query(isIdle, [])).length === 0) throw unseenTransaction()
+    hasPassed = true
+  }
   const query: Lease["query"] = async (text, parameters) => {
-    checked ??= checkIdle((check) => lease.query(check, []))
+    checked ??= check()
     await checked
     return lease.query(text, parameters)
   }
-  return { ...lease, query }
+  return { query, abandon: () => hasPassed && lease.abandon?.(), release: lease.release }
 }

@@ -3,7 +3,7 @@
 import { Connection, inCallback, type Sender } from "./Connection.js"
 import type { Hooked } from "./Driver.js"
 import * as Facade from "./Facade.js"
-import { checkIdle, type Lease, Lender } from "./Lender.js"
+import { type Lease, Lender, unseenTransaction } from "./Lender.js"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>
@@ -21,7 +21,10 @@ export interface PGlite extends Queryable {
 
 /** `transaction` is the only way to have PGlite to oneself. The outbox ends that transaction, and begins its own. */
 const leaseOf = async (pglite: PGlite): Promise<Lease> => {
-  await checkIdle(async (text) => (await pglite.exec(text))[0]?.rows ?? [])
+  // A local setting outlasts its statement only in a transaction. A test may have stopped the clock that `ifIdle` needs.
+  await pglite.exec("select set_config('ghostdb.probe', 'on', true)")
+  const [probe] = await pglite.exec("select 1 where current_setting('ghostdb.probe', true) = 'on'")
+  if (probe?.rows.length !== 0) throw unseenTransaction()
   return new Promise((resolve, reject) => {
     const hold = async (tx: Queryable) => {
       await tx.exec("commit")
@@ -48,6 +51,6 @@ export const ofPGlite = (pglite: PGlite): Hooked => {
   const connection = new Connection(pglite, { lender, lease: () => leaseOf(pglite) })
   lender.offer(connection)
   const transaction: PGlite["transaction"] = (body) =>
-    inCallback(pglite, (sender) => pglite.transaction((tx) => body(hook(tx, sender))))
+    inCallback(pglite, (sender) => connection.whenFree(() => pglite.transaction((tx) => body(hook(tx, sender)))))
   return { proxy: hook(pglite, connection, { transaction }), lender }
 }

@@ -14,6 +14,8 @@ interface Queryable {
 export interface Client extends Queryable {
   readonly on: (event: "error", listener: () => void) => unknown
   readonly off: (event: "error", listener: () => void) => unknown
+  /** Older versions lack this. It gives "I" if the connection was in no transaction after its last query. */
+  readonly getTransactionStatus?: () => string | null
   readonly end: (callback: () => void) => unknown
 }
 
@@ -108,11 +110,13 @@ export const ofPgPool = (pool: Pool): Hooked => {
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: async () => {
       const client = await pool.connect()
-      return leaseOf(client, (isBroken) => client.release(isBroken))
+      const lease = leaseOf(client, (isBroken) => client.release(isBroken))
+      // A pool also takes back a client whose transaction is still open.
+      return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease)
     }
   })
 
-  /** Gives a client its hook, and a function for each time that the pool hands it out. */
+  /** Wraps a client once, and gives the function to call at each checkout. */
   const hook = (client: PoolClient): (() => PoolClient) => {
     let discard = ignore
     const lease = async () => ifIdle(leaseOf(client, (isBroken) => isBroken && discard()))
@@ -128,7 +132,7 @@ export const ofPgPool = (pool: Pool): Hooked => {
         releasedBy = "user"
         connection.release(() => release(...parts))
       }
-      // A broken client would keep its place in a full pool until its writer has waited, in vain.
+      // This releases a broken client at once, so that a full pool can open a connection for the outbox.
       discard = () => {
         if (releasedBy !== undefined) return
         releasedBy = "outbox"

@@ -48,6 +48,10 @@ const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A =>
     const [made, [first, ...values]] = [sql(...parts), parts]
     if (isTemplate(first)) return Query.follow(made, { strings: first, values, isPlain: false }, sender)
     if (hasFragment(first)) return Query.remember(made, { strings: undefined, values, isPlain: true })
+    // An audit repeats the query with the values of a list, as in `in ${sql(ids)}`.
+    if (Array.isArray(first) && !first.some(Predicate.isObject)) {
+      return Query.remember(made, { strings: ["(null)"], values: first, isPlain: true })
+    }
     // The name may be that of a function which writes.
     const isName = typeof first === "string" && values.length === 0
     return isName ? Query.remember(made, { strings: [first], values, isPlain: true }) : made
@@ -67,7 +71,7 @@ const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> =
   return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => part(transaction(tx)) : part))
 }
 
-/** Gives a promise the methods by which version 4 cancels the wait of another for a connection. */
+/** Copies version 4's methods `cancel` and `signal` to the promise that wraps the original. */
 const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
   const { cancel, signal } = Object(original)
   if (cancel === undefined) return promise
@@ -81,9 +85,15 @@ const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
 export const ofPostgresJs = (client: Client): Hooked => {
   /** How many connections the user's transactions and reservations have or wait for. */
   let held = 0
+  const isFull = () => held >= client.options.max
+  const only = client.options.max === 1 ? new Connection(client) : undefined
   const lender = new Lender({
-    isFull: () => held >= client.options.max,
-    lease: () => Leases.ofPool(client)
+    isFull,
+    lease: async () => {
+      // A query cannot leave the pool's queue. This empty one waits there, so that the outbox can still borrow meanwhile.
+      if (isFull() && only?.isInTransaction !== true) await client.unsafe("select")
+      return Leases.ofPool(client, () => only?.isInTransaction === true)
+    }
   })
   const hold = () => {
     let isHeld = true
@@ -127,5 +137,5 @@ export const ofPostgresJs = (client: Client): Hooked => {
     )
     return cancellable(reserved, original)
   }
-  return { proxy: hook(client, ofPool(client), { begin, reserve }), lender }
+  return { proxy: hook(client, only ?? ofPool(client), { begin, reserve }), lender }
 }

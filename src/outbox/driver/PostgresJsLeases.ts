@@ -1,12 +1,21 @@
-/** The outbox's own queries on postgres.js. */
+/**
+ * The outbox's own queries on postgres.js. On the pool, each is one text, which PostgreSQL runs as one transaction. The
+ * driver's own ways to keep a connection are not safe in version 3: `reserve` loses one that is reconnecting, and `begin`
+ * can leave one in a transaction if its pipeline is full.
+ */
 import type { Lease } from "./Lender.js"
+import { inline } from "./Tokens.js"
 
 interface Sql {
   readonly unsafe: (text: string, parameters: Array<unknown>) => object
 }
 
-export interface Client {
-  readonly begin: (body: (tx: Sql) => Promise<void>) => Promise<unknown>
+interface Reserved extends Sql {
+  readonly release: () => void
+}
+
+export interface Client extends Sql {
+  readonly reserve: () => Promise<Reserved>
   readonly options: {
     readonly transform: { readonly column: { readonly from?: ((name: string) => string) | undefined } }
   }
@@ -24,8 +33,10 @@ const decoder = /* @__PURE__ */ new TextDecoder()
  */
 const rowsOf = async ({ options }: Client, sql: Sql, text: string, parameters: ReadonlyArray<unknown>) => {
   const query = Object(sql.unsafe(text, [...parameters])).raw()
-  const rows: RawRows = await (query.transform?.(false) ?? query)
-  if (!rows.every(Array.isArray))
+  const result = await (query.transform?.(false) ?? query).execute()
+  // A text of several statements may give a list of results.
+  const rows: RawRows = "command" in result ? result : result.at(-1)
+  if (rows.some((row) => !Array.isArray(row)))
     throw new Error("postgres.js 3 cannot turn transform.row off: give the layer a client without it")
   const { from } = options.transform.column
   const names = new Map(from && text.match(/\b[a-z][a-z\d]*(?:_[a-z\d]+)*\b/g)?.map((word) => [from(word), word]))
@@ -33,85 +44,61 @@ const rowsOf = async ({ options }: Client, sql: Sql, text: string, parameters: R
   return rows.map((row) => Object.fromEntries(row.map((value, at) => [columns[at], value && decoder.decode(value)])))
 }
 
-/** One connection. It gets no query once it has closed, because version 3 would throw outside all promises. */
-class Line {
-  closed: { readonly error: unknown } | undefined
-
-  constructor(
-    private readonly client: Client,
-    private readonly sql: Sql
-  ) {}
-
-  readonly query: Lease["query"] = async (text, parameters) => {
-    if (this.closed !== undefined) throw this.closed.error
-    try {
-      return await rowsOf(this.client, this.sql, text, parameters)
-    } catch (error) {
-      const { code, severity, syscall } = Object(error)
-      if (severity === "FATAL" || syscall !== undefined || /^CONNECTION_/.test(code)) this.closed = { error }
-      throw error
-    }
-  }
+const isDisconnection = (error: unknown): boolean => {
+  const { code, severity, syscall } = Object(error)
+  return severity === "FATAL" || syscall !== undefined || /^CONNECTION_/.test(code)
 }
 
-/** A connection that the user has reserved. */
-export const ofReserved = (client: Client, sql: Sql): Lease => ({
-  query: new Line(client, sql).query,
-  release: () => {}
-})
+/** A reserved connection. Once it has closed, version 3 throws outside all promises if it gets a query or is released. */
+export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease => {
+  let closed: { readonly error: unknown } | undefined
+  const query: Lease["query"] = async (text, parameters) => {
+    if (closed !== undefined) throw closed.error
+    return rowsOf(client, sql, text, parameters).catch((error: unknown) => {
+      if (isDisconnection(error)) closed = { error }
+      throw error
+    })
+  }
+  return { query, release: () => closed === undefined && release() }
+}
 
-const rolledBack = /* @__PURE__ */ Symbol()
+/** For how many milliseconds a query pauses while the pool's only connection is in a transaction. */
+const pause = 5
 
 /**
- * A connection of the pool, in a transaction of the driver. `reserve` would be simpler, but version 3 loses a connection
- * that is reserved while it reconnects. So the outbox's `begin` only sets the modes, its `commit` and `rollback` end the
- * driver's transaction, and a query without a `begin` is committed at once.
+ * The pool. Only an audit sends `begin`, and gets a reserved connection for that. `isInTransaction` tells whether the
+ * user has sent a plain `BEGIN`, as a pool of one connection allows: the outbox's query would become part of that.
  */
-const ofTransaction = (client: Client, onEnded: () => void): Promise<Lease> =>
-  new Promise((resolve, reject) => {
-    const hold = (tx: Sql) =>
-      new Promise<void>((commit, rollBack) => {
-        const line = new Line(client, tx)
-        let hasBegun = false
-        const end = async (commits: boolean) => {
-          if (line.closed !== undefined) throw line.closed.error
-          if (commits) commit()
-          else rollBack(rolledBack)
-          await ended.catch((error: unknown) => (error === rolledBack ? undefined : Promise.reject(error)))
-          onEnded()
-          return []
-        }
-        const query: Lease["query"] = async (text, parameters) => {
-          if (text === "commit" || text === "rollback") return end(text === "commit")
-          hasBegun ||= text.startsWith("begin ")
-          const rows = await line.query(text.replace(/^begin /, "set transaction "), parameters)
-          if (!hasBegun) await end(true)
-          return rows
-        }
-        ended.catch((error: unknown) => {
-          if (error !== rolledBack) line.closed ??= { error }
-        })
-        resolve({ query, release: () => void end(false).catch(() => {}) })
-      })
-    const ended = client.begin(hold)
-    ended.catch(reject)
-  })
-
-/** A lease of the pool. Each of its transactions may get another connection. */
-export const ofPool = async (client: Client): Promise<Lease> => {
-  let current: Lease | undefined
-  const begin = () =>
-    ofTransaction(client, () => {
-      current = undefined
-    })
-  // Version 3 gives the error by which the server has ended a connection to the next query too.
-  const next = () => begin().catch(begin)
-  current = await next()
+export const ofPool = (client: Client, isInTransaction: () => boolean): Lease => {
+  let reserved: Lease | undefined
+  let isAbandoned = false
+  const inTurn = async <A>(run: () => Promise<A>): Promise<A> => {
+    while (isInTransaction()) {
+      if (isAbandoned) throw new Error("the only connection is in a transaction")
+      await new Promise((resolve) => setTimeout(resolve, pause))
+    }
+    return run()
+  }
+  /** The outbox's queries are safe to repeat. Version 3 also gives the error of a closed connection to the next query. */
+  const send = (text: string, parameters: ReadonlyArray<unknown>, repeats = 2): ReturnType<Lease["query"]> =>
+    inTurn(() => rowsOf(client, client, text, parameters)).catch((error: unknown) =>
+      repeats > 0 && !isAbandoned && isDisconnection(error)
+        ? send(text, parameters, repeats - 1)
+        : Promise.reject(error)
+    )
   return {
     query: async (text, parameters) => {
-      current ??= await next()
-      return current.query(text, parameters)
+      if (reserved === undefined && text.startsWith("begin")) {
+        const sql = await inTurn(() => client.reserve())
+        reserved = ofReserved(client, sql, sql.release)
+      }
+      if (reserved !== undefined) return reserved.query(text, parameters)
+      return text === "rollback" ? [] : send(text, parameters)
     },
-    release: () => current?.release()
+    atOnce: (text, parameters) => send(inline(text, parameters), []),
+    abandon: () => {
+      isAbandoned = true
+    },
+    release: () => reserved?.release()
   }
 }

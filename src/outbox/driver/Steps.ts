@@ -1,20 +1,11 @@
 /** Splits the text of a query into its statements, and tells those that begin and end a transaction. */
 import * as Writing from "../Writing.js"
+import { split } from "./Tokens.js"
 
 /** `prepare` ends a transaction for its connection, and leaves the commit to a later `COMMIT PREPARED`. */
 export type Control = "begin" | "commit" | "rollback" | "prepare"
 
 export type Step = { readonly control: Control } | { readonly control?: undefined; readonly text: string }
-
-/** A semicolon, or something in which a semicolon ends nothing: a comment, a string, or a quoted name. */
-const tokens =
-  /;|--[^\n\r]*|\/\*.*?\*\/|(?<![\w$])e'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$).*?\1/gis
-
-const split = (text: string): ReadonlyArray<string> => {
-  if (!text.includes(";")) return [text]
-  const ends = Array.from(text.matchAll(tokens)).flatMap(({ 0: token, index }) => (token === ";" ? [index] : []))
-  return [...ends, text.length].map((end, at) => text.slice((ends[at - 1] ?? -1) + 1, end))
-}
 
 const isBlank = (text: string) => /^(?:\s|--[^\n\r]*(?![^\n\r])|\/\*(?:(?!\*\/).)*\*\/)*$/s.test(text)
 
@@ -30,7 +21,7 @@ const stepsOf = (text: string): ReadonlyArray<Step> => {
     case "end":
     case "rollback":
     case "abort": {
-      // A rollback to a savepoint ends nothing, and undoes no more than the hook has seen.
+      // A rollback to a savepoint leaves the transaction open, so it is ignored.
       if (/^(?:\s+(?:work|transaction))?\s+to\b/i.test(rest)) return []
       const end = { control: word === "commit" || word === "end" ? "commit" : "rollback" } as const
       return /^[\s\w]*\band\s+chain\b/i.test(rest) ? [end, { control: "begin" }] : [end]

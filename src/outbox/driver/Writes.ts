@@ -9,7 +9,7 @@ export class Writes {
   readonly #driver: object
   /** The wait of each outbox that ran when the transaction began. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.Wait>
-  /** A statement that may have written, and one that changes the catalog if there is any. It stands for all. */
+  /** One statement that represents the transaction: its first write, or a later change of the catalog. */
   #sample: string | undefined
 
   private constructor(driver: object, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
@@ -28,7 +28,7 @@ export class Writes {
     return new Writes(driver, [], "")
   }
 
-  get areAny(): boolean {
+  get hasWritten(): boolean {
     return this.#sample !== undefined
   }
 
@@ -36,7 +36,7 @@ export class Writes {
     if (this.#sample === undefined ? this.#mayWrite(text) : Writing.changesCatalog(text)) this.#sample = text
   }
 
-  /** Only an outbox knows the functions that write. Other writes also count without one, which may start meanwhile. */
+  /** Plain writes count even if no outbox runs, since one may start before the commit. Only an outbox knows the functions that write. */
   #mayWrite(text: string): boolean {
     if (Writing.mayWrite(text, noFunctions)) return true
     return Outboxes.ofDriver(this.#driver).some(({ forStatements }) => forStatements?.([text]) !== undefined)

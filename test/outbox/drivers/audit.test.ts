@@ -1,4 +1,5 @@
 /** The audit of declared tables, for the queries of each library on each driver. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { AsyncResource } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
 import { Cause, Effect, Exit, Schema } from "effect"
@@ -136,6 +137,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
             name: () => sql`select ${sql("id")} from ${sql("owners")}`,
             list: () => sql`select 1 from owners where id in ${sql([1, 2])} and id > ${0}`,
             called: () => sql`select owner(${1})`.values(),
+            listed: () => sql`select owner(id) from items where id in ${sql([1, 2])}`,
             cursor: async () => {
               for await (const _ of sql`select id from owners where id = ${1}`.cursor());
             }
@@ -144,6 +146,22 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
           const expected = Object.keys(queries).map((name) => `${name}: owners`)
           assert.deepStrictEqual(yield* findings(Effect.all(all)), expected.sort())
           assert.deepStrictEqual(log, [])
+        })
+      )
+    )
+
+    it.effect("it says so if it cannot repeat a query", () =>
+      audited((log) =>
+        Effect.gen(function* () {
+          const pool = Outbox.driver(yield* start(drivers["a Pool of pg"]))
+          const client = yield* Effect.acquireRelease(
+            promised(() => pool.connect()),
+            (client) => Effect.sync(() => client.release())
+          )
+          yield* promised(() => client.query({ name: "owners", text: "select from owners" }))
+          const unknown = load("unknown", [items.all], () => client.query({ name: "owners" }))
+          assert.deepStrictEqual(yield* findings(unknown), [])
+          assert.match(log.join(), /cannot tell which tables a query of the store "unknown" reads/)
         })
       )
     )

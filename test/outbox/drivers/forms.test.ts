@@ -1,4 +1,5 @@
 /** The drivers' other ways to send a statement, and what must stay as it is without the hook. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { once } from "node:events"
 import { writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"

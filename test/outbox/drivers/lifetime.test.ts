@@ -1,4 +1,5 @@
 /** The hook before, beside and after a layer, and the layer on a driver in trouble. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
 
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
@@ -152,12 +153,54 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
       )
     }
 
+    for (const [name, open] of Object.entries({ "a Pool of pg": pgPool, "postgres.js": postgresJs })) {
+      it.effect(`on ${name} with one connection, the layer leaves a plain BEGIN to its sender`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const driver = Outbox.driver(yield* open(yield* database, { max: 1 }))
+            yield* migrate(driver)
+            yield* startIdle({ driver })
+            yield* fill(1, 2)
+            for (const [id, end] of [
+              [1, "rollback"],
+              [2, "commit"]
+            ] as const) {
+              yield* promised(() => exec(driver, "begin").then(() => exec(driver, rename(id))))
+              const waiting = yield* Effect.fork(Outbox.awaitApplied)
+              yield* promised(() => exec(driver, "select pg_sleep(0.05)").then(() => exec(driver, end)))
+              yield* Fiber.await(waiting)
+            }
+            const rows = yield* promised(() =>
+              libraries[name].Drizzle(driver).run("select id from items where name = 'new'")
+            )
+            assert.deepStrictEqual([rows, yield* isCached(1), yield* isCached(2)], [[{ id: 2 }], true, false])
+          })
+        )
+      )
+    }
+
+    it.effect("the layer does not commit a transaction that was left open in the pool", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const pool = Outbox.driver(yield* pgPool(url, { max: 1 }))
+          yield* migrate(pool)
+          yield* startIdle({ driver: pool })
+          const client = yield* promised(() => pool.connect())
+          yield* promised(() => client.query(`begin; ${rename(1)}`).finally(() => client.release()))
+          assert.strictEqual((yield* Effect.flip(Outbox.awaitApplied))._tag, "NotApplied")
+          const other = yield* pgClient(url)
+          assert.isEmpty((yield* promised(() => other.query("select from items where name = 'new'"))).rows)
+        })
+      )
+    )
+
     it.effect("the layer can be the first to use a connection of postgres.js, which fetches no types", () =>
       withCache(() =>
         Effect.gen(function* () {
           const url = yield* database
           yield* migrate(yield* pgPool(url))
-          const sql = Outbox.driver(yield* postgresJs(url, { fetch_types: false, max: 1 }))
+          const sql = Outbox.driver(yield* postgresJs(url, { fetch_types: false, max: 2, max_pipeline: 1 }))
           yield* startIdle({ driver: sql })
           yield* fill(1)
           yield* promised(() => sql.unsafe(rename(1)))

@@ -1,5 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import * as Steps from "../../../src/outbox/driver/Steps.js"
+import * as Tokens from "../../../src/outbox/driver/Tokens.js"
 import * as Writing from "../../../src/outbox/Writing.js"
 
 const shown = (text: string) =>
@@ -30,6 +31,12 @@ it.each([
   ["copy t to stdout; copy t from stdin; copy (delete from t returning *) to stdout", "read write write"],
   [" ; -- nothing", ""]
 ])("%s has the steps: %s", (text, steps) => expect(shown(text)).toBe(steps))
+
+it("parameters go only where their placeholders are, and cannot end their quotes", () => {
+  expect(Tokens.inline(`select $2, '$1', "a$1", a$1, $1::text`, ["it's \\ $&", "$1"])).toBe(
+    `select E'$1', '$1', "a$1", a$1, E'it''s \\\\ $&'::text`
+  )
+})
 
 it("a text of megabytes is split too", () => {
   const text = `insert into t values (e'${"a\\';".repeat(500_000)}'); ${" ".repeat(1_000_000)}; commit`

@@ -1,4 +1,5 @@
 /** The drivers that the hook takes, the libraries on top of them, and an outbox that runs on a driver. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
 import { PrismaPg } from "@prisma/adapter-pg"

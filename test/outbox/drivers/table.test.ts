@@ -1,4 +1,5 @@
 /** Each kind of write, through each library on each driver. The layer runs on the same driver, and never polls. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"

@@ -100,7 +100,9 @@ export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, strea
   const options = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
   if (plan.hasDriver) {
     const driver = Driver.poolOf(stream)
-    return Layer.provideMerge(Outbox.layer(rules, { ...options, driver }), Layer.merge(Driver.layer(driver), Cache))
+    // The SQL client gets no statement, and only gives all processes one type.
+    const services = Layer.mergeAll(Driver.layer(driver), Database, Cache)
+    return Layer.provideMerge(Outbox.layer(rules, { ...options, driver }), services)
   }
   return Outbox.layer(rules, options).pipe(Layer.provideMerge(Database), Layer.provideMerge(Cache))
 }
