@@ -219,8 +219,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
 it("a name says that its column holds secrets, unless it only speaks of them", () => {
   const exposed =
-    "token TOKEN accessToken refresh_token apitoken client_secret secret_key Password password_hash token2"
-  const harmless = "id token_id tokenType token_count secret_name password_changed_at tokenizer secretary passwordless"
+    "token TOKEN API_TOKEN JWTSecret accessToken refresh_token apitoken client_secret secret_key Password password_hash token2"
+  const harmless =
+    "id token_id TOKEN_ID tokenType token_count secret_name password_changed_at tokenizer secretary passwordless"
   for (const kind of ["text", "uuid", "integer", "secret"] as const) {
     const found = `${exposed} ${harmless}`.split(" ").filter((column) => Secrets.isExposed(column, kind))
     assert.strictEqual(found.join(" "), kind === "text" || kind === "uuid" ? exposed : "", kind)

@@ -113,6 +113,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const exact = {
           upper: todos.where({ owner: uuid.toUpperCase() }),
           long: todos.where({ label: long }),
+          empty: todos.where({ label: "" }),
           huge: todos.where({ id: "9007199254740993" })
         }
         const doubtful = {
@@ -125,6 +126,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           unknown: todos.where({ done: true } as never),
           ofOtherKind: Outbox.table("todos", { owner: "text" }).where({ owner: uuid.toUpperCase() }),
           notInLayer: Outbox.table("todos", { done: "text" }).where({ done: "true" }),
+          partly: Outbox.table("todos", { org: "integer", done: "text" }).where({ org: 1, done: "true" }),
           many: todos.where({ id: Array.from({ length: 1001 }, (_, at) => -at) })
         }
         const always = Object.keys(doubtful).join(" ")
