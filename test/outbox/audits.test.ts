@@ -414,7 +414,11 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         let sent = 0
         const counted: Pool.Pool = Effect.map(pool, ({ abandon, run }) => ({
           abandon,
-          run: <Row>(...query: Parameters<typeof run>) => Effect.tap(run<Row>(...query), () => void sent++)
+          run: <Row>(...query: Parameters<typeof run>) =>
+            Effect.zipLeft(
+              run<Row>(...query),
+              Effect.sync(() => sent++)
+            )
         }))
         const ask = TablesRead.make(counted, [])
         const costs: Array<number> = []

@@ -60,7 +60,7 @@ const layerOf = (findings: ReadonlyArray<Marks.Finding>) =>
     const as = <A, E>(step: Step, request: Effect.Effect<A, E>) =>
       Effect.suspend(() => ahead.get(step) ?? Effect.void).pipe(
         Effect.zipRight(request),
-        Effect.tap(() => void done.push(step))
+        Effect.tap(Effect.sync(() => done.push(step)))
       )
     const isMark = (key = "") => !ReservedKeys.isTagVersion(key)
     const watched: typeof backend = {

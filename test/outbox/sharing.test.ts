@@ -92,6 +92,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.match(yield* logOf(serve()), /shares its notes with "archive"."members",.*leftover/)
         assert.isFalse(yield* isCached())
         yield* Effect.all([run("drop table archive.members cascade"), check, warm])
+
+        // No other program takes the notes of a declaration that names its schema.
+        const named = Outbox.table("members", {}, { schema: "shop" })
+        const make = run("create table shop.members (id int)", Outbox.migration([named]))
+        yield* Effect.all([run("create schema shop"), make, run("alter table shop.members set schema archive"), make])
+        assert.notInclude(yield* logOf(serve([named])), "shares its notes")
       }).pipe(isolated())
     )
 
