@@ -10,24 +10,24 @@ import type { Connection, Failure } from "./Pool.js"
 const mostAnswers = 1000
 
 /** PostgreSQL's own objects have lower ids. */
-const isOwn = "oid >= 16384"
+const isUserObject = "oid >= 16384"
 
 /**
  * A query for a text that changes with all that decides which tables a statement locks: relations, views, policies, roles
  * and the `search_path`. It has no row if the statements `$1`, a view or a policy may call a function that reads a table,
  * since rows and parameters then decide too. Only the source of a function in SQL or PL/pgSQL can show that it reads none.
  */
-const schemaOf = `with recursive
+const fingerprintQuery = `with recursive
   functions as (select oid, lower(proname) as name, lower(prosrc) as source, prolang from pg_proc
-    where ${isOwn} and prorettype <> 'trigger'::regtype and prolang not in (select oid from pg_language where lanname in ('c', 'internal'))),
+    where ${isUserObject} and prorettype <> 'trigger'::regtype and prolang not in (select oid from pg_language where lanname in ('c', 'internal'))),
   reading as (
     select oid, name from functions where source = '' or source ~ '\\m(from|table|execute|set|set_config)\\M'
       or prolang not in (select oid from pg_language where lanname in ('sql', 'plpgsql'))
     union select functions.oid, functions.name from functions join reading on strpos(source, reading.name) > 0)
 select md5(concat(current_user, current_setting('search_path'),
   array(select (oid, relname, relnamespace, relowner, relrowsecurity, relforcerowsecurity) from pg_class
-    where ${isOwn} and relpersistence <> 't' order by oid),
-  array(select (oid, xmin) from pg_rewrite where ${isOwn} order by oid), array(select (oid, xmin) from pg_policy order by oid),
+    where ${isUserObject} and relpersistence <> 't' order by oid),
+  array(select (oid, xmin) from pg_rewrite where ${isUserObject} order by oid), array(select (oid, xmin) from pg_policy order by oid),
   array(select (inhrelid, inhparent) from pg_inherits order by 1), array(select (roleid, member) from pg_auth_members order by 1),
   array(select (oid, nspname) from pg_namespace order by oid), array(select (oid, rolsuper, rolbypassrls) from pg_roles order by oid))) as schema
 where not exists (select from reading where strpos(lower($1::text), name) > 0
@@ -47,7 +47,7 @@ export const make = (): KeptAnswers => {
   const answers = new Lru<string, Answer>(mostAnswers)
   return ({ run }, { declared, statements }, ask) =>
     Effect.gen(function* () {
-      const [found] = yield* run<{ readonly schema: string }>(schemaOf, [[...statements.keys()].join("\n")])
+      const [found] = yield* run<{ readonly schema: string }>(fingerprintQuery, [[...statements.keys()].join("\n")])
       if (found === undefined) return yield* ask
       const texts = Array.from(statements, ([text, values]) => [text, setsSession.test(text) ? values.map(String) : []])
       const key = JSON.stringify([found.schema, declared, texts])
