@@ -23,6 +23,12 @@ const spared = "spared"
 /** A hook may start a database. */
 const slowestHook = 30_000
 
+/** Stryker numbers the mutants in the order of the source, and so many on each side count as a mutant's neighbours. */
+const neighbours = 30
+
+const pathAround = (number: number, hits: Job.Test["hits"]) =>
+  Array.from({ length: 2 * neighbours + 1 }, (_, at) => Math.sign(hits[number - neighbours + at] ?? 0)).join("")
+
 const runner = (injector: unknown): Omit<Runner, "ctx"> => {
   const inner = vitestRunner(injector)
   const replaceWorker = keepWorker()
@@ -94,10 +100,11 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
       if (mutant === undefined) return { status: "survived", nrOfTests: 0 }
       // Stryker starts this process again after an endless loop, and does not repeat the dry run.
       known ??= Job.read("tests")
+      const number = Number(options.activeMutant.id)
       const reaching = options.testFilter && new Set(options.testFilter)
       const tests = known
         .filter(({ id }) => reaching?.has(id) ?? true)
-        .map(({ hits, id, millis }) => ({ id, millis, hits: hits[options.activeMutant.id] ?? 0 }))
+        .map(({ hits, id, millis }) => ({ id, millis, hits: hits[number] ?? 0, path: pathAround(number, hits) }))
       const rounds = roundsFor(mutant, tests, readRecord(Job.read("record")), millis)
       // A mutant that acts while its module loads needs a worker that has not loaded it, and spoils that worker.
       const isStatic = options.testFilter === undefined

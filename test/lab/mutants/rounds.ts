@@ -6,6 +6,8 @@ export interface Candidate {
   readonly id: string
   readonly millis: number
   readonly hits: number
+  /** Tests with the same path reach the same mutants around this one, so they probably notice the same. */
+  readonly path: string
 }
 
 export const fileOf = ({ id }: Candidate): string => id.slice(0, id.indexOf("#"))
@@ -18,7 +20,7 @@ const ends = [150, 800, 4000, Infinity]
 
 /**
  * The tests in rounds, of `millis` in all. Those that have killed the nearest mutants come first, and then
- * those that pass the mutant most often for their time.
+ * those that pass the mutant most often for their time. Each further test with the same path counts for less.
  */
 export const roundsFor = (
   mutant: Mutant,
@@ -33,10 +35,19 @@ export const roundsFor = (
   }
   const promise = ({ hits, id, millis }: Candidate) =>
     (Math.log2(2 + hits) * (1 + (nearness.get(id) ?? 0))) / (millis + 20)
+  const onPath = new Map<string, number>()
+  const ranked = tests
+    .toSorted((one, other) => promise(other) - promise(one))
+    .map((test) => {
+      const place = (onPath.get(test.path) ?? 0) + 1
+      onPath.set(test.path, place)
+      return { test, rank: promise(test) / place }
+    })
+    .sort((one, other) => other.rank - one.rank)
   const rounds = ends.map((): Array<Candidate> => [])
   const files = new Set<string>()
   let spent = 0
-  for (const test of tests.toSorted((one, other) => promise(other) - promise(one))) {
+  for (const { test } of ranked) {
     if (spent >= millis) break
     const isFirstOfFile = !files.has(fileOf(test))
     files.add(fileOf(test))
