@@ -121,13 +121,18 @@ describe("the choice of mutants", () => {
 })
 
 it("a mutant meets the killers of its neighbours first, then the quick tests, and no more than its time allows", () => {
-  const tests = [900, 300, 600, 200].map((millis) => ({ id: `a.test.ts#${millis}`, millis, hits: 1, path: `${millis}` }))
+  const tests = [900, 300, 600, 200].map((millis) => ({
+    id: `a.test.ts#${millis}`,
+    millis,
+    hits: 1,
+    path: `${millis}`
+  }))
   const order = (millis: number) =>
     roundsFor(all[0]!, tests, [judged(all[1]!, "killed", "a.test.ts#600")], millis)
       .flat()
       .map(({ millis }) => millis)
   expect(order(Infinity)).toEqual([600, 200, 300, 900])
-  expect(order(700)).toEqual([600, 200])
+  expect(order(1000)).toEqual([600, 200])
 })
 
 it("a test that takes another path comes before the quicker ones that repeat each other", () => {

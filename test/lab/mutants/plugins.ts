@@ -8,8 +8,9 @@ import {
 import type { TestSpecification } from "vitest/node"
 import * as Job from "./job.js"
 import { addToRecord, type Change, idOf, isAlive, type Position, readRecord, show, type Verdict } from "./mutants.js"
+import { needsServers } from "./request.js"
 import { type Candidate, fileOf, roundsFor } from "./rounds.js"
-import { keepWorker } from "./worker.js"
+import * as Worker from "./worker.js"
 
 const [{ factory: vitestRunner, kind: runnerKind }] = ofVitest
 
@@ -20,9 +21,6 @@ const failed = 1
 /** Stryker has no result for a mutant that only some of its tests have met, so that is an error with this message. */
 const spared = "spared"
 
-/** A hook may start a database. */
-const slowestHook = 30_000
-
 /** Stryker numbers the mutants in the order of the source, and so many on each side count as a mutant's neighbours. */
 const neighbours = 30
 
@@ -31,10 +29,15 @@ const pathAround = (number: number, hits: Job.Test["hits"]) =>
 
 const runner = (injector: unknown): Omit<Runner, "ctx"> => {
   const inner = vitestRunner(injector)
-  const replaceWorker = keepWorker()
+  const worker = Worker.keep()
   const chosen = new Map(Job.read("chosen").map((mutant) => [mutant.id, mutant]))
-  const millis = 1000 * (Job.read("request").seconds ?? Infinity)
+  const request = Job.read("request")
+  const millis = 1000 * (request.seconds ?? Infinity)
+  /** The time for a new worker, and for hooks, which may start a database. */
+  const slack = needsServers(request) ? 60_000 : 10_000
   let known: ReadonlyArray<Job.Test> | undefined
+  /** Fires if the worker has not ended a test or a file for too long. */
+  let silence: NodeJS.Timeout | undefined
   let running: ReadonlyArray<Candidate> = []
 
   const configure = (settings: {
@@ -53,12 +56,21 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     }
   }
 
-  const run = (options: MutantRunOptions, tests: ReadonlyArray<Candidate>) => {
+  const run = async (options: MutantRunOptions, tests: ReadonlyArray<Candidate>): Promise<MutantRun> => {
     running = tests
-    // Many mutants make a test wait for ever.
+    // Many mutants make a test wait for ever, or loop.
     const limit = 2000 + 4 * Math.max(...tests.map(({ millis }) => millis))
-    configure({ bail: 1, testTimeout: limit, hookTimeout: limit + slowestHook })
-    return inner.mutantRun({ ...options, testFilter: tests.map(({ id }) => id) })
+    configure({ bail: 1, testTimeout: limit, hookTimeout: needsServers(request) ? slack : limit })
+    let isKilled = false
+    const kill = () => {
+      isKilled = true
+      worker.kill()
+    }
+    silence = setTimeout(kill, slack + limit)
+    const result = await inner.mutantRun({ ...options, testFilter: tests.map(({ id }) => id) })
+    clearTimeout(silence)
+    silence = undefined
+    return isKilled ? { status: "timeout" } : result
   }
 
   /** An earlier mutant may have spoilt the worker, so a killer must pass without a mutant, or kill again in a new worker. */
@@ -68,7 +80,7 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     const killers = tests.filter(({ id }) => result.killedBy?.includes(id))
     const without = { ...options, activeMutant: { ...options.activeMutant, id: "none" } }
     if (killers.length > 0 && (await run(without, killers)).status === "survived") return result
-    await replaceWorker()
+    await worker.replace()
     return killers.length > 0 ? run(options, tests) : result
   }
 
@@ -78,6 +90,8 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     async init() {
       await inner.init()
       inner.ctx.config.sequence.sequencer = InOrderOfRound
+      const onProgress = () => void silence?.refresh()
+      inner.ctx.reporters.push({ onTestCaseResult: onProgress, onTestModuleEnd: onProgress })
     },
 
     async dryRun(options) {
@@ -108,14 +122,14 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
       const rounds = roundsFor(mutant, tests, readRecord(Job.read("record")), millis)
       // A mutant that acts while its module loads needs a worker that has not loaded it, and spoils that worker.
       const isStatic = options.testFilter === undefined
-      if (isStatic) await replaceWorker()
+      if (isStatic) await worker.replace()
       try {
         for (const round of rounds) {
           const result = await (isStatic ? run(options, round) : runAndConfirm(options, round))
           if (result.status !== "survived") return result
         }
       } finally {
-        if (isStatic) await replaceWorker()
+        if (isStatic) await worker.replace()
       }
       return rounds.flat().length < tests.length
         ? { status: "error", errorMessage: spared }

@@ -155,3 +155,7 @@ export const requestOf = (root: string, args: ReadonlyArray<string>): Request =>
     throw new BadRequest(`No folder of tests belongs to ${untested.join(", ")}. Name its tests with --tests.`)
   return { places, untested, tests: [...new Set(places.flatMap(testsOf))].sort(), sample, seed, again, seconds, list }
 }
+
+/** Without these folders, the cases that need a server are skipped: they repeat others, and take longer. */
+export const needsServers = ({ tests }: Request): boolean =>
+  tests.some((file) => /^test\/(database|outbox|redis)\//.test(file))

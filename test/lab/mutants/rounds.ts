@@ -48,7 +48,7 @@ export const roundsFor = (
   const files = new Set<string>()
   let spent = 0
   for (const { test } of ranked) {
-    if (spent >= millis) break
+    if (spent > 0 && spent + test.millis > millis) continue
     const isFirstOfFile = !files.has(fileOf(test))
     files.add(fileOf(test))
     rounds[ends.findIndex((end) => spent < end)]?.push(test)

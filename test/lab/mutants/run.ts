@@ -44,7 +44,8 @@ else if (chosen.length > 0) {
     ignorePatterns: ["/build", "/dist", "/dist-effect4"],
     disableTypeChecks: false,
     concurrency: 1,
-    timeoutMS: 20_000,
+    // The runner has shorter limits of its own.
+    timeoutMS: 300_000,
     dryRunTimeoutMinutes: 60,
     logLevel: "error"
   }).runMutationTest()

@@ -40,7 +40,7 @@ declare module "@stryker-mutator/vitest-runner" {
   }
 
   export interface Runner {
-    readonly ctx: import("vitest/node").Vitest
+    readonly ctx: import("vitest/node").Vitest & { readonly reporters: Array<import("vitest/node").Reporter> }
     capabilities(): unknown
     init(): Promise<void>
     dryRun(options: object): Promise<DryRun>

@@ -2,17 +2,34 @@
  * Keeps vitest's worker from one run to the next. A new one loads Effect and the package and runs them unoptimized,
  * which takes many times as long as the tests that kill most mutants. Vitest has no option for this, so its pool is changed.
  */
+import process from "node:process"
 import { Tinypool } from "tinypool"
 
-/** Returns what replaces the worker, which vitest would do after each run. */
-export const keepWorker = (): (() => Promise<void>) => {
-  const { recycleWorkers } = Tinypool.prototype
+export interface Worker {
+  /** Replaces the worker between two runs, as vitest would after each. */
+  replace(): Promise<void>
+  /** Ends the worker, and with it the run. No time limit of vitest can end an endless loop. */
+  kill(): void
+}
+
+export const keep = (): Worker => {
+  const { recycleWorkers, run } = Tinypool.prototype
   let used: Tinypool | undefined
-  Tinypool.prototype.recycleWorkers = async function (this: Tinypool) {
+  Tinypool.prototype.recycleWorkers = async () => {}
+  Tinypool.prototype.run = function (this: Tinypool, ...args) {
     used = this
+    return run.apply(this, args)
   }
-  return async () => {
-    if (used !== undefined) await recycleWorkers.call(used)
-    used = undefined
+  return {
+    async replace() {
+      if (used !== undefined) await recycleWorkers.call(used)
+      used = undefined
+    },
+    kill() {
+      used?.cancelPendingTasks()
+      // The workers are processes, and this is their id.
+      for (const { threadId } of used?.threads ?? []) process.kill(threadId, "SIGKILL")
+      used = undefined
+    }
   }
 }
