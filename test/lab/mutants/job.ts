@@ -22,6 +22,8 @@ interface Job {
   readonly tests: ReadonlyArray<Test>
   /** The tests that fail without a mutant. */
   readonly red: ReadonlyArray<string>
+  /** Stryker's number of the last mutant that has silenced the worker. */
+  readonly looping: string
 }
 
 const fileOf = (part: keyof Job) => join(process.env.MUTANTS_JOB ?? "", `${part}.json`)

@@ -1,4 +1,5 @@
 /** Plugins for Stryker: its runner for vitest, with a choice of mutants and an order of tests, and the reporter. */
+import process from "node:process"
 import {
   type MutantRun,
   type MutantRunOptions,
@@ -20,6 +21,9 @@ const failed = 1
 
 /** Stryker has no result for a mutant that only some of its tests have met, so that is an error with this message. */
 const spared = "spared"
+
+/** No mutant has this number. */
+const none = "none"
 
 /** Stryker numbers the mutants in the order of the source, and so many on each side count as a mutant's neighbours. */
 const neighbours = 30
@@ -56,21 +60,24 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     }
   }
 
+  /** Ends this process. Stryker starts another and gives it the same mutant, whose verdict it finds in the job. */
+  const giveUp = ({ activeMutant }: MutantRunOptions) => {
+    // The loop of an earlier mutant may go on in the worker, while a killer is tried without a mutant.
+    if (activeMutant.id !== none) Job.write("looping", activeMutant.id)
+    worker.kill()
+    process.exit(1)
+  }
+
   const run = async (options: MutantRunOptions, tests: ReadonlyArray<Candidate>): Promise<MutantRun> => {
     running = tests
     // Many mutants make a test wait for ever, or loop.
     const limit = 2000 + 4 * Math.max(...tests.map(({ millis }) => millis))
     configure({ bail: 1, testTimeout: limit, hookTimeout: needsServers(request) ? slack : limit })
-    let isKilled = false
-    const kill = () => {
-      isKilled = true
-      worker.kill()
-    }
-    silence = setTimeout(kill, slack + limit)
+    silence = setTimeout(() => giveUp(options), slack + limit)
     const result = await inner.mutantRun({ ...options, testFilter: tests.map(({ id }) => id) })
     clearTimeout(silence)
     silence = undefined
-    return isKilled ? { status: "timeout" } : result
+    return result
   }
 
   /** An earlier mutant may have spoilt the worker, so a killer must pass without a mutant, or kill again in a new worker. */
@@ -78,7 +85,7 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     const result = await run(options, tests)
     if (result.status === "survived") return result
     const killers = tests.filter(({ id }) => result.killedBy?.includes(id))
-    const without = { ...options, activeMutant: { ...options.activeMutant, id: "none" } }
+    const without = { ...options, activeMutant: { ...options.activeMutant, id: none } }
     if (killers.length > 0 && (await run(without, killers)).status === "survived") return result
     await worker.replace()
     return killers.length > 0 ? run(options, tests) : result
@@ -112,7 +119,8 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     async mutantRun(options: MutantRunOptions): Promise<MutantRun> {
       const mutant = chosen.get(idOf(options.activeMutant.fileName, options.activeMutant))
       if (mutant === undefined) return { status: "survived", nrOfTests: 0 }
-      // Stryker starts this process again after an endless loop, and does not repeat the dry run.
+      if (Job.read("looping") === options.activeMutant.id) return { status: "timeout" }
+      // A process that takes the place of another has made no dry run.
       known ??= Job.read("tests")
       const number = Number(options.activeMutant.id)
       const reaching = options.testFilter && new Set(options.testFilter)
@@ -152,6 +160,8 @@ const verdictOf = ({ status, statusReason = "" }: Result): Verdict => {
   if (status === "Survived") return "survived"
   if (status === "NoCoverage") return "unreached"
   if (statusReason === spared) return "spared"
+  // The runner's process has ended in each attempt.
+  if (statusReason.startsWith("Test runner crashed")) return "hung"
   return status === "Timeout" || statusReason.startsWith("Test timed out") ? "hung" : "killed"
 }
 

@@ -33,6 +33,7 @@ console.log(`${chosen.length} of the ${all.length} mutants in these files, again
 if (request.list) console.log([...chosen.map((mutant) => show(mutant, "")), request.tests.join("\n")].join("\n\n"))
 else if (chosen.length > 0) {
   Job.write("chosen", chosen)
+  Job.write("looping", "")
   await new Stryker({
     mutate: [...new Set(chosen.map(({ file }) => file))],
     plugins: [fileURLToPath(new URL("plugins.mjs", import.meta.url))],

@@ -8,7 +8,7 @@ import { Tinypool } from "tinypool"
 export interface Worker {
   /** Replaces the worker between two runs, as vitest would after each. */
   replace(): Promise<void>
-  /** Ends the worker, and with it the run. No time limit of vitest can end an endless loop. */
+  /** Ends the worker, after which vitest is of no use. None of its time limits can end an endless loop. */
   kill(): void
 }
 
@@ -26,10 +26,8 @@ export const keep = (): Worker => {
       used = undefined
     },
     kill() {
-      used?.cancelPendingTasks()
       // The workers are processes, and this is their id.
       for (const { threadId } of used?.threads ?? []) process.kill(threadId, "SIGKILL")
-      used = undefined
     }
   }
 }
