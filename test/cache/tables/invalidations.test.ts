@@ -3,8 +3,9 @@
  * row. The rows that need Redis are in `test/redis/invalidation-table.test.ts`.
  */
 import { describe } from "@effect/vitest"
-import { Effect, Exit, Fiber, Option, Schema } from "effect"
-import { GhostDB, type TestCluster, Transactions } from "effect-ghostdb"
+import { Cause, Effect, Exit, Fiber, Option, Schema } from "effect"
+import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
+import type { Json } from "../../../src/model/Json.js"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { heal, pass, refuse } from "../../support/logged.js"
@@ -23,7 +24,19 @@ import {
   storeOf,
   type Way
 } from "./invalidators.js"
-import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start } from "./scenes.js"
+import {
+  behindNearCache,
+  elsewhere,
+  heldUp,
+  inA,
+  inB,
+  inject,
+  inOutage,
+  oneNode,
+  retry,
+  start,
+  within
+} from "./scenes.js"
 import { namesOf, table, without } from "./table.js"
 
 const rule = table(invalidators, oneNode)
@@ -31,13 +44,6 @@ const rule = table(invalidators, oneNode)
 const names = storeOf()
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", inheritTags: false })
 const ofFunctions = ["delete of memoize", "refresh of memoize", "invalidating of memoize"] as const
-
-/** The longest pause before a retry passes. */
-const retry = pass(300)
-
-/** Runs an effect while the server refuses writes. */
-const inOutage = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.zipRight(refuse("put", "delete", "flush"), Effect.zipLeft(Effect.exit(effect), heal))
 
 /** Interrupts an effect whose write the server does not get. */
 const interrupted = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
@@ -68,6 +74,38 @@ describe("without trouble", () => {
         return [yield* state, yield* Effect.zipRight(invalidate, state), yield* elsewhere(state)]
       }).pipe(behindNearCache)
   )
+
+  rule(
+    "a later caller does not wait for a load that it has outdated",
+    { ways: without(ofStores, "expireTags with keepStale", "expireAll with keepStale"), gives: "done" },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ invalidate, load }, db] = [way(), yield* GhostDB]
+        // A tag that is only foreseen from the key may be wrong, and ends no load.
+        const tagged = inProcess(db)(GhostDB.dependsOn(["user:1"]))
+        const { finish } = yield* heldUp((row) => load(Effect.zipRight(tagged, row)))
+        yield* invalidate
+        return yield* Effect.zipLeft(within(1, Effect.as(load(Effect.succeed("new")), "done")), finish)
+      })
+  )
+
+  for (const [when, times] of Object.entries({ "its first attempt": 2, "all its attempts": Infinity })) {
+    rule(
+      `a tag's entry ends although its version is written again during ${when}, as by a renewal`,
+      { ways: byTag, gives: "ended" },
+      (way) =>
+        Effect.gen(function* () {
+          const [{ fill, invalidate, state }, db] = [way(), yield* GhostDB]
+          const other = yield* (yield* TestCluster).client()
+          let left = times
+          const renew = (key: string, version: Option.Option<Json>) =>
+            Option.isSome(version) && left-- > 0 ? other.put(key, version.value, 3600) : Effect.void
+          const here = inProcess({ ...db, get: (key) => Effect.tap(db.get(key), (version) => renew(key, version)) })
+          yield* Effect.all([fill, here(invalidate)])
+          return yield* state
+        })
+    )
+  }
 
   for (const [time, millis] of [
     ["a moment", 10],
@@ -136,6 +174,14 @@ describe("outages", () => {
         const [usual, open] = [yield* Effect.exit(invalidate), yield* Effect.exit(GhostDB.failOpen(invalidate))]
         return { fails: Exit.isFailure(usual), failsIfOpen: Exit.isFailure(open) }
       })
+  )
+
+  rule("a server that refuses only reads takes it all the same", { ways: ofStores, gives: [false, "ended"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, invalidate, state } = way()
+      const [, , exit] = yield* Effect.all([fill, refuse("get"), Effect.exit(invalidate), heal, retry])
+      return [Exit.isFailure(exit) && Cause.isDie(exit.cause), yield* elsewhere(state)]
+    })
   )
 
   madeUpFor(inOutage)

@@ -501,6 +501,15 @@ describe("nested values", () => {
       })
   )
 
+  rule("a page without inheritTags may be made of a cached failure", { ways: sharing, gives: "fails: gone" }, (way) =>
+    Effect.gen(function* () {
+      const { key, read, store } = yield* way({ ...byKey, failure })
+      const reports = GhostDB.store("report", Schema.String, { ttl: "1 day", inheritTags: false })
+      yield* Effect.exit(store.getOrElseMany([key], () => gone))
+      return yield* reports.getOrElse("1", read("Ann"))
+    })
+  )
+
   rule("a page is not stored if the tags of a missing row cannot be known", { gives: Option.none() }, (way) =>
     Effect.gen(function* () {
       const { read } = yield* way({ tags: (name) => [`name:${name}`] })

@@ -1,9 +1,9 @@
-/** What the programs of both tables are made of. */
+/** What the programs of the tables are made of. */
 import { Context, Effect, Fiber, Layer } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
-import { pass } from "../../support/logged.js"
+import { heal, pass, refuse } from "../../support/logged.js"
 
 export const oneNode = TestCluster.layer({ nodes: 1 })
 
@@ -24,6 +24,13 @@ export const inject = (
   command?: ReadonlyArray<"put" | "add" | "delete" | "flush">
 ) =>
   Effect.flatMap(TestCluster, ({ inject, nodes }) => Effect.forEach(nodes, (node) => inject(node, fault, { command })))
+
+/** The longest pause before a retry passes. */
+export const retry = pass(300)
+
+/** Runs an effect while the server refuses writes. */
+export const inOutage = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.zipRight(refuse("put", "delete", "flush"), Effect.zipLeft(Effect.exit(effect), heal))
 
 /** Starts an effect, and lets it run until it waits. */
 export const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.zipLeft(Effect.fork(effect), settle)
