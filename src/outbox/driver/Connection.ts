@@ -2,6 +2,7 @@
  * Follows the statements of one connection, so that a commit returns only when its notes are applied. While a writer
  * waits for that, the outbox may borrow the connection: see `Lender.ts`.
  */
+import * as AsyncContext from "../../runtime/AsyncContext.js"
 import { signature } from "../Pool.js"
 import * as Callers from "./Callers.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
@@ -115,7 +116,8 @@ export class Connection implements Sender, Lendable {
           },
           release: () => {
             own.release()
-            takeBack()
+            // The held statements must not run in the outbox's fiber, whose loads an audit would take for theirs.
+            queueMicrotask(takeBack)
           }
         }),
         (error: unknown) => {
@@ -126,8 +128,10 @@ export class Connection implements Sender, Lendable {
   }
 
   #inTurn(run: () => void): void {
-    if (this.#loan === undefined) run()
-    else this.#loan.held.push(run)
+    if (this.#loan === undefined) return void run()
+    // A tracer of the driver, or an audit, must find the caller's context, and not that of the loan's end.
+    const bound = AsyncContext.bind(run)
+    this.#loan.held.push(() => bound(undefined))
   }
 
   #send<A>(steps: ReadonlyArray<Steps.Step>, run: () => Promise<A>): Promise<A> {

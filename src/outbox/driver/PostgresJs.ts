@@ -28,11 +28,11 @@ export interface Client extends Sql {
 
 const isTemplate = (value: unknown): value is ReadonlyArray<string> => Array.isArray(value) && "raw" in value
 
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
+
 /** Whether a helper's row, or one of its rows, has a query among its values. */
 const hasFragment = (rows: unknown): boolean =>
-  [rows]
-    .flat()
-    .some((row) => Predicate.isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
+  [rows].flat().some((row) => isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
 
 /** Hooks a client, a reserved connection or a transaction. `more` are the members that only some of them have. */
 const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A => {
@@ -49,7 +49,7 @@ const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A =>
     if (isTemplate(first)) return Query.follow(made, { strings: first, values, isPlain: false }, sender)
     if (hasFragment(first)) return Query.remember(made, { strings: undefined, values, isPlain: true })
     // An audit repeats the query with the values of a list, as in `in ${sql(ids)}`.
-    if (Array.isArray(first) && !first.some(Predicate.isObject)) {
+    if (Array.isArray(first) && !first.some(isObject)) {
       return Query.remember(made, { strings: ["(null)"], values: first, isPlain: true })
     }
     // The name may be that of a function which writes.

@@ -1,6 +1,7 @@
 /** The hook before, beside and after a layer, and the layer on a driver in trouble. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 
+import { AsyncLocalStorage } from "node:async_hooks"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Scope } from "effect"
@@ -178,6 +179,28 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
         )
       )
     }
+
+    it.effect("a statement waits while the layer has the connection, and then runs in its caller's context", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const raw = yield* drivers["a Client of pg"]
+          const driver = Outbox.driver(raw)
+          yield* migrate(driver)
+          yield* startIdle({ driver })
+          const [request, { query }, sent] = [new AsyncLocalStorage(), raw, []]
+          let held: Promise<unknown> | undefined
+          raw.query = (text, ...rest) => {
+            const isFirst = sent.push(text === "select 1" ? request.getStore() : "outbox") === 1
+            if (isFirst) held = request.run("request", () => driver.query("select 1"))
+            return query.call(raw, text, ...rest)
+          }
+          yield* Outbox.awaitApplied
+          yield* promised(() => held)
+          request.disable()
+          assert.deepStrictEqual(sent.slice(0, 3), ["outbox", "outbox", "request"])
+        })
+      )
+    )
 
     it.effect("the layer does not commit a transaction that was left open in the pool", () =>
       withCache(() =>
