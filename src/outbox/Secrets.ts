@@ -3,10 +3,9 @@
  * no secret, and a process that does not know the kind applies the note as that of a text column with another name.
  */
 import * as Sha256 from "../cache/keys/Sha256.js"
-import type { Kind } from "./Kinds.js"
 
 /** A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values. */
-export const notedName = (column: string, kind: Kind | undefined): string =>
+export const notedName = (column: string, kind: string | undefined): string =>
   kind === "secret" ? `sha256(${column})` : column
 
 /** An expression for the hash of a text, which is the same in every encoding of the database. */
@@ -29,7 +28,7 @@ export const hashesOf = (text: string): ReadonlyArray<string> =>
 const aboutSecret = /^(?:id|uuid|type|kind|name|label|status|state|scope|version|count|at)$/
 
 /** Whether a column seems to hold secrets without that kind. An integer is a count or a reference, as `token_count` is. */
-export const isExposed = (column: string, kind: Kind): boolean => {
+export const isExposed = (column: string, kind: string): boolean => {
   const words = (column.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())
   return (
     (kind === "text" || kind === "uuid") &&

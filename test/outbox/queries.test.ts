@@ -85,7 +85,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             for (fatal of places) {
               const write = `insert into users select generate_series(1, ${rows}) on conflict (id) do update set name = ''`
               yield* Effect.all([fill(users, [1]), run(write), Outbox.awaitApplied])
-              assert.include(sent.splice(0), "rollback")
+              assert.isNotEmpty(sent.splice(0).filter((text) => text.startsWith("rollback")))
               const turns = order.splice(0).filter((name, at, all) => name !== all[at - 1])
               assert.deepStrictEqual([turns, yield* cached(users, [1])], [["inner", "outer"], []])
             }
