@@ -13,9 +13,16 @@ type Row = string | Call<string>
 
 export const failure = { schema: Schema.Literal("gone"), ttl: "1 minute" } as const
 
+/** A schema whose values are not there at once, as if it asked a service. */
+export const slowToDecode = Schema.transformOrFail(Schema.String, Schema.String, {
+  decode: (text) => Effect.as(Effect.yieldNow(), text),
+  encode: (text) => Effect.succeed(text)
+})
+
 /** A rule gives a store these options at most. All others keep their defaults. */
 export interface Options {
   readonly tags?: ReadonlyArray<string> | ((value: string, key: unknown) => ReadonlyArray<string>)
+  readonly schema?: typeof slowToDecode
   readonly namespace?: "common" | "required"
   readonly failure?: typeof failure
   readonly absenceTtl?: "1 minute"
@@ -34,7 +41,8 @@ type OfCall = Pick<Options, "tags"> | undefined
 type Read = (keys: ReadonlyArray<string>, load: (key: string) => Call<string>, call: OfCall) => Call<Array<unknown>>
 
 const ttl = "1 hour"
-const storeOf = (options: Options) => GhostDB.store("name", Schema.String, { ttl, ...options })
+const schemaOf = (schema: Options["schema"]): Schema.Schema<string, string> => schema ?? Schema.String
+const storeOf = ({ schema, ...options }: Options) => GhostDB.store("name", schemaOf(schema), { ttl, ...options })
 type Store = ReturnType<typeof storeOf>
 
 const effectOf = (row: Row) => (typeof row === "string" ? Effect.succeed(row) : row)
@@ -118,7 +126,7 @@ export const memoized = (options: Options) => {
     ttl,
     ...options,
     args: Schema.Tuple(Schema.String),
-    schema: Schema.String
+    schema: schemaOf(options.schema)
   })
   return {
     call: (key: string, load: Call<string>) => Effect.provideService(nameOf(key), Query, { load }),

@@ -16,6 +16,7 @@ import {
   readers,
   refreshing,
   serving,
+  slowToDecode,
   storing
 } from "./readers.js"
 import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start, within } from "./scenes.js"
@@ -91,6 +92,14 @@ describe("entries", () => {
       const { key, read } = yield* way({ version: 1 })
       yield* GhostDB.store("name", Schema.Number, { ttl: "1 hour", version: 1 }).put(key, 7)
       return yield* read("Ann")
+    })
+  )
+
+  rule("a schema may run effects to decode a hit", { ways: serving, gives: ["cached", "cached,Bea"] }, (way) =>
+    Effect.gen(function* () {
+      const { fill, read, readAll } = yield* way({ schema: slowToDecode })
+      yield* fill("cached")
+      return [yield* read("Ann"), yield* readAll({ 1: "Ann", 2: "Bea" })]
     })
   )
 

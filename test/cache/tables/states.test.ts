@@ -47,7 +47,10 @@ for (const [source, options] of Object.entries(sources)) {
     ] as const) {
       rule(`${what} gives each key of a batch the verdict of its own state`, { ways, gives: [] }, (way) =>
         Effect.gen(function* () {
-          const [reader, keys] = [yield* way(options), named([...states, ...states.toReversed()])]
+          const [reader, keys] = [
+            yield* way(options),
+            named([...states, ...statesWith("spared"), ...states.toReversed()])
+          ]
           return yield* Effect.zipRight(arrange(reader, keys), wrongIn(reader, keys, served))
         })
       )

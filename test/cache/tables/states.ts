@@ -18,8 +18,11 @@ export interface State {
   readonly recorded: 0 | 1 | 2 | "absent"
   /** An entry is `"stale"` after its TTL, and `"kept"` after an `expire` with `keepStale`. */
   readonly entry: "fresh" | "stale" | "kept"
-  /** What has happened to the second tag since. Its version is `"unreadable"` through {@link withUnreadable}. */
-  readonly tag: "untouched" | "expired" | "kept" | "unreadable"
+  /**
+   * What has happened to the second tag since. Its version is `"unreadable"` through {@link withUnreadable}, and it is
+   * `"spared"` if only the first tag has had a `keepStale`.
+   */
+  readonly tag: "untouched" | "expired" | "kept" | "unreadable" | "spared"
 }
 
 /** The key of a state, which names it in a failure. The number tells copies apart. */
@@ -37,7 +40,7 @@ export const statesWith = (...tags: ReadonlyArray<State["tag"]>): ReadonlyArray<
 /** How a read must take an entry. Only one that has recorded a tag is kept by that tag's `keepStale`. */
 export const verdictOf = ({ entry, recorded, tag }: State): "miss" | State["entry"] => {
   if (recorded === "absent" || tag === "expired" || tag === "unreadable") return "miss"
-  return tag === "untouched" ? entry : recorded === 2 ? "kept" : "miss"
+  return tag === "untouched" ? entry : recorded >= (tag === "spared" ? 1 : 2) ? "kept" : "miss"
 }
 
 /** Brings keys into their states. Another process does that, after `warm` has run on the fresh entries. */
@@ -49,7 +52,8 @@ export const arrange = <R = never>(
   Effect.gen(function* () {
     const nameOf = (key: string) => one.replace("1", key)
     const where = (holds: (state: State) => boolean) => [...keys].flatMap(([key, state]) => (holds(state) ? key : []))
-    const tagsWhere = (event: State["tag"]) => where(({ tag }) => tag === event).map((key) => tagsOf(key)[1])
+    const tagsWhere = (event: State["tag"], at: 0 | 1 = 1) =>
+      where(({ tag }) => tag === event).map((key) => tagsOf(key)[at])
     const put = ([key, { entry, recorded }]: readonly [string, State]) =>
       recorded === "absent"
         ? Effect.void
@@ -63,7 +67,7 @@ export const arrange = <R = never>(
         (key) => store.expire(nameOf(key), { keepStale: true })
       ),
       GhostDB.expireTags(tagsWhere("expired")),
-      GhostDB.expireTags(tagsWhere("kept"), { keepStale: true })
+      GhostDB.expireTags([...tagsWhere("kept"), ...tagsWhere("spared", 0)], { keepStale: true })
     ])
     yield* Effect.all([elsewhere(Effect.forEach(keys, put)), TestClock.adjust(1), warm, TestClock.adjust("2 minutes")])
     yield* Effect.all([elsewhere(change), TestClock.adjust(1)])
