@@ -1,6 +1,6 @@
 /** Every way to read, against every rule that they share. `readers.ts` has the ways, and `table.ts` explains a row. */
 import { describe } from "@effect/vitest"
-import { Effect, Exit, Fiber, Option, Schema } from "effect"
+import { Duration, Effect, Exit, Fiber, Option, Schema } from "effect"
 import { GhostDB, GhostDBOff, TestCluster, Transactions } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { all, settle } from "../../support/cache.js"
@@ -108,6 +108,24 @@ describe("entries", () => {
       const [{ read }, cluster] = [yield* way(), yield* TestCluster]
       yield* Effect.all([read("Ann"), read("Ann")])
       return (yield* (yield* cluster.node("node-1")).commandCounts).get
+    })
+  )
+
+  rule("a first load writes its entry and its tag's version once each", { ways: loading, gives: 2 }, (way) =>
+    Effect.gen(function* () {
+      const [{ read }, cluster] = [yield* way(listed), yield* TestCluster]
+      yield* Effect.all([read("Ann"), settle])
+      const { add, put } = yield* (yield* cluster.node("node-1")).commandCounts
+      return add + put
+    })
+  )
+
+  rule("lookup tells the age of a loaded value, and its time left", { ways: storing, gives: [7, hour - 7] }, (way) =>
+    Effect.gen(function* () {
+      const { key, read, store } = yield* way()
+      yield* Effect.all([pass(minute), read("Ann"), pass(7)])
+      const { age, timeLeft } = yield* store.lookup(key, gone)
+      return [age, timeLeft].map((time) => Duration.toMillis(Option.getOrThrow(time)))
     })
   )
 

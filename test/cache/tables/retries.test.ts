@@ -77,6 +77,25 @@ describe("a call for many keys, of which one node refuses some", () => {
 describe("every way to invalidate", () => {
   const rule = table(invalidators, oneNode)
 
+  rule(
+    "has its fiber's later calls repeated until the first repeats have gone out, and no longer",
+    { ways: ["delete", "expireTags", "invalidating"], gives: { page: null, later: "cached" } },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ invalidate }, db] = [way(), yield* GhostDB]
+        const [card, page] = [yield* Effect.makeLatch(true), yield* Effect.makeLatch(true)]
+        const gates: Record<string, Effect.Effect<void>> = { "page:card": card.await, "page:page": page.await }
+        const here = inProcess({ ...db, delete: (key) => Effect.zipRight(gates[key] ?? Effect.void, db.delete(key)) })
+        const rebuilt = (key: string) => Effect.all([here(pages.delete(key)), elsewhere(pages.add(key, "cached"))])
+        // Each repeat is held up while the next key is removed.
+        yield* Effect.all([inOutage(here(invalidate)), rebuilt("card"), card.close, retry])
+        yield* Effect.all([rebuilt("page"), page.close, card.open, retry])
+        yield* Effect.all([rebuilt("later"), page.open, retry])
+        const cached = (key: string) => Effect.map(pages.get(key), Option.getOrNull)
+        return { page: yield* cached("page"), later: yield* cached("later") }
+      })
+  )
+
   rule("sends nothing again if all has gone well, also for a missing entry", { ways: ofStores, gives: [] }, (way) =>
     Effect.gen(function* () {
       const [{ fill, invalidate }, node] = [way(), yield* (yield* TestCluster).node("node-1")]
@@ -234,5 +253,28 @@ describe("a value that lives only in the cache", () => {
       const writing = yield* start(here(write))
       return yield* Effect.zipRight(Effect.all([pass(30), replies.open, Fiber.join(writing)]), value)
     })
+  )
+})
+
+describe("the renewal of a tag's version", () => {
+  table({ once: 1, twice: 2 }, oneNode)(
+    "is tried again if another write breaks its fence",
+    { gives: "long" },
+    (times) =>
+      Effect.gen(function* () {
+        const [db, other] = [yield* GhostDB, yield* (yield* TestCluster).client()]
+        let left = times
+        const rewrite = (key: string) =>
+          key.includes("tag:") && left-- > 0
+            ? Effect.flatMap(other.get(key), (version) => other.put(key, Option.getOrThrow(version), 600))
+            : Effect.void
+        const here = inProcess({
+          ...db,
+          put: (key, value, ttl) => Effect.zipRight(rewrite(key), db.put(key, value, ttl))
+        })
+        yield* pages.put("1", "short", { tags: ["user:1"], ttl: "1 minute" })
+        yield* Effect.all([here(pages.put("2", "long", { tags: ["user:1"], ttl: "1 day" })), pass(20 * 3_600_000)])
+        return left > 0 ? "no renewal" : Option.getOrNull(yield* pages.get("2"))
+      })
   )
 })
