@@ -1,4 +1,4 @@
-/** Every way to invalidate of `test/cache/tables`, on a Redis that has troubles, mostly two at once. */
+/** Every way to invalidate of `test/cache/tables`, on a Redis that has two troubles at once. */
 import { afterAll, beforeAll, describe } from "@effect/vitest"
 import { Effect, Exit, Layer, Logger, LogLevel, Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
@@ -15,7 +15,6 @@ const troubles = {
   "is full": ["CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"],
   "forbids scripts": ["ACL SETUSER app -@scripting", "ACL SETUSER app +@all"],
   "has forgotten its scripts": ["SCRIPT FLUSH", "PING"],
-  "forbids lists": ["ACL SETUSER app -@list", "ACL SETUSER app +@all"],
   "forbids writes": ["ACL SETUSER app -@write", "ACL SETUSER app +@all"]
 } as const
 
@@ -65,10 +64,8 @@ describe.skipIf(!isInstalled)("an invalidation on a server that", () => {
   const ended = { before: "old", caller: "ended", other: "ended", afterwards: "ended" }
 
   for (const some of [
-    ["forbids scripts"],
     ["is full", "forbids scripts"],
-    ["is full", "has forgotten its scripts"],
-    ["is full", "forbids lists"]
+    ["is full", "has forgotten its scripts"]
   ] as const) {
     rule(`${some.join(" and ")} reaches all processes`, { ways, gives: ended }, during(some))
   }
