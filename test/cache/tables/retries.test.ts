@@ -1,6 +1,6 @@
 /** What the retries of invalidations meet: an outage of one node, wrappers, and other writes. Each has a table. */
 import { describe } from "@effect/vitest"
-import { Context, Effect, Fiber, Option, Schema } from "effect"
+import { Context, Effect, Fiber, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -124,6 +124,28 @@ describe("every way to invalidate", () => {
         yield* inOutage(Effect.forEach("ab", (name) => start(as(name)(calls))))
         yield* retry
         return yield* Effect.forEach("abc", (name) => as(name)(wrapped(state)))
+      })
+  )
+
+  rule(
+    "keeps its retry if its fiber goes on for another such tenant, whose removals are repeated for that one",
+    { ways: ["delete", "put", "expireTags", "invalidating"], gives: { state: "ended", pages: ["cached", null] } },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ fill, invalidate, state }, db] = [way(), yield* GhostDB]
+        const wrapped = inProcess(ofTenant(db, tenant))
+        const as = <A>(name: string, call: Effect.Effect<A, unknown, GhostDB | Scope.Scope>) =>
+          Effect.provideService(wrapped(call), Tenant, name)
+        const page = (name: string) => `${name}:page:1`
+        yield* Effect.all([
+          as("a", fill),
+          inOutage(as("a", invalidate)),
+          as("b", invalidate),
+          as("b", pages.delete("1"))
+        ])
+        yield* Effect.all([GhostDB.put(page("a"), "cached"), GhostDB.put(page("b"), "cached"), retry, retry])
+        const left = yield* Effect.forEach("ab", (name) => Effect.map(GhostDB.get(page(name)), Option.getOrNull))
+        return { state: yield* as("a", state), pages: left }
       })
   )
 })
