@@ -5,7 +5,7 @@ import { perProcess } from "../../model/perProcess.js"
 import { illegal, kindOf } from "../../model/shown.js"
 import { DriverError, type Pool } from "../Pool.js"
 import * as Callers from "./Callers.js"
-import type { Lender } from "./Lender.js"
+import type { Hooked } from "./Lender.js"
 import * as PGlite from "./PGlite.js"
 import * as Pg from "./Pg.js"
 import * as PostgresJs from "./PostgresJs.js"
@@ -22,11 +22,6 @@ export type Driver =
   | { readonly query: Method; readonly connect: Method }
   | { readonly unsafe: Method; readonly begin: Method }
   | { readonly query: Method; readonly exec: Method; readonly transaction: Method }
-
-export interface Hooked {
-  readonly proxy: object
-  readonly lender: Lender
-}
 
 const has = <A>(given: unknown, ...names: ReadonlyArray<string>): given is A =>
   names.every((name) => Predicate.hasProperty(given, name))

@@ -69,6 +69,12 @@ export class Lender {
   }
 }
 
+/** A wrapped driver: what the user gets, and where the outbox gets its connections. */
+export interface Hooked {
+  readonly proxy: object
+  readonly lender: Lender
+}
+
 export const unseenTransaction = (): Error =>
   new Error("its connection is in a transaction that has not begun through Outbox.driver, or was left open")
 

@@ -1,9 +1,8 @@
 /** The hook for PGlite, which has one connection. */
 
 import { Connection, inCallback, type Sender } from "./Connection.js"
-import type { Hooked } from "./Driver.js"
 import * as Facade from "./Facade.js"
-import { type Lease, Lender, unseenTransaction } from "./Lender.js"
+import { type Hooked, type Lease, Lender, unseenTransaction } from "./Lender.js"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>

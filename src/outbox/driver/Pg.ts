@@ -1,9 +1,8 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
 import * as Predicate from "effect/Predicate"
 import { Connection, ofPool, type Sender, type Statement } from "./Connection.js"
-import type { Hooked } from "./Driver.js"
 import * as Facade from "./Facade.js"
-import { ifIdle, type Lease, Lender } from "./Lender.js"
+import { type Hooked, ifIdle, type Lease, Lender } from "./Lender.js"
 
 type Callback = (...parts: Array<unknown>) => void
 

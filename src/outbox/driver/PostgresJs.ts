@@ -1,9 +1,8 @@
 /** The hook for postgres.js, whose client is a function for tagged templates. */
 import * as Predicate from "effect/Predicate"
 import { Connection, inCallback, ofPool, type Sender } from "./Connection.js"
-import type { Hooked } from "./Driver.js"
 import * as Facade from "./Facade.js"
-import { ifIdle, Lender } from "./Lender.js"
+import { type Hooked, ifIdle, Lender } from "./Lender.js"
 import * as Leases from "./PostgresJsLeases.js"
 import * as Query from "./PostgresJsQuery.js"
 
