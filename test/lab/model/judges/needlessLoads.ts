@@ -1,6 +1,6 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
 import { type Change, type Read, type Value, versionOf } from "../History.js"
-import { contentsFor, freshUntil, type Held, ofNamedTags, startOf, threats } from "./Contents.js"
+import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { isOrderly } from "./oldValues.js"
 import { isPrivate, latenessOf, type Timeline } from "./Timeline.js"
@@ -95,7 +95,8 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
   if (isThreatened(other) || isThreatened(load) || ofNamedTags(time, other, read, until).length > 0) return undefined
-  // L3, L6: a third load may have been stored first, and have ended since or be of another version.
+  // L3, L6, L7: a third load may have been stored first, and have ended since, be of another version, or be hidden by a
+  // miss that a near cache holds.
   const isOvertaken = time.history.values.some(
     (rival) =>
       rival !== other &&
@@ -103,7 +104,10 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
       rival.entry === entry &&
       rival.madeAt < until &&
       time.storedBy(rival) > startOf(time, other) &&
-      (rival.version !== read.version || isThreatened(rival) || freshUntil(time, rival, read) < until)
+      (rival.version !== read.version ||
+        isThreatened(rival) ||
+        freshUntil(time, rival, read) < until ||
+        mayBeLate(time, rival, read))
   )
   if (isOvertaken) return undefined
 
