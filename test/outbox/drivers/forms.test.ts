@@ -152,7 +152,9 @@ const ofPostgresJs: Forms = {
   "a cursor with a callback": (sql, id) => sql.unsafe(`${rename(id)} returning id`).cursor(() => {}),
   "a cursor in a transaction": (sql, id) =>
     sql.begin(async (tx) => {
-      for await (const rows of tx.unsafe(`${rename(id)} returning id`).cursor()) assert.deepEqual([...rows], [{ id }])
+      const all: Array<unknown> = []
+      for await (const rows of tx.unsafe(`${rename(id)} returning id`).cursor()) all.push(...rows)
+      assert.deepEqual(all, [{ id }])
     }),
   "COPY in a transaction": (sql, id) =>
     sql.begin(async (tx) => {

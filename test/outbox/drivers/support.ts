@@ -165,8 +165,8 @@ const kyselyOnOne = (client) =>
 /** Calls the adapter as Prisma's client does, which sends `COMMIT` itself and then tells the adapter. */
 const prisma = (pool): Library => {
   const factory = new PrismaPg(pool)
-  // The adapter takes the pool of another copy of pg for its options, and would connect to the default address.
-  assert.isTrue(factory.externalPool === pool, "the adapter has another copy of pg")
+  // An adapter that does not recognize the pool takes it for its options, and would connect to the default address.
+  assert.isTrue(factory.externalPool === pool, "the adapter has not taken the pool")
   let connected: Promise<unknown> | undefined
   const adapter = () => {
     connected ??= factory.connect()
