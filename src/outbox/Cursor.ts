@@ -33,8 +33,19 @@ export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: n
   [from, last]
 ]
 
+/** The cursor after a look that has seen all notes, and found them at these places. */
+export const only = ({ next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => ({
+  from: next,
+  open: [...new Set([...found, ...running])].filter((place) => place < next)
+})
+
+/** The places that any of the cursors has left. */
+export const union = (cursors: ReadonlyArray<Cursor>): Cursor =>
+  only(
+    { next: Math.min(...cursors.map(({ from }) => from)), running: [] },
+    cursors.flatMap(({ open }) => open)
+  )
+
 /** The cursor after a poll. `found` has the first place of each range that had a note in the snapshot. */
-export const advance = (cursor: Cursor, { next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => {
-  const from = Math.min(next, ...found.filter((place) => place >= cursor.from))
-  return { from, open: [...new Set([...found, ...running])].filter((place) => place < from) }
-}
+export const advance = (cursor: Cursor, { next, running }: Snapshot, found: ReadonlyArray<number>): Cursor =>
+  only({ next: Math.min(next, ...found.filter((place) => place >= cursor.from)), running }, found)

@@ -217,7 +217,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Effect.provideService(SqlClient.SqlClient, client),
           Effect.withClock(clock)
         )
-        yield* Effect.all([hasAnswered("as heads", 1), skip(5000), hasAnswered("last_loss", 2)])
+        yield* Effect.all([hasAnswered("as snapshot", 1), skip(5000), hasAnswered("last_loss", 2)])
         const queries = answered.length
         for (let minutes = 0; minutes < 50; minutes += 10) yield* Effect.all([skip(600_000), run("select")])
         assert.deepStrictEqual([answered.length, yield* metric("healthy", "idle")], [queries, 1])

@@ -51,7 +51,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
       Effect.provideService(SqlClient.SqlClient, { ...sql, reserve } as never),
       Effect.withClock(yield* withoutPeriods())
     )
-    yield* until(Effect.sync(() => reserved === 0 && having(sent, "as heads").length > 0))
+    yield* until(Effect.sync(() => reserved === 0 && having(sent, "as snapshot").length > 0))
     isReady = true
     sent.length = 0
     return sent
@@ -111,7 +111,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const sent = yield* observed([ofUsers()])
         yield* run(`alter table ${notes} rename due to other`, "insert into users values (1)")
         assert.match((yield* Effect.flip(Outbox.awaitApplied)).message, /a query has failed/)
-        assert.lengthOf(having(sent, "as heads"), 2)
+        assert.lengthOf(having(sent, "as snapshot"), 2)
       }).pipe(isolated())
     )
 

@@ -1,0 +1,74 @@
+/**
+ * Reads the notes of all rules at once, by the primary key. A note's id follows from its transaction's, so the
+ * transactions that a cursor has left are a few ranges of ids, whatever the number of rules.
+ */
+import type * as Cursor from "./Cursor.js"
+import * as Names from "./Names.js"
+
+/** A glance sees this many notes at most. If there are more, it tells nothing about them. */
+export const most = 200
+
+/** A note that a glance has seen. `age` is the seconds since it was written, and `Table.ts` explains the rest. */
+export interface Seen {
+  readonly rule: string
+  readonly xid: number
+  readonly size: number
+  readonly postponed: number | null
+  readonly replicas: string | null
+  readonly age: number
+}
+
+/**
+ * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
+ *
+ * A bare query has no settings that forbid a scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged,
+ * the planner expects each to fill half of the index, and prefers to scan the table and sort. The series has one row, but
+ * the planner expects a thousand, of which the limit takes few. So it chooses the plan whose first row comes soonest.
+ */
+export const byId = (notes: string, low: string, high: string, condition: string): string =>
+  `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
+
+const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
+
+/**
+ * The parameter `$1` of {@link query}. Its second range has the ids from the table's sequence, which a migration's notes
+ * have. They say nothing of their transactions.
+ */
+export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
+  JSON.stringify([
+    { low: `${lowestId}`, high: `${Names.firstIdOf(from)}` },
+    { low: "0", high: `${highestId}` },
+    ...open.map((place) => ({ place }))
+  ])
+
+/** Whether the ids have not begun again since the cursor's place. If they have, a glance misses the latest notes. */
+export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
+  Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
+
+/** The condition that a note belongs to one of the rules in the parameter `$2`, which is a JSON array. */
+export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
+
+/** An expression for the JSON of a note, as {@link seenOf} reads it. */
+export const json =
+  "json_build_array(rule, xid, size, postponed, replicas, extract(epoch from clock_timestamp() - noted))"
+
+type Json = readonly [Seen["rule"], Seen["xid"], Seen["size"], Seen["postponed"], Seen["replicas"], Seen["age"]]
+
+export const seenOf = (list: string): ReadonlyArray<Seen> => {
+  const all: ReadonlyArray<Json> = JSON.parse(list)
+  return all.map(([rule, xid, size, postponed, replicas, age]) => ({ rule, xid, size, postponed, replicas, age }))
+}
+
+/**
+ * A query for some columns of the notes that a cursor has left, with one row too many if they are more than {@link most}.
+ * A transaction that is still open costs no lookup. The notes of other rules are left out, unless their ids are from the
+ * sequence: no cursor passes those, so only the limit keeps a glance from reading any number of them each time.
+ */
+export const query = (notes: string, columns: string, condition: string): string => {
+  const first = Names.firstId("place")
+  const [low, high] = [`coalesce(low, ${first} - ${Names.idSpan})`, `coalesce(high, ${first})`]
+  return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
+      select ${columns} ${byId(notes, low, high, `error is null and (id > 0 or ${isOwn})`)} limit ${most + 1}
+    ) as found
+    where ${condition} and txid_visible_in_snapshot(coalesce(place, 0), txid_current_snapshot()) limit ${most + 1}`
+}

@@ -1,0 +1,109 @@
+/**
+ * Finds the lanes that have notes. One glance does that while the notes are few. A backlog needs a survey, which asks
+ * each lane for its first notes, and whose cost grows with the rules times the open transactions.
+ */
+import * as Effect from "effect/Effect"
+import * as Cursor from "./Cursor.js"
+import type { Seen } from "./Glance.js"
+import * as Notes from "./Notes.js"
+import type { Query } from "./Session.js"
+
+/** The notes that a writer waits for. */
+export interface Window extends Notes.Span {
+  /** Whether notes count that have been applied, and stay for a replica. */
+  readonly awaitsReplicas: boolean
+}
+
+/** Where notes may still be. */
+export interface Cursors {
+  /** The cursor of a glance. Its places are the transactions that wrote the notes, also if those are postponed. */
+  readonly ofAll: Cursor.Cursor
+  readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
+  /** Whether `ofAll` may be far behind, so that a poll begins with a survey. A glance would read other programs' backlogs. */
+  readonly isBehind: boolean
+}
+
+export const start: Cursors = { ofAll: Cursor.start, ofLane: () => Cursor.start, isBehind: true }
+
+export interface Settings {
+  readonly notes: Notes.Notes
+  readonly lanes: ReadonlyArray<Notes.Queue>
+  readonly cursors: Cursors
+  /** Undefined for a poll, which takes no notes. */
+  readonly window: Window | undefined
+}
+
+export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
+  /** The first notes of a lane, among those that were not taken. */
+  readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
+  /** False if those notes only wait for whoever has taken them. */
+  readonly needsWork: boolean
+  /** The cursors for the next search. They stay if this one has left a part of the notes out. */
+  readonly cursors: Cursors
+}
+
+const placesOf = (heads: ReadonlyArray<Notes.Head>) => heads.map(({ place }) => place)
+
+const headsAmong =
+  (seen: ReadonlyArray<Seen>): Result["headsOf"] =>
+  (lane) =>
+    seen
+      .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
+      .map(({ age, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
+
+/** Asks each lane. It also works on the table of 0.2.0. */
+export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
+  const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+  const parts = lanes.map((lane) => ({
+    ...lane,
+    cursor: Cursor.since(cursors.ofLane(lane), since),
+    before,
+    since: awaitsReplicas ? undefined : since
+  }))
+  return Effect.map(notes.heads(parts), ({ heads, ...moment }) => {
+    const found = new Map(lanes.map((lane, at) => [lane, heads[at] ?? []]))
+    const headsOf = (lane: Notes.Queue) => found.get(lane) ?? []
+    const result = { ...moment, taken: [], headsOf, needsWork: true, cursors }
+    if (!awaitsReplicas || since > 0 || before !== undefined) return result
+
+    const advanced = (lane: Notes.Queue) =>
+      Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
+    const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
+    // The place of a postponed note does not tell which transaction wrote it.
+    const isBehind = lanes.some((lane) => lane.isPostponed && headsOf(lane).length > 0)
+    const ofAll = isBehind ? cursors.ofAll : Cursor.union([...next.values()])
+    return { ...result, cursors: { ofAll, ofLane: (lane) => next.get(lane) ?? Cursor.start, isBehind } }
+  })
+}
+
+/** Glances, and makes a survey if the notes are too many for that. */
+export const search = (settings: Settings): Query<Result> =>
+  Effect.gen(function* () {
+    const { cursors, lanes, notes, window } = settings
+    if (window === undefined && cursors.isBehind) return yield* survey(settings)
+    const { awaitsReplicas = true, before = Cursor.last, since = 0 } = window ?? {}
+    const rules = new Set(lanes.map(({ rule }) => rule))
+    const { seen, ...glanced } = yield* notes.glance([...rules], Cursor.since(cursors.ofAll, since), window)
+    const { snapshot, taken } = glanced
+    if (seen === undefined) return { ...(yield* survey(settings)), taken }
+
+    const own = seen.filter(({ rule }) => rules.has(rule))
+    const awaited = own.filter(({ xid }) => xid >= since && xid < before)
+    const isTaken = ({ xid }: Seen) => taken.some((note) => Number(note.xid) === xid)
+    const writers = own.map(({ xid }) => xid)
+    const next: Cursors = {
+      ofAll: Cursor.only(snapshot, writers),
+      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(own)(lane))),
+      isBehind: false
+    }
+    return {
+      ...glanced,
+      headsOf: headsAmong(
+        awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))
+      ),
+      needsWork:
+        awaited.some(({ postponed }) => postponed !== null) ||
+        awaited.reduce((rows, { size }) => rows + size, 0) > Notes.batchSize,
+      cursors: since === 0 ? next : cursors
+    }
+  })
