@@ -23,7 +23,7 @@ const isRefusal = (error: unknown): boolean =>
     ? true
     : Predicate.hasProperty(error, "cause") && isRefusal(error.cause)
 
-export type Query<E> = <Row>(text: string) => Effect.Effect<ReadonlyArray<Row>, E>
+export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, E>
 
 /** Runs a read that contains an expression whose text changes with the database's history. */
 export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>

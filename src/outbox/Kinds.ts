@@ -71,11 +71,14 @@ export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null
 
 /**
  * The condition that a column is of a kind, or of a domain over one, and that its collation tells different texts apart.
- * `table` is an expression.
+ * The arguments are expressions.
  */
-export const holds = (table: string, column: string, kind: Kind): string => `exists (
+export const holds = (table: string, column: string, kind: string): string => {
+  const cases = Object.entries(types).map(([name, condition]) => `when ${literal(name)} then ${condition}`)
+  return `exists (
       with recursive base (type) as (
-        select atttypid from pg_attribute where attrelid = ${table} and attname = ${literal(column)}
-          and not exists (select from pg_collation where oid = attcollation and not collisdeterministic)
-        union select typbasetype from base join pg_type on oid = type
-      ) select from base join pg_type on oid = type where ${types[kind]})`
+        select atttypid from pg_attribute where attrelid = ${table} and attname = ${column}
+          and (select collisdeterministic from pg_collation where oid = attcollation) is not false
+        union select (select typbasetype from pg_type where oid = type) from base
+      ) select from base where (select case ${kind} ${cases.join(" ")} end from pg_type where oid = type))`
+}
