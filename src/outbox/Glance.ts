@@ -16,6 +16,8 @@ export interface Seen {
   readonly postponed: number | null
   readonly replicas: string | null
   readonly age: number
+  /** What it takes to apply and delete the note, if the glance has brought that. */
+  readonly content: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
 /**
@@ -48,16 +50,14 @@ export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boo
 /** The condition that a note belongs to one of the rules in the parameter `$2`, which is a JSON array. */
 export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
 
-/** An expression for the JSON of a note, as {@link seenOf} reads it. */
-export const json =
-  "json_build_array(rule, xid, size, postponed, replicas, extract(epoch from clock_timestamp() - noted))"
+/** An expression for a note's `content`. */
+export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
 
-type Json = readonly [Seen["rule"], Seen["xid"], Seen["size"], Seen["postponed"], Seen["replicas"], Seen["age"]]
+/** An expression for the JSON of a {@link Seen}. The argument is one for its content. */
+export const json = (content: string): string => `json_build_object('rule', rule, 'xid', xid, 'size', size,
+      'postponed', postponed, 'replicas', replicas, 'age', date_part('epoch', clock_timestamp() - noted), 'content', ${content})`
 
-export const seenOf = (list: string): ReadonlyArray<Seen> => {
-  const all: ReadonlyArray<Json> = JSON.parse(list)
-  return all.map(([rule, xid, size, postponed, replicas, age]) => ({ rule, xid, size, postponed, replicas, age }))
-}
+export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
 
 /**
  * A query for some columns of the notes that a cursor has left, with one row too many if they are more than {@link most}.

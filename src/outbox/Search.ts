@@ -31,6 +31,8 @@ export interface Settings {
   readonly cursors: Cursors
   /** Undefined for a poll, which takes no notes. */
   readonly window: Window | undefined
+  /** Whether the notes that a writer takes get a lease. */
+  readonly isLeased: boolean
 }
 
 export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
@@ -38,6 +40,8 @@ export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
   /** False if those notes only wait for whoever has taken them. */
   readonly needsWork: boolean
+  /** Whether it has met the notes of several transactions. */
+  readonly isBusy: boolean
   /** The cursors for the next search. They stay if this one has left a part of the notes out. */
   readonly cursors: Cursors
 }
@@ -63,7 +67,7 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
   return Effect.map(notes.heads(parts), ({ heads, ...moment }) => {
     const found = new Map(lanes.map((lane, at) => [lane, heads[at] ?? []]))
     const headsOf = (lane: Notes.Queue) => found.get(lane) ?? []
-    const result = { ...moment, taken: [], headsOf, needsWork: true, cursors }
+    const result = { ...moment, taken: [], headsOf, needsWork: true, isBusy: true, cursors }
     if (!awaitsReplicas || since > 0 || before !== undefined) return result
 
     const advanced = (lane: Notes.Queue) =>
@@ -79,21 +83,21 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
 /** Glances, and makes a survey if the notes are too many for that. */
 export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
-    const { cursors, lanes, notes, window } = settings
+    const { cursors, isLeased, lanes, notes, window } = settings
     if (window === undefined && cursors.isBehind) return yield* survey(settings)
-    const { awaitsReplicas = true, before = Cursor.last, since = 0 } = window ?? {}
-    const rules = new Set(lanes.map(({ rule }) => rule))
-    const { seen, ...glanced } = yield* notes.glance([...rules], Cursor.since(cursors.ofAll, since), window)
+    const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+    const rules = [...new Set(lanes.map(({ rule }) => rule))]
+    const cursor = Cursor.since(cursors.ofAll, since)
+    const { seen, ...glanced } = yield* notes.glance(rules, cursor, window && { since, before, isLeased })
     const { snapshot, taken } = glanced
     if (seen === undefined) return { ...(yield* survey(settings)), taken }
 
-    const own = seen.filter(({ rule }) => rules.has(rule))
-    const awaited = own.filter(({ xid }) => xid >= since && xid < before)
+    const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
     const isTaken = ({ xid }: Seen) => taken.some((note) => Number(note.xid) === xid)
-    const writers = own.map(({ xid }) => xid)
+    const writers = seen.map(({ xid }) => xid)
     const next: Cursors = {
       ofAll: Cursor.only(snapshot, writers),
-      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(own)(lane))),
+      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(seen)(lane))),
       isBehind: false
     }
     return {
@@ -101,9 +105,8 @@ export const search = (settings: Settings): Query<Result> =>
       headsOf: headsAmong(
         awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))
       ),
-      needsWork:
-        awaited.some(({ postponed }) => postponed !== null) ||
-        awaited.reduce((rows, { size }) => rows + size, 0) > Notes.batchSize,
+      needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
+      isBusy: new Set(awaited.map(({ xid }) => xid)).size > 1,
       cursors: since === 0 ? next : cursors
     }
   })

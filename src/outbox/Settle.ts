@@ -26,6 +26,8 @@ export interface Settled {
   readonly hasProgressed: boolean
   /** Whether any note stays to be applied again. */
   readonly hasPostponed: boolean
+  /** Whether another process has taken a note too that had no lease. It may not have applied it yet. */
+  readonly isContested: boolean
   readonly outage: NoMoreServers | undefined
 }
 
@@ -46,7 +48,7 @@ export const settle = (
       shares.flatMap(({ taken }) => taken),
       isUrgent
     )
-    const done: Array<Note> = []
+    const done: Array<Taken> = []
     const kept: Array<Kept> = []
     const reports: Array<Effect.Effect<void>> = []
     /** The transactions that have a note which is postponed now. */
@@ -94,8 +96,9 @@ export const settle = (
         return outage === undefined
       })
     )
-    if (done.length > 0) yield* notes.remove(done)
+    const removed = done.length > 0 ? yield* notes.remove(done) : 0
+    const isContested = removed < done.length && done.some(({ isUnleased }) => isUnleased)
     if (kept.length > 0) yield* notes.keep(kept)
     yield* Effect.all(reports)
-    return { hasProgressed, hasPostponed: unfinished.size > 0, outage: firstOutage }
+    return { hasProgressed, hasPostponed: unfinished.size > 0, isContested, outage: firstOutage }
   })
