@@ -141,10 +141,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.zipRight(schema, run(migration))
         const send = Session.patient(Pool.ofClient(yield* SqlClient.SqlClient))
         const reader = Installation.reader(undefined, rules)
+        // Only the inspection has a parameter.
         const meanwhile: History.Query<unknown> = (text, ...parameters) =>
-          parameters.length === 0
-            ? send(text)
-            : Effect.zipRight(send("create table child () inherits (todos)"), send(text, ...parameters))
+          Effect.flatMap(send(parameters.length > 0 ? "create table child () inherits (todos)" : "select"), () =>
+            send(text, ...parameters)
+          )
         assert.deepStrictEqual((yield* reader(meanwhile)).broken, [todos.name])
         yield* run("drop table child")
         assert.isEmpty((yield* reader(send)).broken)
