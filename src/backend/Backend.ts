@@ -75,6 +75,8 @@ export interface Backend extends Commands {
    * `spreads` is the back end of that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
+  /** True while a fence takes a round trip of its own, and the server is known to give one. That is so on Redis. */
+  readonly takesClaims?: (() => boolean) | undefined
   /** A store may put middleware of its own on the back end of a service, which is then this one. */
   readonly base?: Backend | undefined
   /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
@@ -120,6 +122,8 @@ export interface ReadOptions extends Options {
 export interface ReadManyOptions extends ReadOptions {
   /** A back end may call this with results that arrive before the others, so that a slow node holds up only its keys. */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
+  /** The caller can do without the keys for which this holds, so a back end may leave them unread. `Guesses.ts` says when. */
+  readonly isGuess?: ((key: string) => boolean) | undefined
 }
 
 export interface WriteOptions extends Options {
@@ -175,8 +179,9 @@ export interface Decoded {
 }
 
 export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }
-/** A miss `isOutage` if no server has answered, and the back end fails open. */
-export type Miss = Answer.Miss & Pick<Located, "origin"> & { readonly isOutage?: boolean | undefined }
+/** A miss `isOutage` if no server has answered, and the back end fails open. A guess that was given up `isUnread`. */
+export type Miss = Answer.Miss &
+  Pick<Located, "origin"> & { readonly isOutage?: boolean | undefined; readonly isUnread?: boolean | undefined }
 export type Read = Hit | Miss
 
 export type CommandError = NoMoreServers | KeyError

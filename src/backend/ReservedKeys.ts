@@ -111,7 +111,7 @@ export const isOfRateLimit = (key: string): boolean => typeof key === "string" &
 export const isOverwritten = (key: string): boolean => has(key, "overwritten")
 
 /** Whether the key holds the version of a tag or of a store. */
-export const isTagVersion = (key: string): boolean => kindOf(key) === "tag" || kindOf(key) === "prefix"
+export const isTagVersion = (key: string): boolean => key.startsWith("\u0001tag:") || key.startsWith("\u0001prefix:")
 
 /** {@link isTagVersion}, even if a prefix or a user's wrapper has put something in front of the key. */
 export const namesTagVersion = (key: string): boolean => isTagVersion(key.slice(Math.max(key.indexOf(mark), 0)))

@@ -16,6 +16,7 @@ import { escaped, shorten } from "../model/shown.js"
 import { type JsonText, type Reply, withheld } from "../model/Wire.js"
 import { protocolOf } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
+import type { Deadlines } from "../runtime/Deadlines.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Registry } from "../runtime/Registry.js"
 import type * as Telemetry from "../telemetry/Telemetry.js"
@@ -30,6 +31,7 @@ export interface Environment {
   readonly postMany: NonNullable<Connections["postMany"]>
   readonly settings: GhostDBConfig.Settings
   readonly clock: Clock.Clock
+  readonly deadlines: Deadlines
   /** Where its metrics are; undefined without any. */
   readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts

@@ -4,6 +4,7 @@ import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
 import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
+import * as Guesses from "../backend/Guesses.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
 import { request } from "../cluster/request.js"
@@ -85,6 +86,7 @@ export const commands = (
         access: "read",
         keys,
         onResult: options?.onResult,
+        guesses: Guesses.of(options),
         toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),
     put: (entries, options) => store("put", entries, options),

@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { KeyResult } from "../backend/Backend.js"
+import { Grace, type Guesses } from "../backend/Guesses.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import { KeyError, type NoMoreServers } from "../model/GhostDBError.js"
 import type { DataCommands } from "../model/GhostDBService.js"
@@ -48,6 +49,7 @@ export interface ManyCommand<A> {
   readonly toRequest: (protocol: Protocol.Protocol, index: number) => Protocol.Request<A>
   /** Called with each result as soon as it is there. */
   readonly onResult?: ((index: number, result: KeyResult<A>) => void) | undefined
+  readonly guesses?: Guesses<A> | undefined
 }
 
 /** The maximum number of keys that take the path of a single command at a time. */
@@ -124,6 +126,7 @@ class Batch<A> {
   /** Errors that keys share, by what has caused them. */
   #errors: Map<string, NoMoreServers> | undefined
   #wake: ((next: Effect.Effect<void>) => void) | undefined
+  #grace: Grace<A> | undefined
 
   constructor(
     private readonly env: Environment,
@@ -152,13 +155,14 @@ class Batch<A> {
       if (this.#left.length > 0) return this.#round(proceed)
       if (this.#inFlight > 0) return Effect.zipRight(this.restore(change), proceed)
       const results = this.#results
+      this.#grace?.end()
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
       // The results are released here, because Effect keeps the batch reachable until the next full garbage collection.
       this.#results = []
       return Effect.succeed(results)
     })
     return Effect.catchAllCause(proceed, (cause) => {
-      for (const { withdraw } of this.#groups) withdraw?.()
+      this.#withdraw()
       return Effect.failCause(cause)
     })
   }
@@ -191,6 +195,7 @@ class Batch<A> {
         // key whose attempt has failed, or whose node is gone, runs by itself.
         const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
         if (exhausted !== undefined) this.#settle(index, Either.left(exhausted))
+        else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
         else if (singles.has(question) || singles.size === maxSingles) this.#left.push(one)
         else singles.set(question, one)
         continue
@@ -281,10 +286,33 @@ class Batch<A> {
   /** Records that this many keys are no longer in flight, and wakes the fiber if it has something to do. */
   #landed(keys: number): void {
     this.#inFlight -= keys
-    if (this.#inFlight > 0 && this.#left.length === 0 && this.#deferred === undefined) return
+    if (this.#inFlight > 0 && this.#left.length === 0 && this.#deferred === undefined) {
+      this.#watchGuesses()
+      return
+    }
     const wake = this.#wake
     this.#wake = undefined
     wake?.(Effect.void)
+  }
+
+  /** Makes sure that the batch does not wait long for guesses alone. They may be on another node than all other keys. */
+  #watchGuesses(): void {
+    const { guesses, keys } = this.command
+    const isUnanswered = this.#inFlight === keys.length
+    if (guesses === undefined || isUnanswered || (this.#groups.length === 1 && this.#groups[0]?.size === keys.length))
+      return
+    this.#grace ??= new Grace(this.env.deadlines, guesses, keys, this.#results, (results) => {
+      this.#withdraw()
+      this.#results = results
+      this.#left = []
+      this.#landed(this.#inFlight)
+    })
+    this.#grace.start(now(this.env))
+  }
+
+  #withdraw(): void {
+    this.#grace?.end()
+    for (const { withdraw } of this.#groups) withdraw?.()
   }
 
   /** Runs keys as single commands, which go on after their failed attempts. */

@@ -184,7 +184,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
-      if (read.isOutage === true) return
+      if (read.isOutage === true || read.isUnread === true) return
       // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
       else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)

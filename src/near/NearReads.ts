@@ -14,6 +14,7 @@ import type {
   Results
 } from "../backend/Backend.js"
 import * as Batch from "../backend/Batch.js"
+import * as Guesses from "../backend/Guesses.js"
 import * as ReservedKeys from "../backend/ReservedKeys.js"
 import * as Enclosing from "../cache/tags/Enclosing.js"
 import * as Fibers from "../runtime/Fibers.js"
@@ -47,13 +48,17 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   const held = (key: string, options: ReadOptions | undefined) =>
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
-  const fetch = (keys: ReadonlyArray<string>, options: ReadOptions = {}): Results<Read> => {
-    const { fresh, readTimeout, strict } = options
+  const fetch = (keys: ReadonlyArray<string>, options: ReadManyOptions = {}): Results<Read> => {
+    const { fresh, isGuess, readTimeout, strict } = options
+    // Guesses only go along with a request that is needed.
+    if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
+    const isAlone = fresh === true || (isGuess !== undefined && keys.some(isGuess))
     const sentAt = tier.now()
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
-      // A fresh read must not share an older request, and others share only one that fails as theirs would.
-      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout}`,
+      // A fresh read must not share an older request, and nobody may rely on a guess. Other reads share only a request
+      // that fails as theirs would.
+      variant: isAlone ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))

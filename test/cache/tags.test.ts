@@ -110,9 +110,10 @@ for (const [name, layer, isSkipped] of [
           const { close, effect, open } = yield* counter
           yield* close
           const elsewhere = inProcess(anotherProcess(yield* GhostDB))
-          const old = Effect.as(effect, { id: 5, team: "old" })
+          const begun = yield* Effect.makeLatch()
+          const old = Effect.as(Effect.zipRight(begun.open, effect), { id: 5, team: "old" })
           const before = yield* Effect.fork(users.getOrElse("5", old))
-          yield* settle
+          yield* begun.await
           yield* elsewhere(GhostDB.expireTags(["user:5"]))
           yield* open
           expect((yield* Fiber.join(before)).team).toBe("old")

@@ -79,7 +79,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         })
         const client = Redis.layer({ url: cache.server.url, attemptTimeout: "30 seconds", deadline: "1 minute" })
         const trips = yield* Effect.provide(Effect.scoped(on(withSingleWrites(measured))), client)
-        assert.deepStrictEqual(trips, { firstMiss: [1, 5], hit: [0, 2], write: [3, 2], miss: [1, 4] })
+        assert.deepStrictEqual(trips, { firstMiss: [1, 3], hit: [0, 1], write: [3, 2], miss: [1, 3] })
       }).pipe(isolated())
     )
   })

@@ -124,3 +124,23 @@ it.scopedLive.skipIf(!isInstalled)("whatever is no JSON text is a miss, which on
     }
   })
 )
+
+describe.skipIf(!isInstalled)("the versions of tags", () => {
+  it.scopedLive("are read once for the callers of one turn, and again for a later caller", () =>
+    Effect.gen(function* () {
+      const asked: Array<string> = []
+      const proxy = yield* splitting(yield* server(), (key) => void asked.push(key))
+      const rows = GhostDB.store("row", Schema.String, { ttl: "1 hour", tags: ["rows"], readTimeout: "1 minute" })
+      const ids = ["a", "b", "c"]
+      const versionsReadBy = <A, E>(reads: Effect.Effect<A, E, GhostDB>) =>
+        Effect.map(Effect.zipRight(GhostDB.awaitIdle, reads), () => asked.splice(0).filter((key) => /tag:/.test(key)))
+      const counts = Effect.all([
+        versionsReadBy(Effect.forEach(ids, (id) => rows.put(id, id))),
+        versionsReadBy(Effect.forEach(ids, (id) => rows.get(id), { concurrency: "unbounded" })),
+        versionsReadBy(Effect.forEach(ids, (id) => rows.get(id)))
+      ])
+      const [, atOnce, inTurn] = yield* Effect.provide(counts, Redis.layer(patient(proxy)))
+      expect([atOnce.length, inTurn.length]).toEqual([1, 3])
+    })
+  )
+})

@@ -34,10 +34,10 @@ export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): Read
 }
 
 /**
- * Foresees a key's tags before its read, so that their versions come with the entry. This may guess wrongly, since the
- * placeholder does not notice every use. So it only decides which versions are read early.
+ * The tags that a function makes of a key, for `entry/ExpectedTags.ts`. Some may be wrong, since the placeholder does not
+ * notice every use.
  */
-export const foresee = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
+export const ofFunction = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
   withoutValue({ tagsOf }, id).tags
 
 const withoutValue = <A>({ tagsOf }: Pick<Settings<A>, "tagsOf">, id: unknown) => {

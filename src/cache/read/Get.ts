@@ -6,6 +6,7 @@ import type { ParseError } from "effect/ParseResult"
 import type { CommandError } from "../../backend/Backend.js"
 import * as Eager from "../../runtime/Eager.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as ExpectedTags from "../entry/ExpectedTags.js"
 import type { Call } from "../lookup/Call.js"
 import * as Lookup from "../lookup/Lookup.js"
 import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.js"
@@ -17,9 +18,10 @@ type Got<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 export const one = <A, E, R>(call: Call<A, E, R>, key: string): Got<A, R> => {
   const known = call.bypass === undefined ? Lookup.held(call, key) : Lookup.withoutAsking(key)
   if (known !== undefined) return after(call, key, known)
-  return Effect.matchEffect(Lookup.fetch(call, key), {
+  const expected = ExpectedTags.of(call, key)
+  return Effect.matchEffect(Lookup.fetch(call, key, expected), {
     onFailure: (error) => after(call, key, errorReply(error)),
-    onSuccess: (read) => after(call, key, Lookup.examine(call, key, read))
+    onSuccess: (read) => after(call, key, Lookup.examine(call, key, expected, read))
   })
 }
 

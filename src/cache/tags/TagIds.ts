@@ -17,7 +17,7 @@ export const random = (): string => {
 export const shortened = (id: string): string => id.slice(-8)
 
 /** The id that the version had before any `keepStale`. */
-export const baseOf = (id: string): string => id.split("~", 1)[0] ?? ""
+export const baseOf = (id: string): string => (id.includes("~") ? id.slice(0, id.indexOf("~")) : id)
 
 /** Whether the id has the first form, which no expiry writes. */
 export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")

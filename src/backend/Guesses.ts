@@ -1,0 +1,54 @@
+/**
+ * A read of many keys may include guesses: keys that its caller will probably need. A wrong guess must not make the read
+ * depend on another server, so the read does not wait long for the guesses alone.
+ */
+import * as Either from "effect/Either"
+import { Miss } from "../model/Answer.js"
+import type { Deadlines } from "../runtime/Deadlines.js"
+import type { KeyResult, Read, ReadManyOptions } from "./Backend.js"
+
+/** How many milliseconds a read waits for its guesses, once another server has answered. */
+const grace = 50
+
+/** The result for a guess that a read has not waited for. */
+export const unread: KeyResult<Read> = /* @__PURE__ */ Either.right(
+  /* @__PURE__ */ Object.assign(/* @__PURE__ */ new Miss(), { isUnread: true })
+)
+
+/** The guesses of one command, whose results have the type `A`. */
+export interface Guesses<A> {
+  readonly has: (key: string) => boolean
+  readonly unread: KeyResult<A>
+}
+
+export const of = (options: ReadManyOptions | undefined): Guesses<Read> | undefined =>
+  options?.isGuess && { has: options.isGuess, unread }
+
+/** Gives up the guesses of a command on several servers when their grace is over. */
+export class Grace<A> {
+  #cancel: (() => void) | undefined = undefined
+
+  /** `results` is the array that the command fills, and `giveUp` gets a copy in which each key has a result. */
+  constructor(
+    private readonly deadlines: Deadlines,
+    private readonly guesses: Guesses<A>,
+    private readonly keys: ReadonlyArray<string>,
+    private readonly results: ReadonlyArray<KeyResult<A> | undefined>,
+    private readonly giveUp: (results: Array<KeyResult<A>>) => void
+  ) {}
+
+  /** A result has arrived at this time of the monotonic clock, and others have not. */
+  start(now: number): void {
+    this.#cancel ??= this.deadlines.add(now + grace, () => {
+      this.#cancel = undefined
+      const { guesses, keys, results } = this
+      if (keys.every((key, at) => results[at] !== undefined || guesses.has(key)))
+        this.giveUp(keys.map((_, at) => results[at] ?? guesses.unread))
+    })
+  }
+
+  /** The command has ended. */
+  end(): void {
+    this.#cancel?.()
+  }
+}

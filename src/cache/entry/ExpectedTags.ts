@@ -1,0 +1,132 @@
+/**
+ * The tags that a key's entry is expected to have, before it is read or loaded. Their versions are read together with the
+ * entry, which saves a hit its second round trip. Only the tags that the entry really has decide whether it is valid.
+ *
+ * | an expected tag | comes from                                                 | if its version has not come with the lookup |
+ * | --------------- | ---------------------------------------------------------- | ------------------------------------------- |
+ * | is **named**    | the options: a list, or a function of the key              | a load reads or makes it before it begins   |
+ * | is **guessed**  | the patterns of the store's entries, or the key's last one | nobody waits for it                         |
+ *
+ * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
+ */
+import type { Backend } from "../../backend/Backend.js"
+import * as ClientContext from "../../backend/ClientContext.js"
+import { Lru } from "../../runtime/Lru.js"
+import type { Settings } from "../options/Settings.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import type { Expected } from "../tags/Beforehand.js"
+import { TagPatterns } from "../tags/TagPatterns.js"
+import type { Entries } from "./Entries.js"
+
+/** A store as one call uses it. */
+interface Use<A, R> {
+  readonly backend: Backend
+  readonly entries: Entries<A, R>
+  readonly settings: Settings<A>
+  /** This gives a key as the user gave it. That takes time in a batch, so it is asked only for entries with tags. */
+  readonly asked: { idOf(key: string): unknown }
+}
+
+const none: ReadonlyArray<string> = []
+
+const nothing: Expected = { named: none, guessed: none }
+
+/** A key is remembered with at most this many tags. Beside more of them, a second round trip matters little. */
+const mostTags = 200
+
+/** What a client has learned. It keeps the patterns of 500 stores, and the tags of 10,000 keys in 2 million characters. */
+class Learned {
+  readonly patterns = new Lru<string, TagPatterns>(500)
+  /** This has only the keys for which the patterns are wrong, as they are for the tags of joined rows. */
+  readonly exceptions = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
+    tagKeys.reduce((sum, { length }) => sum + length, key.length)
+  )
+}
+
+const learnedBy = /* @__PURE__ */ ClientContext.slot(() => new Learned())
+
+/**
+ * The name under which a key's patterns are kept. `GhostDB.cached` makes a store without a name for each call, so the
+ * start of a key such as `user:7` stands in for the name.
+ */
+const familyOf = <A, R>({ asked, entries: { name } }: Use<A, R>, key: string): string => {
+  if (name.text !== StoreStats.unnamed) return name.text
+  const id = asked.idOf(key)
+  return typeof id === "string" ? id.slice(0, Math.min(id.indexOf(":") + 1, 100)) : ""
+}
+
+/** The keys of the versions of the tags that the options give a key, as far as those are known without its value. */
+export const named = <A, R>(
+  entries: Entries<A, R>,
+  { fixedTags, tagsOfKey }: Settings<A>,
+  id: unknown
+): ReadonlyArray<string> => {
+  if (tagsOfKey === undefined) return entries.tagKeys(fixedTags)
+  const ofKey = tagsOfKey(id)
+  return entries.tagKeys(fixedTags.length === 0 && ofKey.length < 2 ? ofKey : [...new Set([...fixedTags, ...ofKey])])
+}
+
+export const of = <A, R>(use: Use<A, R>, key: string): Expected => {
+  const { asked, entries, settings } = use
+  const own = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
+  const guessed = guess(use, key)
+  return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
+}
+
+const guess = <A, R>(use: Use<A, R>, key: string): ReadonlyArray<string> => {
+  const { asked, backend, entries } = use
+  if (!mayGuess(use)) return none
+  const { exceptions, patterns } = learnedBy(backend.context)
+  const ofStore = patterns.size === 0 ? undefined : patterns.use(familyOf(use, key))
+  return ofStore === undefined ? none : (exceptions.use(key) ?? ofStore.guess(asked.idOf(key), entries.owner))
+}
+
+/** What the keys of a batch expect together. */
+export const union = (all: ReadonlyArray<Expected>): Expected => {
+  const [named, guessed] = [new Set<string>(), new Set<string>()]
+  for (const one of all) for (const key of one.named) named.add(key)
+  for (const one of all) for (const key of one.guessed) if (!named.has(key)) guessed.add(key)
+  return { named: [...named], guessed: [...guessed] }
+}
+
+/** Behind a user's wrapper, versions are never read with their entries, so a guess would be of no use. */
+const mayGuess = <A, R>({ backend, entries }: Use<A, R>) => backend.wrapper === undefined && entries.format.isExact
+
+/** The key's entry has turned out to record the versions with the keys `actual`. */
+export const learn = <A, R>(
+  use: Use<A, R>,
+  key: string,
+  expected: Expected,
+  actual: ReadonlyArray<string> = none
+): void => {
+  const wasRight = isExactly(expected, actual)
+  if ((wasRight && expected.guessed.length === 0) || !mayGuess(use)) return
+  const { asked, backend, entries } = use
+  const { exceptions, patterns } = learnedBy(backend.context)
+  const family = familyOf(use, key)
+  const known = patterns.get(family)
+  if (wasRight && exceptions.get(key) === undefined) known?.confirm()
+  if (wasRight) return
+  const ofOptions = new Set(expected.named)
+  const others = actual.filter((one) => !ofOptions.has(one))
+  if (known === undefined && others.length === 0) return
+  const ofStore = known ?? new TagPatterns()
+  if (known === undefined) patterns.set(family, ofStore)
+  const id = asked.idOf(key)
+  ofStore.learn(id, entries.owner, others)
+  const fits = isExactly({ named: none, guessed: ofStore.guess(id, entries.owner) }, others)
+  if (fits || others.length > mostTags) exceptions.delete(key)
+  else exceptions.set(key, others)
+}
+
+/** Whether the keys are the expected ones. Both lists keep the order of the entry, so no set is needed. */
+const isExactly = ({ guessed, named }: Expected, actual: ReadonlyArray<string>): boolean => {
+  if (actual.length !== named.length + guessed.length) return false
+  let [ofNamed, ofGuessed] = [0, 0]
+  for (const key of actual) {
+    if (key === guessed[ofGuessed]) ofGuessed++
+    else if (key === named[ofNamed]) ofNamed++
+    else return false
+  }
+  return true
+}

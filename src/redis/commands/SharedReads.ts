@@ -1,0 +1,30 @@
+/**
+ * Lets the callers of one turn of the event loop share their reads of a tag version, since many entries have the same
+ * tags. No news of a write arrives within a turn, so a shared read is new enough for each of its callers.
+ */
+import type { KeyResult, Read } from "../../backend/Backend.js"
+import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import { type CallEnvironment, type Start, start as startAlone } from "./Call.js"
+
+type Reader = (result: KeyResult<Read>) => void
+
+/** The readers of each version in this turn. Commands with different timeouts have different environments. */
+const ofTurn = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
+
+const endTurn = () => ofTurn.clear()
+
+/** Starts the read of a key, unless that is a version which this turn reads already. */
+export const start: Start<Read> = (env, key, request, startedAt, caller, reader) => {
+  if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader)
+  if (ofTurn.size === 0) process.nextTick(endTurn)
+  const byKey = ofTurn.get(env) ?? new Map<string, Array<Reader>>()
+  if (byKey.size === 0) ofTurn.set(env, byKey)
+  if (byKey.get(key)?.push(reader) !== undefined) return
+  const readers = [reader]
+  byKey.set(key, readers)
+  // The read belongs to no single caller, so it goes on if the first is interrupted.
+  startAlone(env, key, request, startedAt, undefined, (result) => {
+    byKey.delete(key)
+    for (const one of readers.splice(0)) one(result)
+  })
+}
