@@ -1,6 +1,7 @@
 /** The program of a seed. */
 import * as Random from "../../simulation/Random.js"
 import { isInProcess, type Program } from "../Program.js"
+import { withGuesses } from "./guesses.js"
 import { mixed } from "./mixed.js"
 import { withNamespaces } from "./namespaces.js"
 import { races } from "./races.js"
@@ -29,7 +30,8 @@ const withOperator = (program: Program): Program => ({
 export const generate = (seed: number, choices: Choices): Program => {
   const random = Random.make(seed, "model")
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
-  const program = withNamespaces(random, { seed, ...draw(random, settingOf(random, choices)) })
+  const drawn = { seed, ...draw(random, settingOf(random, choices)) }
+  const program = withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn)
   if (isInProcess(program.server)) return inOneProcess(program)
   return seed % 3 === 0 ? withOperator(program) : program
 }
