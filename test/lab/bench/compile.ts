@@ -9,6 +9,7 @@ import { Effect, type Scope } from "effect"
 import ts from "typescript"
 import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
+import { manifest } from "../../../src/build/effect4/manifest.js"
 import type * as Entries from "../../support/entries.js"
 
 /** This project. */
@@ -21,7 +22,8 @@ export const built = async (): Promise<string> => {
   return pathToFileURL(join(root, exports["."].node)).href
 }
 
-const effect4 = join(root, "node_modules", "effect4")
+/** The folder of Effect 4. */
+export const effect4 = join(root, "node_modules", "effect4")
 
 /** The calls of the guide's table are always this project's, so that two checkouts are measured alike. */
 const calls = "test/lab/bench/calls"
@@ -29,6 +31,16 @@ const calls = "test/lab/bench/calls"
 /** The folder of a checkout's modules that are written for Effect 4. Up to 0.4.0 it was within the build's. */
 const ownModulesOf = (checkout: string): string =>
   join(checkout, existsSync(join(checkout, "src/effect4")) ? "src/effect4" : "src/build/effect4/replace/src")
+
+/** A new folder that finds this project's packages. Removed with the scope. */
+export const temporary: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
+  Effect.promise(async () => {
+    const caches = join(root, "node_modules", ".cache")
+    await mkdir(caches, { recursive: true })
+    return mkdtemp(join(caches, "effect-ghostdb-bench-"))
+  }),
+  (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))
+)
 
 /** Gives a function that reads a module as the edition for Effect 4 has it. One named `X.v4.ts` replaces `X.ts`. */
 const translator = () => {
@@ -50,11 +62,8 @@ const translator = () => {
  * Removed with the scope.
  */
 export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<string, never, Scope.Scope> =>
-  Effect.acquireRelease(
+  Effect.tap(temporary, (directory) =>
     Effect.promise(async () => {
-      const caches = join(root, "node_modules", ".cache")
-      await mkdir(caches, { recursive: true })
-      const directory = await mkdtemp(join(caches, "effect-ghostdb-bench-"))
       const { config } = ts.readConfigFile(join(checkout, "tsconfig.json"), ts.sys.readFile)
       const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, checkout)
       const compilerOptions = { ...options, module: ts.ModuleKind.ES2022 }
@@ -83,10 +92,19 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
         await mkdir(join(directory, "node_modules"))
         await symlink(effect4, join(directory, "node_modules", "effect"), "junction")
       }
-      return directory
-    }),
-    (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))
+    })
   )
+
+/**
+ * Installs Effect 4's driver for PostgreSQL in a {@link compiled} directory. This project cannot have it among its own
+ * packages, because Effect 3's has the same name.
+ */
+export const installDriver = (directory: string): Effect.Effect<void> =>
+  Effect.promise(async () => {
+    const driver = `@effect/sql-pg@${manifest.devDependencies["@effect/sql-pg"]}`
+    const flags = ["--no-save", "--legacy-peer-deps", "--prefer-offline", "--no-audit", "--no-fund"]
+    await promisify(execFile)("npm", ["install", "--prefix", join(directory, calls), ...flags, driver])
+  })
 
 /** A script of the benchmark in a {@link compiled} directory. */
 export const scriptIn = (directory: string, name: string): string => join(directory, "test/lab/bench", `${name}.js`)

@@ -1,19 +1,20 @@
 /**
- * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them. Without `--all` or `--only`, it
+ * The benchmark: `npm run bench`. It starts the servers that it needs, and ends them. Without `--all` or a scenario, it
  * prints the tables of the guide's page on speed.
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
- *   --only NAME   one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`,
- *                 `records`, `stalled`; can be given several times
+ *   --only NAME   one table of that page: `reads`, `writes`, `calls`. Or else one scenario, or `redis` (all on Redis),
+ *                 `server`, `ring`, `memory`, `startup`, `burst`, `million`, `records`, `stalled`. Can be given several
+ *                 times
  *   --rounds N    rounds of each generation of processes, default 5, and 9 for the table
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
- *   --effect 3    measures the table of calls on Effect 3, in place of Effect 4
+ *   --effect 3    measures the tables on Effect 3, in place of Effect 4
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
- *   --page        writes the tables into that page, or the scenarios' results into the README beside this file
+ *   --page        writes the tables into their pages, or the scenarios' results into the README beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
  * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
@@ -26,9 +27,16 @@ import { pathToFileURL } from "node:url"
 import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Array as Arr, Console, Duration, Effect, Option, Schema, Scope } from "effect"
-import * as Calls from "./calls/table.js"
-import { built, compiled, root, scriptIn } from "./compile.js"
+import * as Postgres from "../../support/postgres.js"
+import { built, compiled, installDriver, root, scriptIn } from "./compile.js"
 import { type Contender, type ContenderName, contenders } from "./contenders.js"
+import * as Calls from "./guide/calls.js"
+import type { Tables } from "./guide/cells.js"
+import * as ColdStart from "./guide/coldStart.js"
+import type { Options } from "./guide/measure.js"
+import * as Places from "./guide/places.js"
+import * as Reads from "./guide/reads.js"
+import * as Writes from "./guide/writes.js"
 import { type Load, Round, Sample } from "./load.js"
 import * as Micro from "./micro.js"
 import * as Node from "./node.js"
@@ -53,7 +61,9 @@ const { values: args } = parseArgs({
     page: { type: "boolean", default: false }
   }
 })
-const isTable = !args.all && args.only.length === 0
+/** The tables of the guide's page that `--only` can name. */
+const tables = ["reads", "writes", "calls"]
+const isTable = !args.all && args.only.every((name) => tables.includes(name))
 const rounds = Number(args.rounds ?? (args.quick ? 1 : isTable ? 9 : 5))
 const millis = Number(args.millis ?? (isTable ? 80 : args.quick ? 100 : 300))
 const generations = (usual = 1) => Number(args.generations ?? (args.quick ? 1 : args.against === undefined ? usual : 6))
@@ -114,39 +124,63 @@ const fail = (message: string) => {
 }
 
 const runTable = Effect.gen(function* () {
-  if (args.json) return yield* fail("--json needs --all or --only")
+  if (args.json) return yield* fail("--json needs --all, or --only with a scenario")
   if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
   if (args.compiler && (args.effect === "3" || args.page || args.against !== undefined)) {
     return yield* fail("--compiler needs Effect 4, and takes neither --page nor --against")
   }
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
-  const server = found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2")
-  const callerOf = (checkout: string) =>
-    Effect.map(compiled(checkout, args.effect === "3" ? 3 : 4), (directory) => scriptIn(directory, "calls/caller"))
-  const against = args.against === undefined ? undefined : yield* callerOf(args.against)
-  const options: Calls.Options = {
-    caller: yield* callerOf(root),
-    against,
+  const isWanted = (part: string) => args.only.length === 0 || args.only.includes(part)
+  const needsPostgres = !args.compiler && (isWanted("reads") || isWanted("writes"))
+  const postgres = needsPostgres && Postgres.isInstalled ? yield* Places.onPostgres : undefined
+  if (needsPostgres && postgres === undefined) {
+    yield* Console.log("PostgreSQL is not installed, so the tables of reads and writes are left out.\n")
+    if (!isWanted("calls")) return yield* fail("nothing was measured")
+  }
+
+  const effect = args.effect === "3" ? 3 : 4
+  const prepared = (checkout: string) =>
+    Effect.tap(compiled(checkout, effect), (directory) =>
+      postgres !== undefined && effect === 4 ? installDriver(directory) : Effect.void
+    )
+  const options: Options = {
+    own: yield* prepared(root),
+    against: args.against === undefined ? undefined : yield* prepared(args.against),
     generations: Number(args.generations ?? 1),
     rounds,
     millis,
     warmUpMillis: 1.5 * warmUpMillis
   }
-  const machine = `The server was ${server} on the same machine: ${cpu}, ${type()}, Node.js ${process.version}, Effect ${args.effect}.`
+  const servers = [
+    found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2"),
+    ...(postgres === undefined ? [] : [`PostgreSQL ${postgres.version}`])
+  ]
+  const machine = `The servers ran on the same machine: ${cpu}, ${type()}, ${servers.join(", ")}, Node.js ${process.version}, Effect ${effect}.`
   if (args.compiler) return yield* Console.log(`${yield* Calls.ofCompiler(options)}\n\n${machine}`)
-  const table = yield* Calls.make(options)
-  const directory = yield* compiled(root)
-  // Each of these rounds takes five seconds a server.
-  const ofNode = Node.tableOf(yield* Node.measure(directory, [Node.redis], Math.min(rounds, 3)))
-  const text = [Calls.legend, table, ofNode, machine].join("\n\n")
-  yield* Console.log(text)
-  if (args.page) yield* Effect.sync(() => Page.writeCalls(text))
+
+  const show = Effect.fnUntraced(function* ({ more, ofPage }: Tables) {
+    for (const table of [ofPage, ...more]) yield* Console.log(`${table}\n`)
+    if (args.page) Page.writeTable("guide", ofPage)
+  })
+  if (postgres !== undefined && isWanted("reads")) yield* show(yield* Reads.make(postgres, options))
+  if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
+  if (isWanted("calls")) yield* show(yield* Calls.make(options))
+  if (args.only.length === 0) {
+    // Each of these rounds takes five seconds a server.
+    const ofNode = Node.tableOf(yield* Node.measure(yield* compiled(root), [Node.redis], Math.min(rounds, 3)))
+    yield* Console.log(`${ofNode}\n`)
+    if (args.page) Page.writeTable("lab", ofNode)
+  }
+  yield* Console.log(machine)
+  if (args.page && postgres !== undefined) Page.writeMachine(machine)
 }).pipe(Effect.scoped)
 
 const runScenarios = Effect.gen(function* () {
   const unknown = args.only.find((name) => !names.includes(name))
-  if (unknown !== undefined) return yield* fail(`no scenario ${unknown}; there are ${names.join(", ")}`)
+  if (unknown !== undefined) {
+    return yield* fail(`no scenario ${unknown}; there are ${names.join(", ")}, or else the tables ${tables.join(", ")}`)
+  }
 
   const scope = yield* Effect.scope
   const directory = yield* compiled(root)
@@ -411,7 +445,11 @@ const runScenarios = Effect.gen(function* () {
   const memory = wanted("memory") ? yield* runMemory : undefined
   if (memory !== undefined) yield* print(`\n${Report.memoryTable(memory)}`)
   const startup = wanted("startup") ? yield* runStartup : undefined
-  if (startup !== undefined) yield* print(`\n${Report.startupTable(startup)}`)
+  if (startup !== undefined) {
+    yield* print(`\n${Report.startupTable(startup)}`)
+    const hasRedis = Option.isSome(versions.redis)
+    yield* print(`\n${hasRedis ? yield* ColdStart.make(rounds) : "redis-server is missing: cold starts are left out"}`)
+  }
   const bursts = wanted("burst") ? yield* runBurst : undefined
   if (bursts !== undefined) yield* print(`\n${Report.burstTable(bursts)}`)
   const million = wanted("million") ? yield* runMillion(directory) : undefined

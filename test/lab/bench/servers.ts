@@ -82,7 +82,7 @@ export interface Server {
 }
 
 /** The CPU time of a process's threads, which Linux counts in nanoseconds. */
-const cpuOf = (id: number): Effect.Effect<number> =>
+export const cpuOf = (id: number): Effect.Effect<number> =>
   Effect.promise(async () => {
     const threads = await readdir(`/proc/${id}/task`)
     const lines = await Promise.all(threads.map((thread) => readFile(`/proc/${id}/task/${thread}/schedstat`, "utf8")))
@@ -137,10 +137,12 @@ const redisArgs = (port: number) => ["--port", String(port), "--bind", "127.0.0.
 export const redis = single("redis-server", redisArgs)
 
 /** A Redis whose CPU time is known. */
-export const redisServer: Effect.Effect<Server, ProcessError, Scope.Scope> = Effect.gen(function* () {
-  const [port = 0] = yield* freePorts(1)
-  return { node: `127.0.0.1:${port}`, cpu: cpuOf(yield* programOn("redis-server", [port], redisArgs(port))) }
-})
+export const redisServer: Effect.Effect<Server & { readonly port: number }, ProcessError, Scope.Scope> = Effect.gen(
+  function* () {
+    const [port = 0] = yield* freePorts(1)
+    return { port, node: `127.0.0.1:${port}`, cpu: cpuOf(yield* programOn("redis-server", [port], redisArgs(port))) }
+  }
+).pipe(Effect.retry({ times: 2 }))
 
 /** Starts a memcached. Returns its port. */
 export const memcached = single("memcached", (port) => [

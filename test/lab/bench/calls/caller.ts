@@ -1,96 +1,97 @@
 /**
- * The process of one library for one row. Its arguments are the library, the row's index, the port of Redis, and the CPU
- * time of the warm-up in milliseconds. It reports when it is warm. Then it answers a number of milliseconds with the CPU
- * microseconds of a call in a round of that length, and "trips" with the round trips of a call.
+ * The process of one library for one row. Its argument is a {@link Task} in JSON. It reports when it is warm, and then
+ * answers each {@link Message}.
  */
-import { deepStrictEqual } from "node:assert/strict"
 import { median } from "../report.js"
-import { type Call, libraries } from "./libraries.js"
+import type { Place } from "./Place.js"
+import * as ReadWorkload from "./readWorkload.js"
 import { countingProxy } from "./roundTrips.js"
-import { inFlightOf, type Library, rows } from "./rows.js"
-import { shapes } from "./values.js"
+import { inFlightOf, type Library, type Reader, type ReadRow, type Row } from "./rows.js"
+import * as ValueWorkload from "./valueWorkload.js"
+import type { Run, Workload } from "./Workload.js"
 
-const [library, index, redisPort, warmUpMillis] = process.argv.slice(2)
-const row = rows[Number(index)]!
-const shape = shapes[row.shape]
-const inFlight = inFlightOf(row)
+/** A row, and the library that makes its calls. */
+export type Calls =
+  | { readonly row: Row; readonly library: Library }
+  | { readonly row: ReadRow; readonly reader: Reader }
+
+export type Task = Calls & {
+  readonly place: Place
+  readonly rounds: number
+  /** The CPU time of a round, and that of the warm-up, in milliseconds. */
+  readonly millis: number
+  readonly warmUpMillis: number
+}
+
+export type Message = keyof typeof answers
+
+const task: Task = JSON.parse(process.argv[2] ?? "")
+const inFlight = inFlightOf(task.row)
 
 const cpuMicros = () => {
   const { system, user } = process.cpuUsage()
   return system + user
 }
 
-/** Connects, fills the cache, and checks its answers. Returns a function that makes a number of calls. */
-const start = async (port: number, keys: number) => {
-  const space = `${process.pid}:${port}`
-  let loads = 0
-  const values = Array.from({ length: keys }, (_, id) => shape.make(id))
-  const calls = values.map(
-    (value, id): Call => ({
-      // Parsing makes a flat string, as that of a key from a request is.
-      key: JSON.parse(`"${space}:${id}"`),
-      tags: [`orders:${space}`, `customer:${space}:${id % 50}`],
-      load: () => {
-        loads++
-        return value
-      }
-    })
-  )
-  const tags = [...new Set(calls.flatMap(({ tags }) => tags))]
-  const caller = await libraries[library as Library]({ row, port, tags })
-
-  let made = 0
-  const make = (count: number, inFlight: number, onResult: (result: unknown) => void) => {
-    const end = made + count
-    const next = () => {
-      if (made === end) return undefined
-      const call = calls[made++ % keys]!
-      return row.call === "miss" ? { ...call, key: `${call.key}:${made}` } : call
-    }
-    return caller(inFlight, next, onResult)
-  }
-
-  // V8 decides early whether what a line allocates is short-lived, so the first calls are as concurrent as the later ones.
-  for (let pass = 0; pass < 2; pass++) await make(keys, Math.min(inFlight, keys), () => {})
-  if (row.call !== "limit") await make(2, 1, (result) => deepStrictEqual(result, values[(made - 1) % keys]))
-
-  return async (count: number, inFlight: number) => {
-    const before = loads
-    await make(count, inFlight, () => {})
-    deepStrictEqual(loads - before, row.call === "miss" ? count : 0, `${library} loads too often or too seldom`)
-  }
-}
-
-const run = await start(Number(redisPort), shape.keys)
+// The calls of "latency" and of "delayed" together need no more keys than one more round.
+const start =
+  "reader" in task
+    ? ReadWorkload.make(task.reader, task.row, task.rounds + 1)
+    : ValueWorkload.make(task.library, task.row)
+const workload = await start(task.place)
 
 let microsPerCall = Infinity
+let prepared: { readonly count: number; readonly run: Run }
 
 /** A round has a number of calls, not a deadline, so that no call is half done when it ends. */
-const round = async (millis: number): Promise<number> => {
-  const count = Math.max(inFlight, Math.round((1000 * millis) / microsPerCall))
+const prepare = async (millis: number, purpose: "warm-up" | "measurement") => {
+  const count = Math.min(workload.most, Math.max(inFlight, Math.round((1000 * millis) / microsPerCall)))
+  prepared = { count, run: await workload.prepare(count, purpose) }
+  return count
+}
+
+const round = async () => {
   const before = cpuMicros()
-  await run(count, inFlight)
-  microsPerCall = Math.max(cpuMicros() - before, 1) / count
+  await prepared.run(inFlight)
+  microsPerCall = Math.max(cpuMicros() - before, 1) / prepared.count
   return microsPerCall
 }
 
-/** This comes last, since a second client in the process slows the first one down. */
-const roundTrips = async (): Promise<number> => {
-  const proxy = await countingProxy(Number(redisPort))
-  const run = await start(proxy.port, 2)
-  const trips: Array<number> = []
-  for (let call = 0; call < 5; call++) {
-    const before = proxy.trips()
-    await run(1, 1)
-    trips.push(proxy.trips() - before)
-  }
-  return median(trips)
+/** Makes one call at a time. Gives the median of what each call adds to each of the gauges. */
+const oneByOne = async ({ prepare }: Workload, count: number, ...gauges: ReadonlyArray<() => number>) => {
+  const run = await prepare(count, "measurement")
+  const read = () => gauges.map((gauge) => gauge())
+  const readings = [read()]
+  await run(1, () => readings.push(read()))
+  return gauges.map((_, gauge) => median(readings.slice(1).map((after, at) => after[gauge]! - readings[at]![gauge]!)))
 }
 
-for (const end = cpuMicros() + 1000 * Number(warmUpMillis); cpuMicros() < end; ) await round(50)
+const now = () => performance.now()
 
-process.on("message", async (message: number | "trips") =>
-  process.send?.(await (message === "trips" ? roundTrips() : round(message)))
-)
+const answers = {
+  /** The number of calls in the next round. */
+  prepare: () => prepare(task.millis, "measurement"),
+  /** The CPU microseconds of a call in that round. */
+  round,
+  /** The milliseconds of a single call. */
+  latency: async () => (await oneByOne(workload, 201, now))[0],
+  /**
+   * The same through proxies that delay both servers' replies, and the round trips to Redis. This comes last, since a
+   * second client in the process slows the first one down.
+   */
+  delayed: async () => {
+    const [redis, postgres] = [await countingProxy(task.place.redis), await countingProxy(task.place.postgres)]
+    const calls = "reader" in task ? 25 : 9
+    const far = await start(
+      { ...task.place, redis: redis.port, postgres: postgres.port },
+      task.row.call === "reload" ? calls : 2
+    )
+    return oneByOne(far, calls, now, redis.trips)
+  }
+}
+
+for (const end = cpuMicros() + 1000 * task.warmUpMillis; cpuMicros() < end; await round()) await prepare(50, "warm-up")
+
+process.on("message", async (message: Message) => process.send?.(await answers[message]()))
 process.on("disconnect", () => process.exit())
 process.send?.("ready")

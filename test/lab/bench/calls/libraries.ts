@@ -2,7 +2,8 @@
 import { setTimeout } from "node:timers/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as ManagedRuntime from "effect/ManagedRuntime"
+import { type Caller, withEffect, withPromises } from "./loops.js"
+import { host, optionsOfRedis } from "./Place.js"
 import type { Library, Row } from "./rows.js"
 import { type Shape, shapes } from "./values.js"
 
@@ -13,13 +14,6 @@ export interface Call {
   readonly load: () => unknown
 }
 
-/** Makes the calls that `next` gives until it gives none, so many at a time, and passes on each result. */
-export type Caller = (
-  inFlight: number,
-  next: () => Call | undefined,
-  onResult: (result: unknown) => void
-) => Promise<unknown>
-
 export interface Setup {
   readonly row: Row
   /** The port of Redis. */
@@ -28,42 +22,8 @@ export interface Setup {
   readonly tags: Array<string>
 }
 
-const host = "127.0.0.1"
 const ttl = 600_000
 const capacity = 10_000
-
-const withPromises =
-  (call: (call: Call) => Promise<unknown>): Caller =>
-  (inFlight, next, onResult) => {
-    const worker = async () => {
-      for (let one = next(); one !== undefined; one = next()) onResult(await call(one))
-    }
-    return Promise.all(Array.from({ length: inFlight }, worker))
-  }
-
-/** The calls are made inside fibers, as in a program that is written with Effect. */
-const withEffect = async <R>(
-  layer: Layer.Layer<R>,
-  make: Effect.Effect<(call: Call) => Effect.Effect<unknown, unknown, R>, unknown, R>
-): Promise<Caller> => {
-  const runtime = ManagedRuntime.make(layer)
-  const call = await runtime.runPromise(make)
-  return (inFlight, next, onResult) => {
-    const worker = () => {
-      let one = next()
-      return Effect.whileLoop({
-        while: () => one !== undefined,
-        body: () => call(one!),
-        step: (result) => {
-          onResult(result)
-          one = next()
-        }
-      })
-    }
-    const workers = Array.from({ length: inFlight }, () => Effect.suspend(worker))
-    return runtime.runPromise(Effect.all(workers, { concurrency: "unbounded", discard: true }))
-  }
-}
 
 /** No call reaches the limit, and no count ends during the run. */
 const limiting = async () => {
@@ -76,11 +36,10 @@ const limiting = async () => {
   )
 }
 
-const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "forSchema"): Promise<Caller> => {
+const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "forSchema"): Promise<Caller<Call>> => {
   const { GhostDB, NearCache } = await import("effect-ghostdb")
   const Redis = await import("effect-ghostdb/Redis")
-  // Its attempts may take longer than by default, in case the machine is busy.
-  const client = Redis.layer({ url: `redis://${host}:${port}`, attemptTimeout: "10 seconds", deadline: "20 seconds" })
+  const client = Redis.layer(optionsOfRedis(port))
   if (row.call === "limit") {
     const { layer } = await import("effect-ghostdb/RateLimiter")
     return withEffect(Layer.provide(layer(), client), await limiting())
@@ -110,7 +69,7 @@ const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "f
   )
 }
 
-const cacheManager = async ({ port, row }: Setup): Promise<Caller> => {
+const cacheManager = async ({ port, row }: Setup): Promise<Caller<Call>> => {
   const { createCache } = await import("cache-manager")
   const { createKeyv, Keyv } = await import("@keyv/redis")
   const redis = createKeyv(`redis://${host}:${port}`, { namespace: "cache-manager" })
@@ -119,7 +78,7 @@ const cacheManager = async ({ port, row }: Setup): Promise<Caller> => {
   return withPromises(async ({ key, load }) => revive(await cache.wrap(key, load)))
 }
 
-const bentocache = async ({ port, row, tags }: Setup): Promise<Caller> => {
+const bentocache = async ({ port, row, tags }: Setup): Promise<Caller<Call>> => {
   const { BentoCache, bentostore } = await import("bentocache")
   const { memoryDriver } = await import("bentocache/drivers/memory")
   const { redisDriver } = await import("bentocache/drivers/redis")
@@ -135,7 +94,7 @@ const bentocache = async ({ port, row, tags }: Setup): Promise<Caller> => {
 }
 
 /** Effect's own store on Redis for a rate limit, and otherwise its `Cache`, which is for one process only. */
-const effect = async ({ port, row }: Setup): Promise<Caller> => {
+const effect = async ({ port, row }: Setup): Promise<Caller<Call>> => {
   if (row.call === "limit") {
     const { onRedis } = await import("./limiters.js")
     return withEffect(onRedis(host, port), await limiting())
@@ -154,7 +113,7 @@ const effect = async ({ port, row }: Setup): Promise<Caller> => {
   )
 }
 
-export const libraries: Readonly<Record<Library, (setup: Setup) => Promise<Caller>>> = {
+export const libraries: Readonly<Record<Library, (setup: Setup) => Promise<Caller<Call>>>> = {
   "effect-ghostdb": (setup) => ghostdb(setup, "store"),
   forSchema: (setup) => ghostdb(setup, "forSchema"),
   "cache-manager": cacheManager,

@@ -1,13 +1,22 @@
-/** A proxy on loopback that counts round trips: how often its clients send something after they have had a reply. */
+/**
+ * A proxy on loopback that delays replies, and counts round trips: how often its clients send something after they have
+ * had a reply.
+ */
 import { once } from "node:events"
 import { type AddressInfo, connect, createServer } from "node:net"
 
-/** Replies are held for so many milliseconds, so that requests which do not wait for each other count as one trip. */
-const held = 5
+/** Replies are held for so many milliseconds. Requests that do not wait for each other thus count as one trip. */
+export const delay = 1
 
 export const countingProxy = async (to: number) => {
   let trips = 0
   let hasReplied = true
+  const held: Array<{ readonly until: number; readonly send: () => void }> = []
+  // A timer may be a millisecond early or late, so each turn of the event loop looks at the clock.
+  const release = () => {
+    while (held[0] !== undefined && held[0].until <= performance.now()) held.shift()?.send()
+    if (held.length > 0) setImmediate(release)
+  }
   const server = createServer({ noDelay: true }, (client) => {
     const upstream = connect(to, "127.0.0.1").setNoDelay(true)
     client.on("data", (bytes) => {
@@ -15,12 +24,13 @@ export const countingProxy = async (to: number) => {
       hasReplied = false
       upstream.write(bytes)
     })
-    upstream.on("data", (bytes) =>
-      setTimeout(() => {
+    upstream.on("data", (bytes) => {
+      const send = () => {
         hasReplied = true
         client.write(bytes)
-      }, held)
-    )
+      }
+      if (held.push({ until: performance.now() + delay, send }) === 1) setImmediate(release)
+    })
     client.on("error", () => {}).on("close", () => upstream.destroy())
     upstream.on("error", () => {}).on("close", () => client.destroy())
   })

@@ -1,4 +1,5 @@
-/** The rows of the guide's table: the calls that applications make, and the libraries that each is compared with. */
+/** The rows of the guide's tables: the calls that applications make, and the libraries that each is compared with. */
+import type { queries } from "./shop.js"
 import type { shapes } from "./values.js"
 
 /** The other libraries, by the headings of their columns. */
@@ -6,6 +7,7 @@ export const others = ["cache-manager", "bentocache", "Effect"] as const
 
 export type Library = "effect-ghostdb" | "forSchema" | (typeof others)[number]
 
+/** A call whose load gives a value at once. */
 export interface Row {
   readonly label: string
   /** A `near` call is a hit in the process's own memory, and a `limit` is a call of a rate limiter. */
@@ -18,8 +20,22 @@ export interface Row {
   readonly beside: ReadonlyArray<(typeof others)[number]>
 }
 
+/** What a read of PostgreSQL is compared with. "no cache" is the query itself. */
+export type Reader = "effect-ghostdb" | "no cache" | "ioredis" | "bentocache"
+
+/** A call whose load is a query of declared tables. */
+export interface ReadRow {
+  readonly label: string
+  /** An `unread` call is a hit of a key that only another process has read, and a `reload` is a miss after a write. */
+  readonly call: "hit" | "unread" | "near" | "reload" | "miss"
+  readonly query: keyof typeof queries
+  /** The load names the joined rows after the query, in place of their whole table. */
+  readonly namesJoinedRows?: true
+  readonly beside: ReadonlyArray<Reader>
+}
+
 /** Calls that wait for the server are measured with this many in flight. */
-export const inFlightOf = ({ call }: Row): number => (call === "near" ? 1 : 64)
+export const inFlightOf = ({ call }: Row | ReadRow): number => (call === "near" ? 1 : 64)
 
 export const rows: ReadonlyArray<Row> = [
   { label: "hit of a record", call: "hit", shape: "record", beside: ["cache-manager", "bentocache"] },
@@ -38,4 +54,33 @@ export const rows: ReadonlyArray<Row> = [
     beside: ["Effect"]
   },
   { label: "rate limit", call: "limit", shape: "record", beside: ["Effect"] }
+]
+
+export const readRows: ReadonlyArray<ReadRow> = [
+  { label: "hit of one row", call: "hit", query: "user", beside: ["no cache", "ioredis", "bentocache"] },
+  { label: "hit of a join", call: "hit", query: "todos", beside: ["no cache", "ioredis", "bentocache"] },
+  { label: "hit, new to the process", call: "unread", query: "todos", beside: [] },
+  { label: "hit, joined rows named", call: "hit", query: "todos", namesJoinedRows: true, beside: [] },
+  { label: "near hit", call: "near", query: "todos", beside: ["bentocache"] },
+  { label: "miss after a write", call: "reload", query: "todos", beside: ["ioredis", "bentocache"] },
+  { label: "a key's first miss", call: "miss", query: "todos", beside: ["ioredis", "bentocache"] }
+]
+
+/** What a process does to PostgreSQL. */
+export interface WriteRow {
+  readonly label: string
+  /** A `statement` and a `transaction` go through Effect SQL. An `idle` process only runs the outbox's layer. */
+  readonly work: "statement" | "transaction" | "driver" | "idle"
+  /** How many tables it declares. */
+  readonly tables: number
+  /** How many transactions of other programs are open meanwhile. */
+  readonly open: number
+}
+
+export const writeRows: ReadonlyArray<WriteRow> = [
+  { label: "a write with `singleWrites`, 2 tables", work: "statement", tables: 2, open: 0 },
+  { label: "the same, 50 tables, 40 open transactions", work: "statement", tables: 50, open: 40 },
+  { label: "a tracked transaction, 2 tables", work: "transaction", tables: 2, open: 0 },
+  { label: "a write through `Outbox.driver`, 2 tables", work: "driver", tables: 2, open: 0 },
+  { label: "an idle process, 100 tables, 40 open transactions", work: "idle", tables: 100, open: 40 }
 ]

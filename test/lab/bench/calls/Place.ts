@@ -1,0 +1,17 @@
+/** Where the servers of a measured process are. */
+
+/** Their ports. That of PostgreSQL is 0 if the process needs none. */
+export interface Place {
+  readonly redis: number
+  readonly postgres: number
+  readonly database: string
+}
+
+export const host = "127.0.0.1"
+
+export const urlOfDatabase = ({ database, postgres }: Omit<Place, "redis">): string =>
+  `postgres://postgres@${host}:${postgres}/${database}`
+
+/** The options of `Redis.layer`. Its attempts may take longer than by default, in case the machine is busy. */
+export const optionsOfRedis = (port: number) =>
+  ({ url: `redis://${host}:${port}`, attemptTimeout: "10 seconds", deadline: "20 seconds" }) as const

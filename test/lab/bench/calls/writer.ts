@@ -1,0 +1,82 @@
+/**
+ * The process of one row of writes. Its argument is a {@link Task} in JSON. It reports "ready", or "absent" if its
+ * checkout lacks what the row needs. Then it answers each message with one write.
+ */
+import { deepStrictEqual } from "node:assert/strict"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Schema from "effect/Schema"
+import { GhostDB } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Redis from "effect-ghostdb/Redis"
+import pg from "pg"
+import { optionsOfRedis, type Place, urlOfDatabase } from "./Place.js"
+import type { WriteRow } from "./rows.js"
+import * as Service from "./service.js"
+
+export interface Task {
+  readonly row: WriteRow
+  readonly place: Place
+  /** A plain process makes the same writes without triggers, and waits for nothing. */
+  readonly isPlain: boolean
+}
+
+const { isPlain, place, row }: Task = JSON.parse(process.argv[2] ?? "")
+
+const pool = new pg.Pool({ connectionString: urlOfDatabase(place) })
+const names = Array.from({ length: row.tables }, (_, at) => `counters_${at}`)
+for (const name of names) await pool.query(`create table ${name} (id int primary key, org_id int, n int)`)
+await pool.query("insert into counters_0 select n, n, 0 from generate_series(1, 1000) n; analyze counters_0")
+
+const tables = names.map((name) => Outbox.table(name, { id: "integer", org_id: "integer" }))
+const cache = Redis.layer(optionsOfRedis(place.redis))
+const update = "update counters_0 set n = n + 1 where id = $1"
+const statement = Service.run(update, 1)
+const withEffectSql = row.work === "transaction" ? Service.inTransaction(statement) : statement
+
+/** Polls are the cost of an idle process, so they are kept out of that of a write. */
+const options: Outbox.LayerOptions = row.work === "idle" ? {} : { pollInterval: "1 hour", listen: false }
+
+type Write = () => Promise<unknown>
+
+/** Fails unless a write invalidates its readers, so that no write is cheap by leaving its work undone. */
+const checked = async (runtime: ManagedRuntime.ManagedRuntime<GhostDB, unknown>, write: Write): Promise<Write> => {
+  const counters = GhostDB.store("counter", Schema.Number, { ttl: "1 hour" })
+  const load = Effect.gen(function* () {
+    yield* Outbox.reads(tables[0]!.where({ id: 1 }))
+    return (yield* Effect.promise(() => pool.query("select n from counters_0 where id = 1"))).rows[0].n
+  })
+  const read = () => runtime.runPromise(counters.getOrElse("first", load))
+  await runtime.runPromise(Outbox.awaitApplied)
+  const before = await read()
+  await write()
+  deepStrictEqual(await read(), before + 1, "a read after a write is old")
+  return write
+}
+
+const start = async (): Promise<Write | undefined> => {
+  if (row.work !== "driver") {
+    if (isPlain) {
+      const runtime = ManagedRuntime.make(Service.plain(place))
+      return () => runtime.runPromise(withEffectSql)
+    }
+    const runtime = ManagedRuntime.make(Layer.provideMerge(Service.tracked(place, tables, options), cache))
+    return checked(runtime, () => runtime.runPromise(withEffectSql))
+  }
+  if (isPlain) return () => pool.query(update, [1])
+  // A checkout of an earlier release has no drivers.
+  const driver = Outbox.driver?.(pool)
+  if (driver === undefined) return undefined
+  await pool.query(Outbox.migration(tables))
+  const layer = Outbox.layer(tables, { driver: pool, pollInterval: options.pollInterval, listen: options.listen })
+  return checked(ManagedRuntime.make(Layer.provideMerge(layer, cache)), () => driver.query(update, [1]))
+}
+
+const write = await start()
+process.on("message", async () => {
+  await write?.()
+  process.send?.("written")
+})
+process.on("disconnect", () => process.exit())
+process.send?.(write === undefined ? "absent" : "ready")

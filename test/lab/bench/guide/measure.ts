@@ -1,0 +1,148 @@
+/** Measures a row of calls: its contenders have a process each, and take turns. */
+import { Array as Arr, Effect, Schema } from "effect"
+import type { Calls, Message, Task } from "../calls/caller.js"
+import { scriptIn } from "../compile.js"
+import { type Script, script } from "../processes.js"
+import { median } from "../report.js"
+import type { Places } from "./places.js"
+
+export interface Options {
+  /** The compiled checkout. */
+  readonly own: string
+  /** Another one, which this package's rows are compared with. */
+  readonly against: string | undefined
+  /** Each row gets new processes this often, because V8 makes one in several a quarter slower than the others. */
+  readonly generations: number
+  readonly rounds: number
+  /** The CPU time of a round, and that of a warm-up, in milliseconds. */
+  readonly millis: number
+  readonly warmUpMillis: number
+}
+
+/** One process of a row. */
+export interface Contender {
+  readonly name: string
+  /** The compiled checkout. */
+  readonly from: string
+  readonly calls: Calls
+  readonly nodeArgs?: ReadonlyArray<string>
+}
+
+/** What a call has cost one process. */
+export interface Generation {
+  /** CPU microseconds of the process and of the servers, in each round. */
+  readonly micros: ReadonlyArray<number>
+  readonly redis: ReadonlyArray<number>
+  readonly postgres: ReadonlyArray<number>
+  /** The milliseconds of a single call, if it reads PostgreSQL, and those with delayed replies. */
+  readonly latency: ReadonlyArray<number>
+  readonly delayed: ReadonlyArray<number>
+  /** Its round trips to Redis. */
+  readonly trips: ReadonlyArray<number>
+}
+
+export interface Result {
+  readonly name: string
+  readonly generations: ReadonlyArray<Generation>
+}
+
+/**
+ * What a read of PostgreSQL is compared with. To save time, it takes part only in the first half of the generations,
+ * and has no longer warm-up for a miss: it makes as many misses as this package in a third of the time.
+ */
+const isOtherReader = (calls: Calls) => "reader" in calls && calls.reader !== "effect-ghostdb"
+
+/** A miss runs much more code than a hit, which V8 takes longer to optimize. */
+const warmUpFactor = (calls: Calls) => (["miss", "reload"].includes(calls.row.call) && !isOtherReader(calls) ? 3 : 1)
+
+const ask = <A>(from: Script, message: Message, answer: Schema.Schema<A>) =>
+  Effect.map(from.ask(message), Schema.decodeUnknownSync(answer))
+
+/** Measures one generation of a row's processes. */
+const generation = Effect.fnUntraced(function* (
+  contenders: ReadonlyArray<Contender>,
+  places: Places,
+  { millis, rounds, warmUpMillis }: Options
+) {
+  const running = yield* Effect.forEach(contenders, ({ calls, from, name, nodeArgs }) =>
+    Effect.gen(function* () {
+      const { meter, place } = yield* places
+      const task: Task = { ...calls, place, rounds, millis, warmUpMillis: warmUpMillis * warmUpFactor(calls) }
+      const process = yield* script(scriptIn(from, "calls/caller"), [JSON.stringify(task)], nodeArgs)
+      const samples = { micros: Arr.empty<number>(), redis: Arr.empty<number>(), postgres: Arr.empty<number>() }
+      return { calls, meter, name, process, samples }
+    })
+  )
+  yield* Effect.forEach(running, ({ process }) => process.receive)
+  for (let round = 0; round < rounds; round++) {
+    // The order alternates, so that no library always runs after the same other one.
+    for (const { meter, process, samples } of round % 2 === 0 ? running : Arr.reverse(running)) {
+      const count = yield* ask(process, "prepare", Schema.Number)
+      const spent = yield* meter
+      samples.micros.push(yield* ask(process, "round", Schema.Number))
+      const { postgres, redis } = yield* spent
+      samples.redis.push(redis / count)
+      samples.postgres.push(postgres / count)
+    }
+  }
+  return yield* Effect.forEach(running, ({ calls, name, process, samples }) =>
+    Effect.gen(function* () {
+      const latency = "reader" in calls ? [yield* ask(process, "latency", Schema.Number)] : []
+      const [delayed, trips] = yield* ask(process, "delayed", Schema.Tuple(Schema.Number, Schema.Number))
+      return [name, { ...samples, latency, delayed: [delayed], trips: [trips] }] as const
+    })
+  )
+}, Effect.scoped)
+
+/** The generations of each contender. */
+export const measure = Effect.fnUntraced(function* (
+  contenders: Arr.NonEmptyReadonlyArray<Contender>,
+  places: Places,
+  options: Options
+) {
+  const all: Array<readonly [string, Generation]> = []
+  for (let at = 0; at < options.generations; at++) {
+    const taking = contenders.filter(({ calls }) => at < options.generations / 2 || !isOtherReader(calls))
+    all.push(...(yield* generation(taking, places, options)))
+  }
+  return Arr.map(
+    contenders,
+    ({ name }): Result => ({ name, generations: all.flatMap(([of, one]) => (of === name ? [one] : [])) })
+  )
+})
+
+/** The results of a row: this package's, the other checkout's, and those of the other libraries. */
+export interface Measured {
+  readonly row: Calls["row"]
+  readonly own: Result
+  readonly other: Result | undefined
+  readonly beside: ReadonlyArray<Result>
+}
+
+/** Measures this package's calls beside those of the other checkout, and of other libraries by their names. */
+export const measureRow = Effect.fnUntraced(function* (
+  calls: Calls,
+  libraries: ReadonlyArray<readonly [string, Calls]>,
+  places: Places,
+  options: Options
+) {
+  const [own, ...rest] = yield* measure(
+    [
+      { name: "effect-ghostdb", from: options.own, calls },
+      ...Arr.fromNullable(options.against).map((from) => ({ name: "the other checkout", from, calls })),
+      ...libraries.map(([name, calls]) => ({ name, from: options.own, calls }))
+    ],
+    places,
+    options
+  )
+  const other = options.against === undefined ? undefined : rest.shift()
+  return { row: calls.row, own, other, beside: rest } satisfies Measured
+})
+
+/** The median of all generations. */
+export const figureOf = ({ generations }: Result, figure: keyof Generation): number =>
+  median(generations.flatMap((generation) => generation[figure]))
+
+/** For each generation, the ratio within each of its rounds. */
+export const ratiosOf = (one: Result, other: Result, figure: keyof Generation): Array<Array<number>> =>
+  Arr.zipWith(one.generations, other.generations, (a, b) => Arr.zipWith(a[figure], b[figure], (a, b) => a / b))

@@ -1,0 +1,58 @@
+/** The guide's table of cached queries on declared tables, beside the query itself and other libraries. */
+import { Effect } from "effect"
+import { delay } from "../calls/roundTrips.js"
+import { readRows } from "../calls/rows.js"
+import { table } from "../report.js"
+import { besideOf, comparison, shown, type Tables, tripsOf } from "./cells.js"
+import { figureOf, type Measured, measureRow, type Options, type Result } from "./measure.js"
+import type { Database } from "./places.js"
+
+const headings = ["Redis trips", "ms", `ms, +${delay} a trip`, "process µs", "PostgreSQL µs", "Redis µs"]
+
+const cellsOf = (result: Result) => [
+  tripsOf(result),
+  ...(["latency", "delayed", "micros"] as const).map((figure) => shown(figureOf(result, figure))),
+  // A fraction of a microsecond would only show a server's background work.
+  ...(["postgres", "redis"] as const).map((figure) => Math.round(figureOf(result, figure)).toLocaleString("en-US"))
+]
+
+const libraries = ["ioredis", "bentocache"]
+
+/** The query itself has a line of its own, above its hit. */
+const linesOfPage = (measured: Measured) => {
+  const { beside, own, row } = measured
+  const query = beside.find(({ name }) => name === "no cache")
+  return [
+    ...(query === undefined ? [] : [[row.label.replace(/^hit/, "query"), ...cellsOf(query)]]),
+    [row.label, ...cellsOf(own), ...libraries.map((library) => besideOf(measured, library))]
+  ]
+}
+
+export const make = Effect.fnUntraced(function* ({ places }: Database, options: Options) {
+  // Processes differ more than the rounds of one, so the time is better spent on generations.
+  const rounds = Math.ceil(options.rounds / 2)
+  const measured = yield* Effect.forEach(readRows, (row) => {
+    const beside = row.beside.map((reader) => [reader, { row, reader }] as const)
+    return measureRow({ row, reader: "effect-ghostdb" }, beside, places, { ...options, rounds })
+  })
+  const ofAll = table([
+    ["read, by each library", ...headings],
+    ...measured.flatMap(({ beside, other, own, row }) =>
+      [own, ...(other === undefined ? [] : [other]), ...beside].map((one) => [
+        `${row.label}: ${one.name}`,
+        ...cellsOf(one)
+      ])
+    )
+  ])
+  const compared = comparison(measured, {
+    latency: () => "latency",
+    "delayed latency": () => "delayed",
+    "PostgreSQL CPU": ({ call }) => (call === "miss" || call === "reload" ? "postgres" : undefined),
+    "Redis CPU": ({ call }) => (call === "near" ? undefined : "redis")
+  })
+  const ofPage = table([
+    ["read", ...headings, ...libraries.map((name) => `÷ ${name}`)],
+    ...measured.flatMap(linesOfPage)
+  ])
+  return { ofPage, more: [ofAll, ...compared] } satisfies Tables
+})
