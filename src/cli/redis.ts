@@ -14,7 +14,7 @@ import * as ServerUrl from "../redis/ServerUrl.js"
 import { problemIn } from "../server/production/Certificates.js"
 import { NoAnswer, UsageError } from "./exit.js"
 import { passwordVariable, prefixVariable } from "./line/values.js"
-import { secretOf } from "./secret.js"
+import { secretOf } from "./readText.js"
 import { forCommandLine } from "./terminal/faults.js"
 
 /** The options that name a cache on Redis. */

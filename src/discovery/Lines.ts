@@ -2,7 +2,6 @@
 import { addressProblem, serverOf } from "../model/NodeAddress.js"
 import * as NodeList from "../model/NodeList.js"
 import { shorten } from "../model/shown.js"
-import { resemblesReplicas } from "./Misspelling.js"
 
 /**
  * A line that has no effect, and the reason: it repeats an address, or misspells the comment that sets `replicas`.
@@ -153,4 +152,27 @@ export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): s
   if (first === undefined) return undefined
   const more = others.length === 0 ? "" : `; so are those of ${others.length} more`
   return `${first.join(" and ")} are one server, but ${first.length} nodes of the ring: write one of them${more}`
+}
+
+// A comment that was meant to set `replicas`, and does not
+
+/** A whole comment that has the form of a setting: one or two words, what follows them, and a number. */
+const setting = /^\s*(?:([a-z][a-z-]{3,14})[\s:;,.=_-]+)?([a-z]{6,10})([\s:=_"'-]*)\d+\W*$/
+
+/** The number of letters of `word` that `other` lacks. A letter counts as often as it occurs. */
+const surplus = (word: string, other: string): number =>
+  [...other].reduce((rest, letter) => rest.replace(letter, ""), word).length
+
+/** Whether a slip of the keyboard explains the difference: letters that are swapped, and one more or one less. */
+const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
+
+/**
+ * Whether the comment of a line looks like `# ghostdb: replicas=500`. Without GhostDB's name, it takes `=` or `:` and a
+ * line of its own, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks. So is a line behind a second `#`.
+ */
+const resemblesReplicas = (line: string): boolean => {
+  const [address = "", comment = ""] = line.split("#", 2)
+  const [, scope, name, sign = ""] = setting.exec(comment.toLowerCase()) ?? []
+  if (name === undefined || !resembles(name, "replicas")) return false
+  return scope === undefined ? /[:=]/.test(sign) && address.trim() === "" : resembles(scope, "ghostdb")
 }

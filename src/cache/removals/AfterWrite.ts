@@ -1,12 +1,22 @@
-/** Sends the removals that follow a write to the database. That may have committed, so its caller gets no error. */
+/** The removals that follow a write to the database. The write may have committed, so its caller gets no error from them. */
+
+import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Predicate from "effect/Predicate"
+import * as ClientContext from "../../backend/ClientContext.js"
 import * as WarningLog from "../../backend/WarningLog.js"
+import * as misuse from "../../model/misuse.js"
+import * as Clocks from "../../runtime/Clocks.js"
 import * as Fibers from "../../runtime/Fibers.js"
+import * as Warnings from "../Warnings.js"
+import { Sending } from "./Invalidation.js"
 import * as Order from "./Order.js"
 import { attempt, type Removal } from "./Removals.js"
 import * as RetryQueue from "./RetryQueue.js"
-import { Sending } from "./Sending.js"
+
+// The removal after a write
 
 const message = "GhostDB: a removal after a write or a transaction has failed, and is being retried"
 
@@ -56,4 +66,127 @@ export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
     Effect.flatMap((fiber) => Fibers.stay(Fiber.join(fiber))),
     Effect.uninterruptible
   )
+}
+
+// The second removal, after a write that has failed
+
+/** The second removal follows the first after this many milliseconds, or after fewer if the client closes. */
+const delay = { open: 5000, closing: 1000 }
+
+/** Waits until the second removal is due. A script that ends with the failure must give its statements some time too. */
+const due = (context: ClientContext.ClientContext, clock: Clock.Clock, failedAt: number) =>
+  Effect.flatMap(
+    Effect.raceFirst(RetryQueue.of(context).awaitClosing, Fibers.sleepUntil(clock, failedAt + delay.open)),
+    () => {
+      const left = failedAt + delay.closing - Fibers.now(clock)
+      // This sleep is not the Clock's, because a test's clock stands still while its scope closes.
+      return left <= 0 || context.isInProcess ? Effect.void : Effect.withClock(Effect.sleep(left), Clocks.real())
+    }
+  )
+
+const isOpen = (context: ClientContext.ClientContext) =>
+  context.isOff !== true && !RetryQueue.of(context).isClosed && ClientContext.willClose(context)
+
+/**
+ * Sends the removals of a failed write or commit once more, a little later.
+ *
+ * A write that fails may have left a statement on its way: a stream or a timeout has stopped waiting for it, or its
+ * connection has broken. The database then commits after the first removal, and a reader may have cached the old row.
+ *
+ * It starts a fiber for each client, which sends when the removals are due and the `previous` fiber has ended. It gives
+ * the last of these fibers.
+ */
+export const sendAgain = Effect.fnUntraced(function* (
+  all: ReadonlyArray<Removal>,
+  previous?: Fiber.RuntimeFiber<void>
+) {
+  const wanted = all.filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
+  const clock = yield* Effect.clock
+  const failedAt = Fibers.now(clock)
+  let last = previous
+  for (const context of new Set(wanted.map(({ backend }) => backend.context).filter(isOpen))) {
+    const [before, removals] = [last, wanted.filter(({ backend }) => backend.context === context)]
+    const later = Effect.gen(function* () {
+      yield* due(context, clock, failedAt)
+      if (before !== undefined) yield* Fibers.stay(Fiber.await(before))
+      if (isOpen(context)) yield* send(removals)
+    })
+    const release = RetryQueue.of(context).hold({ kind: "write", keys: () => removals.flatMap(({ keys }) => keys) })
+    last = yield* Effect.forkDaemon(Effect.interruptible(later))
+    last.addObserver(release)
+    // `awaitIdle` would hang on a test clock, so it waits for this fiber only where work ends with its request.
+    if (context.isolatesCallers) ClientContext.tasksOf(context).add(last)
+  }
+  return last
+})
+
+// The write itself
+
+/** A write, which all the invalidations in its pipeline and inside it share. */
+interface Write {
+  isRunning: boolean
+  /** This fiber sends the latest second removal. The next waits for it, so that they keep their order. */
+  secondRemoval?: Fiber.RuntimeFiber<void> | undefined
+}
+
+const outermost = /* @__PURE__ */ Fibers.inherited<Write | undefined>("effect-ghostdb/Invalidating/1", undefined)
+
+/** The log names a write that has run for this many milliseconds. */
+const patience = 10_000
+
+/** Runs an effect as a write of its own, and warns if it does not end, since nothing can interrupt it. */
+const watched = <A, E, R>(context: ClientContext.ClientContext, run: (write: Write) => Effect.Effect<A, E, R>) =>
+  Effect.flatMap(Effect.clock, (clock) => {
+    const write = { isRunning: true }
+    const warning = Effect.zipRight(Fibers.sleepUntil(clock, Fibers.now(clock) + patience), Warnings.hungWrite(context))
+    return Effect.acquireUseRelease(
+      Effect.forkDaemon(Effect.interruptible(warning)),
+      () => outermost.locallyWith(run(write), () => write),
+      (timer) => {
+        write.isRunning = false
+        return Fiber.interruptFork(timer)
+      }
+    )
+  })
+
+/** Whether a timeout of Effect 4 has ended a write. That of Effect 3 has another tag, and waits for the write. */
+const hasTimedOut = (exit: Exit.Exit<unknown, unknown>): boolean =>
+  Exit.isFailure(exit) && Fibers.errorsOf(exit.cause).some(Predicate.isTagged("TimeoutError"))
+
+/**
+ * Runs a write to the database, and then its invalidation, however the write ends.
+ *
+ * An interruption cannot stop a statement that is on its way, and an invalidation that overtook it would let a reader
+ * cache the old row again. So the write is uninterruptible. It stays in its caller's fiber, which may own its connection,
+ * its locks and its batch of requests.
+ *
+ * `afterWrite` sends the removal that follows the write, or leaves it to the caller's transaction.
+ */
+export const invalidating = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  removal: Removal,
+  afterWrite: (removal: Removal) => Effect.Effect<void>
+): Effect.Effect<A, E, R> => {
+  const checked = misuse.effect("invalidating takes the effect that writes", effect)
+  const { context } = removal.backend
+  const queue = RetryQueue.of(context)
+
+  const afterFailure = Effect.fnUntraced(function* (write: Write, exit: Exit.Exit<A, E>) {
+    yield* afterWrite(removal)
+    write.secondRemoval = yield* sendAgain([removal], write.secondRemoval)
+    if (hasTimedOut(exit)) yield* Warnings.timeoutInWrite(context)
+  })
+  const asPartOf = (write: Write) => {
+    const includes = (fiber: Fiber.RuntimeFiber<unknown, unknown>) => outermost.of(fiber) === write
+    return Effect.acquireUseRelease(
+      Effect.sync(() => queue.hold({ kind: "write", includes, keys: () => removal.keys })),
+      () => Effect.onExit(checked, (exit) => (Exit.isSuccess(exit) ? afterWrite(removal) : afterFailure(write, exit))),
+      (release) => Effect.sync(release)
+    )
+  }
+  return Fibers.withCaller((fiber) => {
+    const outer = outermost.of(fiber)
+    const whole = Effect.uninterruptible(outer?.isRunning === true ? asPartOf(outer) : watched(context, asPartOf))
+    return Effect.zipRight(queue.admitWrite(fiber), whole)
+  })
 }

@@ -32,6 +32,9 @@ export interface Failed {
   readonly reason: string
 }
 
+/** At most this many distinct keys and tags of a client wait for a retry. */
+export const capacity = 100_000
+
 /** One command has at most this many keys, so that it can end within the client's deadline. */
 export const batchSize = 1000
 

@@ -3,9 +3,8 @@
  * build their entries again from its old entry. So they are sent once more when it is confirmed, one after the other.
  */
 import type { Backend } from "../../backend/Backend.js"
-import { capacity } from "./Backlog.js"
 import * as Order from "./Order.js"
-import type { Removal } from "./Removals.js"
+import { capacity, type Removal } from "./Removals.js"
 
 /** A removal that is due once all calls up to this number are confirmed. */
 interface Step {

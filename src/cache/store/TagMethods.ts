@@ -9,7 +9,7 @@ import * as Owners from "../context/Owners.js"
 import type { Caller } from "../lookup/Caller.js"
 import { keepsStale } from "../options/checkOptions.js"
 import type { ExpireOptions } from "../options/StoreOptions.js"
-import * as Invalidating from "../removals/Invalidating.js"
+import * as AfterWrite from "../removals/AfterWrite.js"
 import type { Operations } from "./Operations.js"
 import * as Rule from "./TransactionRule.js"
 import * as Writes from "./Writes.js"
@@ -44,7 +44,7 @@ export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.
         enter((service, caller) => {
           const [backend, keys] = [Service.backendOf(service), keysOf(ownerOf(caller))]
           const { afterWrite, source } = Rule.operationsFor(caller, usual, options)
-          return Invalidating.run(write, { ...source, backend, kind: "tags", keys }, afterWrite)
+          return AfterWrite.invalidating(write, { ...source, backend, kind: "tags", keys }, afterWrite)
         })
     }
   }

@@ -9,8 +9,7 @@ import { type Certificates, problemOf } from "../../../server/production/Certifi
 import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
 import { UsageError } from "../../exit.js"
-import { readText } from "../../readText.js"
-import { secretOf } from "../../secret.js"
+import { readText, secretOf } from "../../readText.js"
 
 /** The options for production. With any of them, the command is no longer for development. */
 export interface ProductionOptions {
