@@ -129,7 +129,7 @@ describe.skipIf(!isInstalled)("the versions of tags", () => {
   it.scopedLive("are read once for the callers of one turn, and again for a later caller", () =>
     Effect.gen(function* () {
       const asked: Array<string> = []
-      const proxy = yield* splitting(yield* server(), (key) => void asked.push(key))
+      const proxy = yield* splitting(yield* server(), (key: string) => void asked.push(key))
       const rows = GhostDB.store("row", Schema.String, { ttl: "1 hour", tags: ["rows"], readTimeout: "1 minute" })
       const ids = ["a", "b", "c"]
       const versionsReadBy = <A, E>(reads: Effect.Effect<A, E, GhostDB>) =>

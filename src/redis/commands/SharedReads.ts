@@ -2,11 +2,13 @@
  * Lets the callers of one turn of the event loop share their reads of a tag version, since many entries have the same
  * tags. No news of a write arrives within a turn, so a shared read is new enough for each of its callers.
  */
-import type { KeyResult, Read } from "../../backend/Backend.js"
+import type * as Either from "effect/Either"
+import type { Read } from "../../backend/Backend.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
+import type { NoMoreServers } from "../../model/GhostDBError.js"
 import { type CallEnvironment, type Start, start as startAlone } from "./Call.js"
 
-type Reader = (result: KeyResult<Read>) => void
+type Reader = (result: Either.Either<Read, NoMoreServers>) => void
 
 /** The readers of each version in this turn. Commands with different timeouts have different environments. */
 const ofTurn = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
