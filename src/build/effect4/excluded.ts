@@ -12,6 +12,8 @@ export const files: Readonly<Record<string, string>> = {
   "src/build/library.ts": "the main line builds both packages",
   "src/build/main.ts": "builds the main line's package",
   "src/build/run.ts": "builds the main line's package",
+  "src/build/site/": "the main line builds the site",
+  "test/docs/site.ts": "the main line builds the site",
   "src/entry/": "the second package is never installed from a git URL",
   "src/cache/codec/Parsers.ts": "the fast parser reads the schemas of Effect 3; Effect 4 has one of its own",
   "src/cache/codec/UnionTags.ts": "part of the fast parser",

@@ -1,0 +1,31 @@
+/** The site's menu. The README's tables say how the guide's pages are grouped and ordered, so they are listed once. */
+import { readFileSync } from "node:fs"
+import { DefaultTheme, type NavigationElement, type ProjectReflection, ReflectionKind } from "typedoc"
+import { fileOf } from "./pages.js"
+
+/** The pages besides the guide that the menu has. Links lead to the others. */
+const more = {
+  "Programs to run": "examples/README.md",
+  Changelog: "CHANGELOG.md",
+  "A map of the source": "src/README.md"
+}
+
+export class SiteTheme extends DefaultTheme {
+  override buildNavigation(project: ProjectReflection): Array<NavigationElement> {
+    const entry = (text: string, file: string): NavigationElement => {
+      const page = project.documents?.find((page) => fileOf(page) === file)
+      if (page === undefined) throw new Error(`The menu names ${file}, which is not in the site`)
+      return { text: text.replaceAll("`", ""), path: this.router.getFullUrl(page), kind: page.kind }
+    }
+    const [, guide = ""] = readFileSync("README.md", "utf8").split(/^## The guide$/m)
+    const [, ...groups] = guide.split(/^### /m)
+    return [
+      ...groups.map((group) => ({
+        text: group.slice(0, group.indexOf("\n")),
+        children: [...group.matchAll(/^\| \[(.*?)\]\((.*?)\)/gm)].map(([, text = "", file = ""]) => entry(text, file))
+      })),
+      { text: "API", children: super.buildNavigation(project).filter(({ kind }) => kind === ReflectionKind.Module) },
+      ...Object.entries(more).map(([text, file]) => entry(text, file))
+    ]
+  }
+}

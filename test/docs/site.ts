@@ -1,0 +1,110 @@
+/**
+ * Checks the site that `npm run docs` has built: every link and anchor has a target, and in Chromium, users' searches
+ * lead to the right pages. With a folder as its argument, it saves screenshots of both themes there.
+ */
+import { existsSync, readdirSync, readFileSync } from "node:fs"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { extname, join } from "node:path"
+import { inflateSync } from "node:zlib"
+import { chromium } from "playwright-core"
+import { root } from "./snippets.js"
+
+/** What users ask, and the address that must be among the first results. */
+const searches = {
+  drizzle: "guide/with-postgresql.html",
+  stale: "guide/stale-values.html",
+  "redis sentinel": "guide/redis.html",
+  "old value after a write": "guide/errors.html#i-read-an-old-value-after-a-write",
+  NoMoreServers: "guide/errors.html",
+  'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
+  "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"
+}
+const firstResults = 3
+
+const site = join(root, "build/docs")
+/** GitHub Pages serves a site below the repository's name, so a link that leaves this path is broken. */
+const base = "/effect-ghostdb/"
+const text = (file: string) => readFileSync(join(site, file), "utf8")
+const fileAt = ({ pathname }: URL) => decodeURIComponent(pathname.slice(base.length)) || "index.html"
+const exists = (url: URL) => url.pathname.startsWith(base) && existsSync(join(site, fileAt(url)))
+const valuesOf = (html: string, attribute: string) =>
+  [...html.matchAll(new RegExp(`<[^<>]* (?:${attribute})="([^"]*)"`, "g"))].map(([, value = ""]) => value)
+
+/** The addresses in the menu or in the search's index, which TypeDoc stores as compressed JSON. */
+const addressesIn = (script: string) => {
+  const json = inflateSync(Buffer.from(text(script).split('"')[1] ?? "", "base64")).toString()
+  return [...json.matchAll(/"(?:path|url)":"(.*?)"/g)].map(([, address = ""]) => address)
+}
+
+const pages = readdirSync(site, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".html"))
+const anchors = new Map(pages.map((page) => [page, new Set(valuesOf(text(page), "id"))]))
+const links = [
+  ...pages.flatMap((page) => valuesOf(text(page), "href|src|srcset").map((link) => ({ page, link }))),
+  ...["assets/navigation.js", "assets/search.js"].flatMap(addressesIn).map((link) => ({ page: "index.html", link }))
+].filter(({ link }) => !/^(https?:|#icon-)/.test(link))
+
+const problems = links.flatMap(({ link, page }) => {
+  const url = new URL(link, `http://site${base}${page}`)
+  const anchor = decodeURIComponent(url.hash.slice(1))
+  const hasAnchor = anchor === "" || (anchors.get(fileAt(url))?.has(anchor) ?? true)
+  return exists(url) && hasAnchor ? [] : `${page}: ${link} has no target`
+})
+
+const types: Readonly<Record<string, string>> = {
+  ".html": "text/html",
+  ".css": "text/css",
+  ".js": "text/javascript",
+  ".svg": "image/svg+xml"
+}
+const server = createServer((request, response) => {
+  const url = new URL(request.url ?? "", "http://site")
+  if (!exists(url)) return response.writeHead(404).end()
+  response.setHeader("content-type", types[extname(fileAt(url))] ?? "application/octet-stream")
+  return response.end(readFileSync(join(site, fileAt(url))))
+})
+await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
+const home = `http://127.0.0.1:${(server.address() as AddressInfo).port}${base}`
+
+const browser = await chromium.launch({
+  executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+  args: ["--disable-gpu", "--disable-background-networking"]
+})
+try {
+  const tab = await browser.newPage({ viewport: { width: 1400, height: 900 } })
+  tab.setDefaultTimeout(120_000)
+  tab.on("pageerror", (error) => problems.push(`${tab.url()}: ${error.message}`))
+  await tab.goto(home)
+  await tab.click("#tsd-search-trigger")
+  const results = tab.locator("#tsd-search-results a")
+  for (const [words, expected] of Object.entries(searches)) {
+    await tab.fill("#tsd-search-input", "")
+    await results.first().waitFor({ state: "detached" })
+    await tab.fill("#tsd-search-input", words)
+    await results.first().waitFor()
+    const addresses = await Promise.all((await results.all()).map((result) => result.getAttribute("href")))
+    const found = addresses.slice(0, firstResults)
+    console.log(`${words}\n  ${found.join("\n  ")}`)
+    if (!found.some((address) => address?.includes(expected))) problems.push(`"${words}" does not find ${expected}`)
+  }
+
+  const [folder] = process.argv.slice(2)
+  if (folder !== undefined) {
+    await tab.screenshot({ path: join(folder, "search.png") })
+    for (const page of ["index", "guide/specification", "guide/with-postgresql", "modules/Redis"]) {
+      await tab.goto(`${home}${page}.html`)
+      await tab.locator("#tsd-nav-container summary").first().waitFor()
+      for (const colorScheme of ["light", "dark"] as const) {
+        await tab.emulateMedia({ colorScheme })
+        await tab.screenshot({ path: join(folder, `${page.replace("/", "-")}-${colorScheme}.png`) })
+      }
+    }
+  }
+} finally {
+  await browser.close()
+  server.close()
+}
+
+for (const problem of new Set(problems)) console.error(problem)
+console.log(`${pages.length} pages, ${links.length} links, ${problems.length} problems`)
+process.exitCode = links.length > 0 && problems.length === 0 ? 0 : 1
