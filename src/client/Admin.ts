@@ -69,8 +69,8 @@ const metrics = <Row>(
   Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
 
 /**
- * Whether a flush has left out a node from which the client does not fail over. Others may reach that node, and read its
- * entries until it gets the hint. A raft member follows its leader.
+ * Whether a flush has left out a node from which the client does not fail over. Other clients may reach that node, and
+ * read its entries until it gets the hint. A raft member follows its leader.
  */
 const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
   const { counts, nodes } = cluster.state.current

@@ -3,7 +3,7 @@
  * that continues the flush removes them by name.
  */
 export class Backlog {
-  /** Each key has the number of its last write. */
+  /** Each key maps to the sequence number of its last write. */
   private readonly keys = new Map<string, number>()
   private writes = 0
   private holders = 0
@@ -20,7 +20,7 @@ export class Backlog {
     }
   }
 
-  /** The keys so far, and a function that forgets some of them, unless they have been written again since. */
+  /** Gives the keys so far, and a function that forgets the given keys unless they have been written again since. */
   snapshot(): { readonly keys: ReadonlyArray<string>; readonly forget: (keys: ReadonlyArray<string>) => void } {
     const { keys, writes } = this
     const forget = (some: ReadonlyArray<string>) => {

@@ -17,7 +17,10 @@ import { Script } from "../consistency/ClaimScripts.js"
 import { type CallEnvironment, now, type RedisRequest } from "./Call.js"
 import { one } from "./Keys.js"
 
-/** `take` of `model/RateCount.ts`, without the answers: the client works those out from the count that it found. */
+/**
+ * The function `take` of `model/RateCount.ts` in Lua. It gives no answers: the client works them out from the count
+ * that the script found.
+ */
 const arithmetic = `
 local function fromWindow(take, count, now)
   local open = count and now < count['until'] and count or { tokens = 0, ['until'] = now }
@@ -45,8 +48,8 @@ end
 `
 
 /**
- * `count` of `server/node/Count.ts`. The reply is nil if the user lacks a right that it needs. Counts are formatted by
- * hand, since `cjson` keeps only 14 digits.
+ * The function `count` of `server/node/Count.ts` in Lua. The reply is nil if the user lacks a right that the script
+ * needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
  *
  * The key of a receipt has the slot of its count, by a hash tag. It is not among `KEYS`, because a Cluster refuses a
  * command with two keys while their slot moves. Where the server refuses that key, the receipt stays with the count.

@@ -1,11 +1,11 @@
-/** Finds the nodes of a Cluster that slots are moving to. `CLUSTER SLOTS` does not list one that has no slot yet. */
+/** Finds the nodes of a Cluster that slots are moving to. `CLUSTER SLOTS` omits a node that has no slot yet. */
 import * as Effect from "effect/Effect"
 import type { NoMoreServers } from "../../model/GhostDBError.js"
 import type { Server } from "../connection/Server.js"
 import type { CallEnvironment } from "./Call.js"
 import { ask } from "./ServerCall.js"
 
-/** A line of `CLUSTER NODES` begins with these. Only the line of the node that answers lists its moving slots. */
+/** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */
 const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*))?/gm
 const movingSlot = /\[\d+->-(\w+)\]/g
 
@@ -22,7 +22,7 @@ const targetsIn = ({ servers }: CallEnvironment, source: Server, reply: string):
     )
 }
 
-/** The servers that the masters are moving slots to. A master that refuses the question names none. */
+/** The servers that the masters are moving slots to. A master that refuses `CLUSTER NODES` adds no server. */
 export const targetsOf = (
   env: CallEnvironment,
   deadline: number

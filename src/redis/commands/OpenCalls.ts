@@ -2,8 +2,8 @@
 import type * as Deadlines from "../../runtime/Deadlines.js"
 
 /**
- * A command that has not ended is a link of a circular list, because a `Set` with such turnover delays garbage
- * collection.
+ * A command that has not ended. Such commands form a circular list, because a `Set` with so much turnover delays
+ * garbage collection.
  */
 export abstract class Open {
   previous: Open = this
@@ -13,7 +13,7 @@ export abstract class Open {
   abstract expire(): void
 }
 
-/** Where the ring begins and ends. */
+/** The sentinel node, at which the circular list begins and ends. */
 class RingStart extends Open {
   readonly deadline = Infinity
   expire(): void {}
@@ -46,7 +46,10 @@ export class OpenCalls {
     call.next = call
   }
 
-  /** The timer is not cancelled when the last command ends, because a restart costs more than an idle run. */
+  /**
+   * Sets the timer for a deadline, unless it fires earlier already. The timer is not cancelled when the last command
+   * ends, because a restart costs more than an idle run.
+   */
   private wake(deadline: number): void {
     if (deadline >= this.wakesAt) return
     this.cancel()

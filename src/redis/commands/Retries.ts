@@ -40,7 +40,8 @@ export class Retries {
     const counted = fault.reason.endsWith("Timeout")
       ? took
       : took - blockedFor(took - this.pause, settings.attemptTimeout)
-    // A write outlasts a pause for as long as it would wait for a reply, since each planned failover has such a pause.
+    // While the server pauses writes, a write waits as long as it would for a reply, since each planned failover has
+    // such a pause.
     if (fault !== paused) this.spent += counted
     this.countedUntil = time
     const left = settings.attemptTimeout - this.spent

@@ -1,4 +1,4 @@
-/** How the commands on servers run: like those on keys, they wait for a connection, and are sent again. */
+/** How the commands on servers run: like commands on keys, they wait for a connection, and are retried. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
@@ -28,8 +28,8 @@ export const timeoutAt = (env: CallEnvironment, deadline: number, onTimeout: () 
 }
 
 /**
- * Sends commands together to one server, or each to that of its first key; again while it may answer soon. Fails with the
- * first failure.
+ * Sends the commands together to `server`. Without a server, each command goes to the master of its first key. A
+ * command is retried while its server may answer soon. Fails with the first failure.
  */
 export const ask = (
   env: CallEnvironment,
@@ -74,7 +74,7 @@ export const ask = (
     })
   )
 
-/** Waits until a server answers, as commands on keys do, and gives all that take writes. */
+/** Waits until a master has a connection, as commands on keys do, and gives all masters. */
 export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Server>, NoMoreServers> =>
   Fibers.withCaller((_, caller) =>
     Fibers.wait(caller, (resume) => {
@@ -108,7 +108,9 @@ export const onAll = <A>(
     return results.map(({ master, result }) => ({ master, answer: Option.getRight(result) }))
   })
 
-/** Where an entry is, and for how many milliseconds. A user may not be allowed to ask for the latter. */
+/**
+ * Finds the server of an entry, and its remaining TTL in milliseconds. The user may lack the right to ask for the TTL.
+ */
 export const locate = (env: CallEnvironment, key: string) =>
   Effect.suspend(() => ask(env, undefined, now(env) + env.settings.deadline, [["pttl", key]])).pipe(
     Effect.orElseSucceed(() => []),

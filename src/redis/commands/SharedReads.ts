@@ -15,7 +15,9 @@ const ofTurn = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader
 
 const endTurn = () => ofTurn.clear()
 
-/** Starts the read of a key, unless that is a version which this turn reads already. */
+/**
+ * Starts the read of a key. If the key is a tag version that this turn is reading already, the caller joins that read.
+ */
 export const start: Start<Read> = (env, key, request, startedAt, caller, reader) => {
   if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader)
   if (ofTurn.size === 0) process.nextTick(endTurn)

@@ -1,4 +1,4 @@
-/** The way of a key's commands in a Cluster: to the master of its slot, and on to where that redirects them. */
+/** Routes a key's commands in a Cluster: to the master of its slot, and then wherever that master redirects them. */
 import type { Fault } from "../../model/GhostDBError.js"
 import { unknownHost } from "../discovery/Layout.js"
 import type { Address } from "../discovery/Source.js"

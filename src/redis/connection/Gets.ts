@@ -33,8 +33,8 @@ export const mget = (to: Sender, keys: Array<string>, getters: Array<OnReply>): 
       if (isSplit) mget(to, [key], [onReply])
       else answer(key, fault, Array.isArray(values) ? values[i] : undefined, onReply)
     })
-    // V8 may have taken the array for long-lived, and then it would keep them all until the next full garbage
-    // collection.
+    // The callbacks are cleared: V8 may have taken the array for long-lived, and would then keep them all until the
+    // next full garbage collection.
     getters.fill(ended)
   })
 

@@ -31,7 +31,7 @@ export const missingIn = (client: Redis | Cluster): ReadonlyArray<string> => {
       ? lacks("startupNodes", "the Cluster is found only while your client is connected: use the option url")
       : []
   }
-  // A client has a condition from its first attempt to connect on.
+  // A client has the member `condition` only from its first attempt to connect on.
   return client.status !== "ready" || selectedBy(client) !== undefined
     ? []
     : lacks("condition.select", "a database that your client has chosen by select is ignored without a warning")

@@ -51,7 +51,7 @@ const log = (before: Topology, after: Topology): Effect.Effect<void> =>
     { discard: true }
   )
 
-/** Starts without servers. */
+/** Makes the topology, which starts without servers. */
 export const make = Effect.fnUntraced(function* (): Effect.fn.Return<Changes, never, Scope.Scope> {
   const servers = yield* Latest.make(none, { onUpdate: log })
   const runFork = Runtime.runFork(yield* Effect.runtime())

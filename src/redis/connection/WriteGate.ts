@@ -1,7 +1,7 @@
 /**
  * Keeps writes from a server that answers reads, but may not take writes: it has paused them, or has become a replica.
  * A paused write would hold up all reads behind it, and a new connection says nothing about writes. So a probe on a
- * connection of its own finds out when they work again.
+ * connection of its own finds out when writes work again.
  */
 import type { Fault } from "../../model/GhostDBError.js"
 import { mark } from "../consistency/ClaimScripts.js"
@@ -14,7 +14,7 @@ export interface GateEnvironment {
   readonly connect: (onReady: () => void, onClose: (fault: Fault) => void) => Connection
   /** Calls `f` after so many milliseconds. Returns a function that cancels it. */
   readonly after: (millis: number, f: () => void) => () => void
-  /** The gate has opened, or has become hopeless. */
+  /** Called when the gate opens, and when writes have waited in vain (`isHopeless`). */
   readonly changed: () => void
 }
 
@@ -50,7 +50,7 @@ export class WriteGate {
     return this.fault
   }
 
-  /** The server's connection has ended in a way that a write may have caused. */
+  /** Shuts the gate, because the server's connection has ended in a way that a write may have caused. */
   shut(fault: Fault): void {
     if (this.key !== undefined) this.fault = fault
   }
@@ -73,7 +73,7 @@ export class WriteGate {
     this.cancelTimeout()
   }
 
-  /** A paused server answers the probe as soon as the pause ends. The probe removes a claim that nobody has. */
+  /** Sends the probe: an `LREM` of a claim that nobody has. A paused server answers it as soon as the pause ends. */
   private probe(): void {
     let isOver = false
     const cancel = () => {
@@ -84,7 +84,7 @@ export class WriteGate {
       if (isOver) return
       cancel()
       if (fault === silent) return this.probe()
-      // Any other failure is left to the writes themselves, so that a probe that cannot work keeps none of them away.
+      // Any failure but `READONLY` opens the gate, so that a probe that cannot work holds back no writes.
       if (fault === undefined || !isDemoted(fault)) return this.open()
       const pause = this.isHopeless ? (this.isWanted ? pauses.failing : pauses.idle) : pauses.waiting
       this.fault = fault

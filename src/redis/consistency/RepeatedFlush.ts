@@ -14,8 +14,8 @@ import type { Server } from "../connection/Server.js"
 import { maxAttempts, type Warn } from "./Repairs.js"
 
 /**
- * How often a flush is repeated at most. A server may lose the repetition too. One that restarts again and again must
- * not be emptied each time.
+ * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and
+ * again must not be emptied each time.
  */
 const maxRepetitions = 3
 
@@ -30,11 +30,17 @@ export const make = Effect.fnUntraced(function* (
   warn: Warn
 ): Effect.fn.Return<(server: Server, heirs: ReadonlyArray<Server>) => void> {
   const runFork = Runtime.runFork(yield* Effect.runtime())
-  /** The servers that are being scanned, and which repetition that is. A scan may outlast the memory of its flush. */
+  /**
+   * The servers that are being scanned, and which repetition that is. A scan may outlast the server's record of its
+   * flush.
+   */
   const running = new Map<Server, number>()
   const repetitionsOn = (server: Server) => server.writes.flush?.repetitions ?? running.get(server)
 
-  /** Each step has its own deadline, so the scan ends however large the database is. After a restart it starts over. */
+  /**
+   * Scans a server and removes its entries. Each step has its own deadline, so the scan ends however large the database
+   * is. After a restart of the server, the scan starts over.
+   */
   const repeat = Effect.fnUntraced(function* (server: Server) {
     const scans = entryScans(env)
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {

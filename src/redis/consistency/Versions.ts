@@ -4,8 +4,9 @@ import * as Scripts from "./ClaimScripts.js"
 import { entryArgs } from "./Claims.js"
 
 /**
- * Takes the reply to the `SET` of a tag's version, and writes it by a script if the server is full. Where that fails too,
- * the version is removed, which ends the entries that have recorded it. The refusal then stands, so it is retried.
+ * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the
+ * script fails too, the version is removed, which invalidates the entries that have recorded it. The callback then
+ * still gets the refusal, so the write is retried.
  */
 export const despiteFull =
   (connection: ServerConnection, key: string, text: string | Buffer, seconds: number, onReply: OnReply): OnReply =>
