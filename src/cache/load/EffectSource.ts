@@ -31,8 +31,8 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   }
 
   /**
-   * Runs the user's function of the previous value. If the new value is made of the old one, it keeps the old entry's
-   * tags.
+   * Runs the user's function of the previous value. If the new value is made of the old one, the new entry keeps the
+   * old entry's tags.
    */
   #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
@@ -46,7 +46,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         if (!isRead || Option.isNone(previous)) return value
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []
-        // A load that has gained tags of its own, and kept nothing of the previous value, has made a new one.
+        // A load that has gained tags of its own, and kept nothing of the previous value, has made a wholly new value.
         for (const { gained } of loads) {
           if (gained.size === 0 || hasPartOf(previous.value, value)) for (const key of kept) gained.add(key)
         }

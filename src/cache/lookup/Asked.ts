@@ -1,4 +1,6 @@
-/** What a call asks for. A call that loads has its source in this place. */
+/**
+ * What a call asks for. In a call that loads, the `Source` is also the `Asked`.
+ */
 import type { Fixed } from "../keys/StoreKeys.js"
 
 /** The keys of a call, and the way in which it asks for them. */

@@ -36,7 +36,7 @@ const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Got<A, 
   return Eager.map(Lookup.reportOutages(call, [verdict]), () => Option.none())
 }
 
-/** The results are in the order of the keys. */
+/** Reads many keys. The results are in the order of the keys. */
 export const many = <A, E, R>(
   call: Call<A, E, R>,
   keys: ReadonlyArray<string>

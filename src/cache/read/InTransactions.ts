@@ -13,20 +13,26 @@ import * as Warnings from "../transactions/Warnings.js"
 /** The share of a store's reads that counts as nearly all. */
 const nearlyAll = 0.95
 
-/** So many repeats are a habit if they go on for a minute, and `surely` many at any pace. Fewer may be a job at the start. */
+/**
+ * When repeated transactions deserve a warning: `habit` of them once `period` milliseconds have passed, or `surely` of
+ * them sooner. Fewer may come from a job at the program's start.
+ */
 const repeats = { habit: 100, period: 60_000, surely: 1000 }
 
-/** A store remembers the keys of so many transactions. */
+/** The most keys that a store remembers. Each is the first key that a transaction has read. */
 const keptKeys = 1000
 
-/** The transactions that have read a store. One is a repeat if an earlier one began with the same key, which could have hit. */
+/**
+ * Counts the repeats among the transactions that have read a store. A transaction is a repeat if an earlier transaction
+ * began with the same key, so that its read could have been a hit.
+ */
 class Repeats {
   readonly #transactions = new WeakSet<object>()
   readonly #keys = new Lru<string, true>(keptKeys)
   #count = 0
   #since: number | undefined = undefined
 
-  /** Counts a read, and tells whether the repeats are a habit. */
+  /** Counts a read, and tells whether the repeats are frequent enough for a warning. */
   add(transaction: object, key: string, now: number): boolean {
     if (this.#transactions.has(transaction)) return false
     this.#transactions.add(transaction)
@@ -50,7 +56,7 @@ const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
 export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
   const { backend, bypass, caller, entries, transaction } = call
   if (transaction?._tag === "Untracked") return Warnings.untracked(backend)
-  // A transaction inside another store's load is where it belongs.
+  // A transaction inside another store's load is no mistake, and gets no warning.
   if (transaction === undefined || bypass !== "transaction" || caller.loads.length > 0) return Effect.void
   const recorder = StoreStats.of(backend.context, entries.name)
   const own = ofStores.get(recorder) ?? new Repeats()

@@ -54,7 +54,7 @@ const load = <A, E, R>(
     })
   )
   return Effect.flatMap(counted, (values) => {
-    // A load around the call gets the tags of the values, although those get no entries.
+    // A load around the call gets the tags of the values, although the values get no entries.
     for (const [key, value] of values) pending?.loaded(() => call.tagKeysOf(key, [value]))
     const delivered = Effect.forEach(values.values(), (value) => Entries.delivered(backend, entries, value))
     return Effect.map(delivered, (all) => Batch.zip(values.keys(), all))

@@ -128,7 +128,10 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
   readonly bound: Effect.Effect<CachedFunction<never, P, A, E, R, G>, never, Self>
 }
 
-/** How many arguments a schema of them has. Throws unless untyped code gives all that a cached function needs. */
+/**
+ * The number of arguments that the schema `args` describes. Throws if untyped code gives a wrong function, schema or
+ * prefix.
+ */
 export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
   const refuse = (problem: string) => illegal(problem)
   if (typeof f !== "function") throw refuse(`it takes a function and its options, not ${shown(f)}`)
@@ -156,9 +159,10 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
   const taking =
     <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
     (...given: P): B => {
-      // What `Effect.forEach` passes besides them, the index, is no argument.
+      // `Effect.forEach` also passes an index, which must not become part of the key.
       const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
-      // The caller may change its objects as soon as this returns, and the function may change those that it gets.
+      // The arguments are copied, since the caller may change its objects as soon as this returns, and the function may
+      // change the objects that it gets.
       const key = copyOf(args)
       const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
       return use(key, result)

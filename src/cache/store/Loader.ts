@@ -21,9 +21,9 @@ export const sourceOf = <K, A, E, R>(
   keyOf: (id: K) => string,
   loader: Loader<K, A, E, R>
 ): Source<A, E, R> => {
-  // No other keys are looked up.
+  // Only keys from `ids` are looked up, so the map has this key.
   const idOf = (key: string) => ids.get(key) as K
-  /** The most keys that the loader was asked for at once: it does not say which one failed. */
+  /** The most keys that the loader was asked for at once. A loader that fails does not say for which key. */
   let most = 0
   const doubtful = new Set<string>()
   const load = (wanted: ReadonlyArray<string>) => {
@@ -31,7 +31,8 @@ export const sourceOf = <K, A, E, R>(
     return Effect.flatMap(pairsOf(loader, wanted.map(idOf)), (all) => {
       const values = new Map(all.map(([id, value]) => [keyOf(id), value]))
       const missed = wanted.filter((key) => !values.has(key))
-      // A loader may return a whole table. One that returns no more rows than keys has meant each row for one of them.
+      // A loader may return a whole table. If it returns no more rows than it was given keys, it has meant each row for
+      // one of those keys.
       if (missed.length === 0 || values.size > wanted.length) return Effect.succeed(values)
       const asked = new Set(wanted)
       const strays = [...values.keys()].filter((key) => !asked.has(key))
@@ -63,7 +64,10 @@ export const sourceOf = <K, A, E, R>(
 
 const expected = "getOrElseMany takes a function that returns an effect"
 
-/** What a loader of any form has for keys. What untyped code gives in its place is a defect that says so. */
+/**
+ * Calls a loader of any form, and gives its pairs of key and value. If untyped code gives a wrong loader or result, the
+ * defect says what was expected.
+ */
 const pairsOf = <K, A, E, R>(
   loader: Loader<K, A, E, R>,
   ids: ReadonlyArray<K>

@@ -46,7 +46,10 @@ export interface Resolved<A, F> {
   readonly ingredient: Ingredient | undefined
 }
 
-/** The requests may be those of many callers, so keys that do not fit must not take the cache from the others. */
+/**
+ * Answers a batch. Its requests may come from many callers, so each key that cannot be encoded is resolved separately,
+ * and the other keys still use the cache.
+ */
 export const run = <A, F, R, K>(
   service: GhostDBService,
   caller: Caller,
@@ -87,10 +90,10 @@ const read = Effect.fnUntraced(function* <A, F, R, K>(
     if (verdict._tag !== "Hit") continue
     requests.finish(verdict.found.key, Exit.succeed(verdict.value), Lookup.ingredientOf(backend, verdict.found))
   }
-  // A request whose lookup has failed, for any reason, is passed on.
+  // A request whose lookup has failed, for any reason, is passed on to the resolver.
   const missing = verdicts.filter((verdict) => verdict._tag === "Miss")
   if (missing[0] === undefined) return
-  // A lookup that has died has counted nothing.
+  // The misses are counted here too, because a lookup that has died has counted nothing.
   for (const { key, reason } of missing) reader.countMiss(key, reason)
   yield* InTransactions.warn(reader, missing[0].key)
   for (const [{ key }, outcome] of zip(missing, yield* Load.unshared(reader, missing))) {
@@ -107,7 +110,7 @@ class Requests<A, F, R, K> implements Source<A, F, R> {
   readonly way = "resolver"
   readonly isOwnFailure = false
   readonly keys: ReadonlyArray<string>
-  /** Each key as its request has given it, and the copy of that for the store's options. */
+  /** Each key as its request has given it, and the copy of the key for the store's options. */
   readonly #byKey = new Map<string, { readonly given: K; readonly id: K }>()
   readonly #failures = new Map<string, Cause.Cause<F>>()
 
@@ -151,7 +154,7 @@ class Requests<A, F, R, K> implements Source<A, F, R> {
   }
 
   #given(key: string): K {
-    // No other keys are looked up.
+    // Only keys from `#byKey` are looked up, so the map has this key.
     return this.#byKey.get(key)?.given as K
   }
 }

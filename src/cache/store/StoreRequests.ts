@@ -1,3 +1,6 @@
+/**
+ * The method `request` of a store: a `get` that Effect can batch with others.
+ */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"

@@ -1,4 +1,6 @@
-/** Invalidations by tags, which stores and `GhostDB` itself have alike. */
+/**
+ * Invalidations by tags, which stores and `GhostDB` itself both offer.
+ */
 import type * as Effect from "effect/Effect"
 import type { CommandError } from "../../backend/Backend.js"
 import * as Batch from "../../backend/Batch.js"
@@ -19,7 +21,7 @@ export type Enter<Self> = <B, F, S>(
   f: (service: GhostDBService, caller: Caller) => Effect.Effect<B, F, S>
 ) => Effect.Effect<B, F, S | Self>
 
-/** The keys of the tag versions that a call means, by the owner that its caller works for. */
+/** Gives the keys of the tag versions that a call expires. They depend on the owner that the caller works for. */
 type KeysOf = (owner: Owners.Owner) => ReadonlyArray<string>
 
 const versionsOf = (given: Iterable<string>): KeysOf => {
@@ -27,7 +29,10 @@ const versionsOf = (given: Iterable<string>): KeysOf => {
   return (owner) => Owners.expired(owner, Writes.distinctTags(tags))
 }
 
-/** These need no namespace, since a caller outside any reaches all tenants. */
+/**
+ * Makes the methods that invalidate by tags. They need no namespace, since a caller outside any namespace reaches all
+ * tenants.
+ */
 export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.Options) => {
   const ownerOf = (caller: Caller) => Namespaces.forWrites(caller.namespace).owner
   const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>

@@ -1,4 +1,6 @@
-/** A view is a store as one owner has it, with that owner's keys and tags. Nothing beneath it knows of namespaces. */
+/**
+ * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
+ */
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { illegal, shown } from "../../model/shown.js"
 import { Lru } from "../../runtime/Lru.js"
@@ -27,7 +29,7 @@ export interface View<A, R, K> extends Keyed<A, R, K> {
 
 interface Options {
   readonly rule: NamespaceRule | undefined
-  /** See `Entries.make`. */
+  /** The store's prefix if the store can be cleared, or else empty. See `Entries.make`. */
   readonly clearable: ReadonlyArray<string>
 }
 
@@ -35,7 +37,7 @@ interface Options {
 const keptViews = 1000
 
 export class Views<A, R, K> {
-  /** This is the view outside any namespace, and the only one of a common store. */
+  /** This is the view outside any namespace, and the only view of a common store. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
