@@ -32,12 +32,12 @@ export interface Environment {
   readonly settings: GhostDBConfig.Settings
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines
-  /** Where its metrics are; undefined without any. */
+  /** The registry of the client's metrics; undefined if metrics are off. */
   readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts
   /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
   readonly startedAt?: number | undefined
-  /** This is set for the commands of a read that has a timeout. */
+  /** The circuit breaker, which is set only for the commands of a read that has a timeout. */
   readonly breaker?: Silence.Breaker<string> | undefined
   /** Runs an effect that waits for a node, and goes on with `orElse` if the breaker gives that node up. */
   readonly unlessSilent: <A, E>(
@@ -58,9 +58,9 @@ export interface Command<A> extends Progress.Destination {
   readonly toRequest: ToRequest<A>
   /** Absent for commands without a key. */
   readonly key?: string
-  /** What it does with its key. */
+  /** What the command does with its key. */
   readonly access?: "read" | "write"
-  /** When it was issued, and its deadline, in milliseconds of the monotonic clock. */
+  /** When the command was issued, and its deadline, in milliseconds of the monotonic clock. */
   readonly startedAt: number
   readonly deadline: number
 }
@@ -74,7 +74,7 @@ export interface FirstAttempt {
   /** Undefined if the handshake failed. */
   readonly dialect: Dialect | undefined
   readonly fault: Fault | Protocol.Redirected
-  /** Tells the cluster that the command has failed on a node. Default: its `failed`. */
+  /** Tells the cluster that the command has failed on a node. Default: `Cluster.failed`. */
   readonly report?: Cluster.Cluster["failed"]
 }
 
@@ -90,9 +90,10 @@ export const attemptFailed = (env: Environment, node: string, { reason }: Fault,
 // Keys
 
 /**
- * The last step before a command goes to a node, at `now`: the protocol to use. Undefined if the node's dialect refuses
- * the key: the command is not sent. A read from the leader renews its lease. A write to a fallback node that may have
- * no fences is remembered, to be deleted there later; `write` makes its request, which shows whether it is too large.
+ * The last step before a command goes to a node at the time `now`. Gives the protocol to use, or undefined if the
+ * node's dialect refuses the key, so that the command is not sent. A read from the leader renews the leader's lease. A
+ * write to a fallback node that may have no fences is remembered, so that its key is deleted there later. `write` makes
+ * the write's request, which shows whether it is too large.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -121,15 +122,15 @@ export const prepare = (
   return cluster.protocolFor(protocol, to, key)
 }
 
-/** The node that a command on a key waits for. While it has no route, its owner stands for the cluster. */
+/** The node that a command on a key waits for. While the key has no route, its owner stands for the cluster. */
 export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
   typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
 
 // Requests and replies
 
 /**
- * What a node must carry out before a request: nothing if it replaces entries by itself, or if the program never
- * overwrites any. The versions of tags and generations are overwritten in any case.
+ * The requests that a node must carry out before `request`. There are none if the node replaces entries by itself, or
+ * if the program never overwrites entries. The versions of tags and generations are overwritten in any case.
  */
 export const earlierOn = (
   { settings }: Environment,
@@ -143,7 +144,7 @@ export const earlierOn = (
 
 /** A request on its way to one node. It is encoded only when the transport can write it. */
 export class Outgoing<A> {
-  /** Its size, if that was found to exceed `maxRequestBytes`. */
+  /** The request's size, if it was found to exceed `maxRequestBytes`. */
   #oversize: number | undefined
   #wasRefused = false
 
@@ -153,7 +154,7 @@ export class Outgoing<A> {
     protected readonly key: string | undefined
   ) {}
 
-  /** Undefined if it is too large. */
+  /** Encodes the request. Gives undefined if it is too large. */
   body(): JsonText | undefined {
     const body = this.request.encode()
     this.#oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
@@ -170,10 +171,7 @@ export class Outgoing<A> {
     return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
   }
 
-  /**
-   * Decodes a reply. A request that was too large, for this client or for the node, has the answer of one not carried
-   * out.
-   */
+  /** Decodes a reply. A request that was too large, for this client or for the node, gets the answer `whenTooLarge`. */
   read(reply: Reply): Protocol.Decoded<A> {
     if (reply.status === 200) return this.request.decode(reply)
     this.#wasRefused = reply.status === tooLarge

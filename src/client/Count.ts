@@ -1,4 +1,4 @@
-/** Counts rate limits on the nodes that take the command `count`, and remembers which do not. */
+/** Counts rate limits on the nodes that take the command `count`, and remembers which nodes do not. */
 import * as Effect from "effect/Effect"
 import type { Counter } from "../model/Counter.js"
 import { count } from "../protocol/Count.js"

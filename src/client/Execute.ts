@@ -27,7 +27,7 @@ import {
 } from "./Command.js"
 import { runWithFailover } from "./Failover.js"
 
-/** The events of a span are the steps of its command. */
+/** Makes the function that adds the steps of a command to its span, as events. */
 export const eventsOf =
   ({ clock }: Environment, span: Tracer.Span): AddEvent =>
   (name, node, reason, others) =>
@@ -37,7 +37,7 @@ export const eventsOf =
       ...others
     })
 
-/** A command with a span. */
+/** Runs a command in a span. */
 const traced = <A>(
   env: Environment,
   { operation }: Telemetry.Recorder,
@@ -47,7 +47,7 @@ const traced = <A>(
   const attributes = env.settings.keysInSpans && key !== undefined ? { "ghostdb.key": key } : {}
   return CommandSpan.one(CommandSpan.ghostdb, operation, attributes, (span) =>
     use((name, node, reason) => {
-      // The command's own attributes are those of the node that was tried last.
+      // The span's own attributes name the node that was tried last.
       if (name === "attempt" && node !== undefined) {
         for (const attribute of Object.entries(Telemetry.nodeAttributes(node))) span.attribute(...attribute)
       }
@@ -60,10 +60,10 @@ const traced = <A>(
 export interface Keyed<A> {
   readonly recorder: Telemetry.Recorder
   readonly key: string
-  /** What it does with its key. */
+  /** What the command does with its key. */
   readonly access: "read" | "write"
   readonly toRequest: ToRequest<A>
-  /** When it was issued, in milliseconds of the monotonic clock. */
+  /** When the command was issued, in milliseconds of the monotonic clock. */
   readonly startedAt: number
 }
 
@@ -100,7 +100,7 @@ class FastPath<A> implements Keyed<A> {
     this.startedAt = env.startedAt ?? now(env)
   }
 
-  /** `at` is the time now. */
+  /** Routes and sends the command. `at` is the current time. */
   run(at = this.startedAt): CommandResult<A> {
     const { access, caller, env, key } = this
     const deadline = this.startedAt + env.settings.deadline
@@ -109,7 +109,7 @@ class FastPath<A> implements Keyed<A> {
     const { dialect, node } = to
     if (env.breaker?.isSilent(node) === true) return this.fallBack()
     if (dialect === undefined) {
-      // Thousands of commands may wait for a node's first answer, so each holds no more memory than one in a queue.
+      // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
       return Effect.matchEffect(env.unlessSilent(node, env.cluster.handshake(node, deadline), Effect.fail), {
         onFailure: (fault) => this.fallBack({ node, dialect, fault }),
         onSuccess: () => this.run(now(env))
@@ -155,7 +155,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     env.cluster.answered(node, command.startedAt)
     const done = Effect.succeed(decoded.answer)
     if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
-    // Checked now, since other commands may have failed after this one was sent.
+    // The suspects are checked at the reply, since other commands may have failed after this command was sent.
     return env.cluster.suspects.has(node) ? Effect.zipRight(env.cluster.succeeded(node), done) : done
   }
 

@@ -1,3 +1,6 @@
+/**
+ * The slow path of a command: retries on one node, failover to another node, and the wait for a raft leader.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as ClusterState from "../cluster/ClusterState.js"
@@ -121,7 +124,10 @@ export const runWithFailover = <A>(
 const isLate = ({ reason }: Fault, isPastDeadline: boolean): boolean =>
   reason === "QueueTimeout" || reason === "Deadline" || (reason === "Overloaded" && isPastDeadline)
 
-/** Fails at once if the deadline passed during the first attempt. Cheap, because thousands may fail together. */
+/**
+ * Fails at once if the deadline passed during the first attempt. It is kept cheap, because thousands of commands may
+ * fail together.
+ */
 const endLate = <A>(
   env: Environment,
   { recorder, startedAt }: Command<A>,
@@ -135,7 +141,7 @@ const endLate = <A>(
   return fault.reason === "QueueTimeout" ? error : Effect.zipRight(env.cluster.unanswered(node), error)
 }
 
-/** The failure of a command whose deadline has passed. One that was not the node's fault keeps its reason. */
+/** The failure of a command whose deadline has passed. A fault that the node is not to blame for keeps its reason. */
 export const lateFailure = ({ breaker, settings }: Environment, node: string, fault: Fault): NodeFailure => {
   const faultClass = ClusterState.classify(fault)
   return fault === breaker?.fault || faultClass === "refusal" || (faultClass === "local" && fault.reason !== "Deadline")
@@ -211,7 +217,7 @@ const attemptOn = <A>(
     return typeof to === "object" && to.node === node ? send(protocol) : moved
   })
 
-  // The leader has failed: search for the leader again. If it is another node, a ping shows whether this one is dead.
+  // The leader has failed: search for the leader again. If another node leads, a ping shows whether this node is dead.
   const searchedLeader = Effect.flatMap(cluster.findLeader(deadline), (leader): Attempt<A> => {
     if (Option.contains(leader, node)) return Effect.flatMap(cluster.handshake(node, deadline), send)
     return cluster.isSilent(node) ? moved : Effect.zipRight(cluster.ping(node, deadline), moved)

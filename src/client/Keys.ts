@@ -22,7 +22,7 @@ import { routeKey, runKeyed } from "./Execute.js"
 import { type ManyCommand, runMany } from "./Many.js"
 import { leavingHints } from "./SilentOwners.js"
 
-/** `withReadTimeout` gives the environment of the commands that have that option. */
+/** The commands on keys. `withReadTimeout` gives the environment for a command with the option `readTimeout`. */
 export const commands = (
   env: Environment,
   withReadTimeout: (millis: number) => Environment,
@@ -44,7 +44,7 @@ export const commands = (
   const toRead = (options: ReadOptions | undefined) =>
     options?.fresh === true ? onLeader(envOf(options)) : envOf(options)
 
-  /** One key is a single command, in metrics and spans too. */
+  /** Runs a command on any number of keys. With one key, it is a single command, in metrics and spans too. */
   const run = <A>(env: Environment, command: ManyCommand<A>): Results<A> => {
     const { access, keys, operation, toRequest } = command
     if (keys.length > 1) return runMany(env, command)
@@ -179,7 +179,10 @@ const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>
     )
   )
 
-/** Nodes keep nothing for a fence, but a gateway's server does. Fences of gateways are given back in the background. */
+/**
+ * Releases unused fences in the background. Only gateways are told: a node keeps nothing for a fence, but the server
+ * behind a gateway does.
+ */
 const release =
   (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
   (unused) =>

@@ -1,8 +1,8 @@
 /**
- * One command on many keys, in rounds. A round routes the keys that are left, and sends those of a node in few writes;
- * replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go ahead
- * as single commands, which find out what is live, and the others follow in the next round. That begins at the first
- * failure, so that no key waits for another key's slow node.
+ * Runs one command on many keys, in rounds. A round routes the remaining keys, and sends each node's keys in few
+ * writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go
+ * ahead as single commands, which find out which nodes are live, and the other keys follow in the next round. The next
+ * round begins at the first failure, so that no key waits for another key's slow node.
  */
 
 import * as Effect from "effect/Effect"
@@ -45,7 +45,7 @@ export interface ManyCommand<A> {
   readonly operation: keyof DataCommands
   readonly access: "read" | "write"
   readonly keys: ReadonlyArray<string>
-  /** Called for each attempt and for its reply. */
+  /** Makes the request for the key at `index`. It is called for each attempt, and again for the attempt's reply. */
   readonly toRequest: (protocol: Protocol.Protocol, index: number) => Protocol.Request<A>
   /** Called with each result as soon as it is there. */
   readonly onResult?: ((index: number, result: KeyResult<A>) => void) | undefined
@@ -77,10 +77,13 @@ export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Ef
     })
   })
 
-/** Keys that go to one node together. A class and not a literal, for the same reason as `KeyRequest` in protocol/. */
+/**
+ * Keys that go to one node together. It is a class and not an object literal, for the same reason as `KeyRequest` in
+ * protocol/.
+ */
 class Group<A> implements Exchanges {
   readonly indices: Array<number> = []
-  /** The number of failures in the batch before its last reply. */
+  /** The number of failures that the batch had before this group's last reply. */
   repliedAfter = 0
   withdraw: (() => void) | undefined
   readonly body: Exchanges["body"]
@@ -102,7 +105,7 @@ class Group<A> implements Exchanges {
 
 interface Failed extends FirstAttempt {
   readonly index: number
-  /** Its place among the failures of the batch, from 1. */
+  /** The place of this failure among the failures of the batch, from 1. */
   readonly at: number
   /** Since when the node had been live, or dead. */
   readonly since: number | undefined
@@ -111,7 +114,7 @@ interface Failed extends FirstAttempt {
 /** A key without a result that is not in flight: its index, or its attempt if that has failed. */
 type Left = number | Failed
 
-/** One batch in flight. What only failures need is made at the first one. */
+/** One batch in flight. The members that only failures need are made at the first failure. */
 class Batch<A> {
   readonly #startedAt: number
   readonly #groups: Array<Group<A>> = []
@@ -167,7 +170,7 @@ class Batch<A> {
     })
   }
 
-  /** Sends the keys that are left, but for those that must wait for a single command. */
+  /** Sends the remaining keys, except the keys that must wait for a single command. */
   #round<B>(proceed: Effect.Effect<B>): Effect.Effect<B> {
     const { command, env } = this
     const [left, time, state] = [this.#left, now(env), env.cluster.state.current]
@@ -191,8 +194,8 @@ class Batch<A> {
       }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
-        // Of the keys with the same route, only one runs as a single command, and the others wait for what it finds. A
-        // key whose attempt has failed, or whose node is gone, runs by itself.
+        // Among keys with the same route, only one key runs as a single command, and the others wait for what it finds.
+        // A key whose attempt has failed, or whose node is gone, runs by itself.
         const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
         if (exhausted !== undefined) this.#settle(index, Either.left(exhausted))
         else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
@@ -201,7 +204,7 @@ class Batch<A> {
         continue
       }
       if (failed !== undefined && failed.fault.reason !== "Redirected") {
-        // Other commands have found that its node is dead, or does not lead.
+        // Other commands have found that the node of the failed attempt is dead, or does not lead.
         attemptFailed(env, failed.node, failed.fault, this.addEvent)
         env.attempts.failedOver()
         this.addEvent?.("failover", failed.node, failed.fault.reason)
@@ -269,7 +272,7 @@ class Batch<A> {
       }
       group.repliedAfter = this.#failures
       this.#settle(index, Either.right(decoded.answer))
-      // Checked now, since other commands may have failed after this one was sent.
+      // The suspects are checked at the reply, since other commands may have failed after this command was sent.
       const { cluster } = this.env
       cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
@@ -295,7 +298,10 @@ class Batch<A> {
     wake?.(Effect.void)
   }
 
-  /** Makes sure that the batch does not wait long for guesses alone. They may be on another node than all other keys. */
+  /**
+   * Makes sure that the batch does not wait long for guessed keys alone, which may be on another node than all other
+   * keys.
+   */
   #watchGuesses(): void {
     const { guesses, keys } = this.command
     const isUnanswered = this.#inFlight === keys.length
@@ -315,7 +321,7 @@ class Batch<A> {
     for (const { withdraw } of this.#groups) withdraw?.()
   }
 
-  /** Runs keys as single commands, which go on after their failed attempts. */
+  /** Runs keys as single commands. A key with a failed attempt continues from that attempt. */
   #runSingles(singles: Iterable<Left>, state: ClusterState.ClusterState): Effect.Effect<void> {
     const { env } = this
     const { access, operation, toRequest } = this.command
@@ -329,7 +335,8 @@ class Batch<A> {
         toRequest: (protocol) => toRequest(protocol, index),
         startedAt: this.#startedAt
       })
-      // Failures with a later reply between them are not consecutive, just as if the commands had run one by one.
+      // Two failures do not count as consecutive if a reply came between them, just as if the commands had run one by
+      // one.
       const report: FirstAttempt["report"] = (node, ...failure) =>
         node === failed?.node &&
         this.#groups.some(({ repliedAfter, to }) => to.node === node && repliedAfter >= failed.at)
@@ -367,7 +374,7 @@ class Batch<A> {
     return known ?? this.#share(cause, noMoreServers([lateFailure(env, node, fault)]))
   }
 
-  /** The error of a read's keys on a node, if that is silent. */
+  /** The error for a read's keys on a node that is silent; undefined if the node is not silent. */
   #silence(node: string): NoMoreServers | undefined {
     const { breaker } = this.env
     if (breaker?.isSilent(node) !== true) return undefined

@@ -1,5 +1,6 @@
 /**
- * How one command fails over: what to do next, and what a failure means for it. Pure; `Failover` carries the steps out.
+ * How one command fails over: what to do next, and what a failure means for it. The functions are pure, and `Failover`
+ * carries their steps out.
  */
 import * as ClusterState from "../cluster/ClusterState.js"
 import type * as Routing from "../cluster/Routing.js"
@@ -9,9 +10,9 @@ import type { NodeFailure } from "../model/GhostDBError.js"
 /** Where a command goes. */
 export interface Destination {
   readonly route: (state: ClusterState.ClusterState) => Routing.Route
-  /** Where it goes while a raft cluster has no leader; absent if it waits for one. */
+  /** Where the command goes while a raft cluster has no leader; absent if it waits for a leader. */
   readonly withoutLeader?: Destination["route"] | undefined
-  /** The only node that may run it; absent if any node may. */
+  /** The only node that may run the command; absent if any node may. */
   readonly only?: string | undefined
 }
 
@@ -79,7 +80,10 @@ const noted = (failures: ReadonlyArray<NodeFailure>, failure: NodeFailure): Read
     ? failures
     : [...failures, failure]
 
-/** The failures to report when no node is left: why the nodes are dead if that is known, or else the command's own. */
+/**
+ * The failures to report when no node is left: why the nodes are dead if that is known, or else the command's own
+ * failures.
+ */
 const exhausted = (
   { only }: Destination,
   { failures }: Progress,
@@ -93,7 +97,7 @@ const exhausted = (
   return dead.length > 0 ? dead : failures
 }
 
-/** The deadline has passed between attempts, while the command waited or searched. */
+/** The failures to report when the deadline has passed between attempts, while the command waited or searched. */
 const timedOut = ({ deferredBy, failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> => {
   if (deferredBy === undefined) return failures.length > 0 ? failures : ClusterState.deaths(state)
   return noted(failures, lateHandoff(deferredBy))
@@ -144,7 +148,7 @@ export const afterSearch = (progress: Progress, leader: string | undefined): Pro
 
 /**
  * There is no leader, so the command waits. The members that cannot serve it are added to its failures. `refusals` are
- * those of members that refuse to say who leads: if all do, there is nothing to wait for.
+ * the failures of members that refuse to say who leads: if all members refuse, there is nothing to wait for.
  */
 export const awaitingLeader = (
   progress: Progress,

@@ -35,7 +35,8 @@ export const make = (
           : env.postMany(node, command, exchanges, deadline)
       const exchange: Environment["exchange"] = (node, command, exchange, deadline, caller) => {
         if (!isWatched(node)) return env.exchange(node, command, exchange, deadline, caller)
-        // A client that can do nothing in the background does that work in its `exchange`, which must therefore run.
+        // A client that can do nothing in the background does its background work in its `exchange`, which must
+        // therefore run.
         if (isolatesCallers === true) {
           const sent = Fibers.withCaller((_, own) => env.exchange(node, command, exchange, deadline, own))
           return race(breaker, node, sent, (fault) => exchange.onFault(fault))
@@ -51,8 +52,9 @@ export const make = (
 const pauseWhileDead = 100
 
 /**
- * A probe is an ordinary `get`, so its failure can take the node out of the ring. While no node is live, a read would wait
- * for the pings of the dead ones. So the probe sends those in its place, and lasts until a node is back.
+ * A probe is an ordinary `get`, so its failure can take the node out of the ring. While no node is live, a read would
+ * wait for the pings of the dead nodes. So the probe sends these pings in place of the read, and lasts until a node is
+ * back.
  */
 const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
   Effect.gen(function* () {
@@ -65,7 +67,7 @@ const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
     }
   })
 
-/** Interrupts an effect if the node falls silent. That takes fibers, so it is only for what is off the fast path. */
+/** Interrupts an effect if the node falls silent. That takes fibers, so it is used only off the fast path. */
 const race = <A, E>(
   breaker: Breaker,
   node: string,
@@ -86,7 +88,7 @@ const race = <A, E>(
   return Effect.tapError(Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence))), onFailure)
 }
 
-/** Requests to one node, of which those without an outcome fail if it falls silent. */
+/** Requests to one node. If the node falls silent, the requests without an outcome fail. */
 class Watched implements Exchanges {
   readonly size: number
   readonly earlier: Exchanges["earlier"]

@@ -1,6 +1,7 @@
 /**
- * Writes with `failover: "whenDown"` whose owner is out of reach, but may run. Such a write fails, since other clients
- * may read from the owner. It still leaves a hint, so that the old value is dropped when any client passes that on.
+ * Writes with `failover: "whenDown"` whose owner is out of reach, but may still be running. Such a write fails, since
+ * other clients may read from the owner. It still leaves a hint on the fallback node, so that the owner drops the old
+ * value when any client delivers the hint.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"

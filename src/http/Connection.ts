@@ -1,3 +1,6 @@
+/**
+ * One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them, and times attempts out.
+ */
 import { Buffer } from "node:buffer"
 import type * as Net from "node:net"
 import { Deque } from "./Deque.js"
@@ -23,8 +26,8 @@ export interface HttpEndpoint extends Dialer {
   /** Counts the bytes that were read and written. */
   readonly onBytes: (read: number, written: number) => void
   /**
-   * A connection could not be made, was reset, was closed by the node without notice, or by this side because it was
-   * idle. Called before its requests fail.
+   * Called when a connection could not be made, was reset, was closed by the node without notice, or by this side
+   * because it was idle. The connection's requests fail afterwards.
    */
   readonly onDisconnect: (isIdle: boolean) => void
 }
@@ -34,12 +37,12 @@ export interface Owner {
   readonly queue: RequestQueue
   readonly limit: RequestLimit
   /**
-   * Grows whenever replies have been read, or {@link progressBytes} of one that someone waits for, on any of its
-   * connections.
+   * Grows whenever any connection of the pool has read replies, or {@link progressBytes} of a reply that someone waits
+   * for.
    */
   replyCount: number
   /**
-   * Whether the request is a health check. Its reply must be short, so parts of a long one do not count as progress.
+   * Whether the request is a health check. Its reply must be short, so parts of a long reply do not count as progress.
    */
   readonly isUrgent: (request: PendingRequest) => boolean
   /** The connection may have room for waiting requests. */
@@ -64,8 +67,8 @@ export const blockedShare = 1 / 4
 const readBytes = 64 * 1024
 
 /**
- * This many bytes of a request or reply are progress. Fewer are not: a node that sends single bytes would never be
- * late.
+ * The number of bytes of a request or reply that count as progress. If fewer counted, a node that sends single bytes
+ * would never be late.
  */
 const progressBytes = 64 * 1024
 
@@ -73,8 +76,8 @@ const progressBytes = 64 * 1024
 const keepAliveDelay = 30_000
 
 /**
- * More requests than this go out in two writes: the node answers the first while the second is made, and neither side
- * waits.
+ * More requests than this go out in two writes. The node answers the first write while the second is made, so neither
+ * side waits.
  */
 const smallWrite = 32
 
@@ -82,7 +85,7 @@ export class Connection {
   /** Requests that were written and have no whole reply yet. */
   private readonly inFlight = new Deque<PendingRequest>()
   private readonly dialing: Dialing
-  /** Undefined until it is ready. */
+  /** The socket; undefined until it is ready. */
   private socket: Net.Socket | undefined
   private readonly parser: ReplyParser
   private draining = false
@@ -93,20 +96,20 @@ export class Connection {
   private readonly pace: Pace
   /** For how long this process had been paused when the latest replies were read. */
   private paused = 0
-  /** The bytes written that have been counted. */
+  /** How many of the written bytes have been reported to `onBytes`. */
   private counted = 0
   /**
-   * When the connection last made progress, in running time: it began, a reply was read, or a part of one, or the socket
-   * took bytes.
+   * When the connection last made progress, in running time: it was opened, a reply or a part of a reply was read, or
+   * the socket took bytes.
    */
   private progressAt: number
   /** Like `progressAt`, but a part of a reply does not count. */
   private repliedAt: number
-  /** Bytes of a reply since then. */
+  /** The bytes that were read since the last reply, or since the last part that was large enough to be progress. */
   private partial = 0
   /** Whether a part of a request is still to be written. */
   private isUploading = false
-  /** How many connections the pool had made when this one had its last request; infinite before. */
+  /** How many connections the pool had made when this connection reached the request limit; infinite until then. */
   fullBefore = Infinity
   private lingersForLong = false
 
@@ -126,7 +129,7 @@ export class Connection {
     this.pace = new Pace(endpoint.attemptTimeout)
     this.progressAt = this.runningTime()
     this.repliedAt = this.progressAt
-    // One for all reads of the connection: a stream would allocate one for each.
+    // One buffer serves all reads of the connection. A stream would allocate a buffer for each read.
     const buffer = Buffer.allocUnsafeSlow(readBytes)
     const onread: Net.OnReadOpts = {
       buffer,
@@ -209,7 +212,7 @@ export class Connection {
     }
   }
 
-  /** Writes a long body in parts: each that the socket takes is progress. */
+  /** Writes a long body in parts, so that each part that the socket takes counts as progress. */
   private upload(socket: Net.Socket, bytes: Uint8Array): void {
     this.isUploading = bytes.length > progressBytes
     if (!this.isUploading) {
@@ -236,7 +239,7 @@ export class Connection {
    * that someone waits for, no requests accepted by the socket. The connection then takes no more requests.
    *
    * So a long reply may take until its request's deadline. If it is not complete by then, it was no progress after all:
-   * its attempt has timed out, and so have those that waited behind it.
+   * its attempt has timed out, and so have the attempts that waited behind it.
    */
   expire(tick: Tick): number {
     const { attemptTimeout } = this.endpoint
@@ -286,7 +289,10 @@ export class Connection {
     this.owner.onClosed(this)
   }
 
-  /** Takes no more requests, but stays open for a while: if the node does not close it, there is no limit. */
+  /**
+   * Takes no more requests, but stays open for a while: if the node does not close the connection, it has no request
+   * limit.
+   */
   linger(connectionsMade: number): void {
     this.fullBefore = connectionsMade
     this.drain()
@@ -303,7 +309,7 @@ export class Connection {
     this.fail(idle)
   }
 
-  /** Gives up its place in the pool; replies to requests in flight still arrive. */
+  /** Takes the connection out of the pool. Replies to requests in flight still arrive. */
   private drain(failure?: Failure): void {
     if (this.draining) return
     this.draining = true
@@ -368,7 +374,7 @@ export class Connection {
     return oldest?.isWanted === true && !this.owner.isUrgent(oldest)
   }
 
-  /** Replies were read; none if it was a large part of one. */
+  /** Records progress. `replies` is the number of replies read, which is 0 for a large part of a reply. */
   private onProgress(replies: number): void {
     const now = this.endpoint.now()
     const paused = this.endpoint.paused(now)

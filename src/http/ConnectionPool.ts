@@ -1,3 +1,6 @@
+/**
+ * The pool of HTTP connections to one node.
+ */
 import { Connection, type HttpEndpoint, type Owner } from "./Connection.js"
 import type { Failure } from "./Failure.js"
 import { RequestLimit } from "./RequestLimit.js"
@@ -20,7 +23,7 @@ export class ConnectionPool implements Owner {
   /** How many connections have been made. */
   private made = 0
   private flushing = false
-  /** Until when requests are spread, in milliseconds of the monotonic clock. */
+  /** Until when requests are spread over more connections, in milliseconds of the monotonic clock. */
   private spreadUntil = -Infinity
   private isSpread = false
   private readonly urgent = new WeakSet<PendingRequest>()
@@ -100,7 +103,7 @@ export class ConnectionPool implements Owner {
 
   /** Ends every request and closes the connections; later requests make new ones. */
   interrupt(): void {
-    // Before the connections, which would otherwise be replaced for waiting requests.
+    // The queue fails first, since the connections would otherwise be replaced for its waiting requests.
     this.queue.fail(interrupted)
     for (const connection of this.open) connection.fail(interrupted)
   }
@@ -110,8 +113,8 @@ export class ConnectionPool implements Owner {
   }
 
   /**
-   * Requests on one connection wait for each other. If the node answers some and not others, one without an answer
-   * would hold up all that follow: for a while, they are spread over more connections.
+   * Requests on one connection wait for each other. If the node answers some and not others, an unanswered request
+   * would hold up all that follow. So for a while, requests are spread over more connections.
    */
   onBlocked(): void {
     this.isSpread = true
@@ -119,7 +122,8 @@ export class ConnectionPool implements Owner {
   }
 
   onCutOff(connection: Connection, replies: number, announced: boolean): void {
-    // An open connection that has had as many replies disproves the limit, and under it would never get a request again.
+    // An open connection that has had as many replies disproves the limit. Under that limit it would never get a
+    // request again.
     if (this.connections.some((other) => other !== connection && other.isIdleAfter(replies))) return
     this.limit.closedAfter(replies, announced)
   }
@@ -129,7 +133,7 @@ export class ConnectionPool implements Owner {
   }
 
   onFull(connection: Connection): void {
-    // Connections that were full before this one was made, and are still open: the node has no limit.
+    // If a connection that was full before this connection was made is still open, the node has no request limit.
     const outlived = [...this.draining].filter((other) => other.fullBefore <= connection.serial)
     if (outlived.length === 0) connection.linger(this.made)
     else for (const other of outlived) other.outlive()
@@ -139,7 +143,8 @@ export class ConnectionPool implements Owner {
   onDraining(connection: Connection, failure: Failure | undefined): void {
     this.connections.splice(this.connections.indexOf(connection), 1)
     this.draining.add(connection)
-    // After a failure, waiting requests are left to the existing connections, and the next request makes a new one.
+    // After a failure, waiting requests are left to the existing connections, and the next request makes a new
+    // connection.
     if (failure === undefined) this.connect()
     else if (this.isReady) this.onWritable()
     else this.queue.fail(failure)

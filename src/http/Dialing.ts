@@ -1,13 +1,16 @@
+/**
+ * Opens a socket to a host that may have several addresses.
+ */
 import type * as Net from "node:net"
 import { failureOfSystemError } from "./SystemError.js"
 
-/** Who has asked for the addresses of a host. */
+/** The connection that has asked for the addresses of a host. */
 export interface AddressUser {
-  /** The milliseconds in which it must have both the addresses and its connection. */
+  /** The milliseconds in which the user must have both the addresses and its connection. */
   readonly attemptTimeout: number
-  /** Whether it still waits for them, or uses one. */
+  /** Whether the user still waits for the addresses, or uses one of them. */
   readonly isWaiting: () => boolean
-  /** Gets the present addresses, if earlier ones have stood in for a slow lookup. */
+  /** Called with the current addresses, if earlier addresses have stood in for a slow lookup. */
   readonly onCorrection: (addresses: ReadonlyArray<string>) => void
 }
 
@@ -31,8 +34,8 @@ const headStart = 250
 
 /**
  * One connection to a host that may have several addresses, of which some may be dead. They are tried in their order,
- * each a little after the last one or as soon as that has failed, and none is given up: the first that is ready wins.
- * Node.js would drop each address but the last after 250 ms.
+ * each shortly after the previous address or as soon as that has failed. No attempt is given up: the first that is
+ * ready wins. Node.js would drop each address but the last after 250 ms.
  */
 export class Dialing {
   /** Whether the host's addresses are still unknown. */
@@ -72,7 +75,7 @@ export class Dialing {
     })
   }
 
-  /** Tries the next address if it is its turn. */
+  /** Tries the next address if the previous address has had its head start. */
   proceed(): void {
     const patience = Math.min(headStart, this.dialer.attemptTimeout / this.addresses.length)
     if (this.tried < this.addresses.length && this.dialer.now() >= this.triedAt + patience) this.tryNext()

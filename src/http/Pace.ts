@@ -1,4 +1,7 @@
-/** The number of replies in the average, roughly: a node may write several at once. */
+/**
+ * Estimates how fast a node answers on a connection, to limit the depth of the pipeline.
+ */
+/** Roughly how many replies the moving average spans. A node may write several replies at once. */
 const measuredReplies = 16
 
 /** A reply is expected within this many times the node's average time. */
@@ -19,7 +22,9 @@ export class Pace {
 
   constructor(private readonly attemptTimeout: number) {}
 
-  /** How many requests the node answers in half an attempt. With more in flight, it would answer all too late. */
+  /**
+   * How many requests the node answers in half an attempt. With more in flight, it would answer every request too late.
+   */
   get window(): number {
     return this.interval === 0 ? Infinity : Math.max(Math.floor(this.attemptTimeout / 2 / this.interval), 1)
   }
@@ -29,14 +34,14 @@ export class Pace {
     return this.interval * margin
   }
 
-  /** Requests are written while none is in flight. Their first reply includes the network's round trip. */
+  /** Records that requests are written while none is in flight. Their first reply includes the network's round trip. */
   resume(now: number): void {
     this.interval /= 2 ** ((now - this.since) / this.attemptTimeout)
     this.since = now
     this.isBound = true
   }
 
-  /** The socket has taken bytes: the time until now was the network's. */
+  /** Records that the socket has taken bytes. The time until `now` was spent by the network, not by the node. */
   uploaded(now: number): void {
     this.since = now
   }
@@ -46,7 +51,7 @@ export class Pace {
     this.isBound = true
   }
 
-  /** Replies were read; none if it was a large part of one. */
+  /** Updates the estimate. `replies` is the number of replies read, which is 0 for a large part of a reply. */
   measure(replies: number, now: number): void {
     const millis = now - this.since
     if (!this.isBound) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)

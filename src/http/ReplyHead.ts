@@ -1,3 +1,6 @@
+/**
+ * Parses and checks the head of an HTTP/1.x reply.
+ */
 /** A reply's head. If `body` is "length", it also stands for all heads that differ only in the length. */
 export interface Head {
   /** The head up to the digits of its Content-Length, or all of it if the length does not matter. */
@@ -45,7 +48,7 @@ export const checkVersion = (text: string, from: number): void => {
   if (!versions.some((version) => version.startsWith(start))) throw new ReplyError("not an HTTP/1.1 reply")
 }
 
-/** The value keeps the blanks around it. */
+/** Splits a header line into its name, in lower case, and its value, which keeps the blanks around it. */
 export const parseField = (line: string): readonly [name: string, value: string] => {
   const colon = line.indexOf(":")
   const name = line.slice(0, Math.max(colon, 0))

@@ -1,19 +1,19 @@
 /**
- * The `AsyncLocalStorage` context in which a program serves a request: there it keeps the user, the tenant, the trace.
- * The runtime hands it on to what is made in it (promises, timers, sockets). So what one request makes and another one
- * wakes would go on with the wrong one.
+ * The `AsyncLocalStorage` context in which a program serves a request, and keeps its user, tenant or trace. The runtime
+ * hands the context on to the promises, timers and sockets that are made in it. So code that waits on something which
+ * another request has made would go on in the wrong context.
  *
- * No import of `node:async_hooks`: this module also runs where it does not exist, and then does nothing.
+ * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
 import { asyncHooks, emptyResource, type ResourceClass } from "./NodeInternals.js"
 
-/** Undefined where the class cannot be looked up: see {@link provide}. */
+/** The class `AsyncResource`; undefined where it cannot be looked up: see {@link provide}. */
 let Resource = asyncHooks()?.AsyncResource
 
-/** The context of no request. This module may be loaded in a request, which an ordinary resource would keep. */
+/** The context of no request. An ordinary resource would keep the context of a request that loads this module. */
 let nowhere = Resource && emptyResource(Resource)
 
-/** Gives this module the class that it could not look up, from one that can import it. */
+/** Supplies the class `AsyncResource` if this module could not look it up. A module that can import it calls this. */
 export const provide = (found: ResourceClass): void => {
   if (Resource !== undefined) return
   Resource = found
@@ -28,7 +28,8 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
 }
 
 /**
- * Calls `f` in the context of no request, for what outlives the one that needs it first: connections, timers, fibers.
+ * Calls `f` in the context of no request. This is for connections, timers and fibers, which outlive the request that
+ * first needs them.
  */
 export const outside = <A>(f: () => A): A =>
   nowhere === undefined ? f() : nowhere.runInAsyncScope(f, undefined, undefined)

@@ -1,4 +1,6 @@
-/** Writes that no caller waits for, such as the release of a lock. A program that ends must not drop its last ones. */
+/**
+ * Writes that no caller waits for, such as the release of a lock. A program that ends must not drop the last of them.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"

@@ -1,3 +1,6 @@
+/**
+ * Waits for the delays of a `Schedule` by the monotonic clock.
+ */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Schedule from "effect/Schedule"

@@ -1,6 +1,7 @@
 /**
- * Tells callers apart by what their code can read of them, such as a tenant's name. Work that is done once for several
- * callers runs in one fiber, so it is right only for those that are alike. Spans and scopes do not count.
+ * Tells callers apart by the services and references that their code can read, such as a tenant's name. Work that is
+ * done once for several callers runs in one fiber, so it is right only for callers that are alike. Spans and scopes do
+ * not count.
  */
 import type * as Context from "effect/Context"
 import type * as Fiber from "effect/Fiber"
@@ -9,7 +10,7 @@ import * as Fibers from "./Fibers.js"
 const numbers = /* @__PURE__ */ new WeakMap<object, number>()
 let count = 0
 
-/** A text that only this value has. */
+/** A text that identifies a value: no other value has the same text. */
 export const nameOf = (value: unknown): string => {
   if (typeof value === "symbol") return `symbol ${value.description}`
   if (value === null || (typeof value !== "object" && typeof value !== "function")) return `${typeof value} ${value}`

@@ -1,6 +1,6 @@
 /**
- * Most schemas decode without suspending, and return an effect that already is its result. These combinators keep it
- * so, which saves the fiber a step for each key on the hot path. Any other effect is combined as usual.
+ * Most schemas decode without suspending, and return an effect that already is its result. These combinators keep such
+ * an effect finished, which saves the fiber a step for each key on the hot path. Any other effect is combined as usual.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -29,7 +29,7 @@ export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) =>
 
 const concurrency = 128
 
-/** The result of each effect, in their order. Only those that have none yet are run. */
+/** The result of each effect, in order. Only the effects that are not finished yet are run. */
 export const results = <A, E, R>(
   effects: ReadonlyArray<Effect.Effect<A, E, R>>
 ): Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R> => {

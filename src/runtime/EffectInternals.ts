@@ -1,6 +1,7 @@
 /**
  * All that this package relies on in Effect beyond its documents. Where possible, a private value is found by running
- * Effect and watching it, so that its name does not matter. The rest has a probe, and a safe answer for when that fails.
+ * Effect and watching it, so that its name does not matter. Everything else has a probe, and a safe answer for when the
+ * probe fails.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -16,7 +17,10 @@ import * as Probes from "./Probes.js"
 
 // Traversals
 
-/** Effect runs each element of a traversal inside `Effect.step`, and only a private list of the fiber shows that. */
+/**
+ * Whether the fiber is inside `Effect.step`, where Effect runs each element of a traversal. Only a private list of the
+ * fiber shows that.
+ */
 const hasSteps = (fiber: object): boolean => "_steps" in fiber && Array.isArray(fiber._steps) && fiber._steps.length > 0
 
 const traverse = <A>(element: Effect.Effect<A>): ReadonlyArray<A> =>
@@ -69,7 +73,7 @@ const copiesRequests = /* @__PURE__ */ Probes.once(() => {
   return new Set([...requestsOf(asked), ...requestsOf(asked)]).size === 2
 })
 
-/** Whether {@link partsOf} works, and a request is an object of its own each time that it is made. */
+/** Whether {@link partsOf} works, and Effect makes a new request object each time that a request's effect runs. */
 export const canTakeRequests = (): boolean => showsParts() && copiesRequests()
 
 // Batches
@@ -88,8 +92,8 @@ let ofBatches: ReadonlyArray<unknown> | undefined
 
 /**
  * Whether a reference is Effect's own record of a batch, and so says nothing about who a caller is. Effect keeps a
- * batch's requests, and the fiber that owns its forks, in references that it does not export. They are found as those
- * that differ between two equal batches. If this misses one, callers only form smaller batches.
+ * batch's requests, and the fiber that owns its forks, in references that it does not export. They are found by
+ * comparing the references of two equal batches. If this misses a reference, callers only form smaller batches.
  */
 export const isOfBatch = (reference: FiberRef.FiberRef<unknown>): boolean => {
   if (ofBatches === undefined) {
@@ -119,7 +123,7 @@ export const parseOptions = (): SchemaAST.ParseOptions => {
 /** The key of `SqlClient.TransactionConnection`, which this package cannot import: `@effect/sql` is optional. */
 export const transactionKey = "@effect/sql/SqlClient/TransactionConnection"
 
-/** The keys of `SqlClient.SqlClient` and of `Statement.currentTransformer`, likewise. */
+/** The keys of `SqlClient.SqlClient` and of `Statement.currentTransformer`, which cannot be imported either. */
 export const clientKey = "@effect/sql/SqlClient"
 export const transformerKey = "@effect/sql/Statement/currentTransformer"
 

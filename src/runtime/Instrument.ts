@@ -1,4 +1,4 @@
-/** The metrics of the client, each resolved once for its labels: resolving one costs more than encoding a command. */
+/** The metrics of the client. Each is resolved once for its labels, since that costs more than encoding a command. */
 import * as Metric from "effect/Metric"
 import * as MetricBoundaries from "effect/MetricBoundaries"
 import * as MetricKey from "effect/MetricKey"

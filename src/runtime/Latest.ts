@@ -13,9 +13,9 @@ export interface Latest<S extends object> {
   readonly current: S
   /** {@link current} as an effect. */
   readonly get: Effect.Effect<S>
-  /** The current state, then each new one until the scope closes. A slow consumer gets only the latest. */
+  /** The current state, then each new state until the scope closes. A slow consumer gets only the latest. */
   readonly changes: Stream.Stream<S>
-  /** Calls `look` with each new state and the last one, synchronously in the update, until the scope closes. */
+  /** Calls `look` with each new state and the state before it, synchronously in the update, until the scope closes. */
   readonly onChange: (look: (state: S, before: S) => void) => void
   /** Waits for a state that satisfies the predicate; never ends after the scope has closed. */
   readonly until: (holds: (state: S) => boolean) => Effect.Effect<void>
@@ -23,9 +23,9 @@ export interface Latest<S extends object> {
   readonly update: (f: (state: S, now: number) => S) => Effect.Effect<{ readonly before: S; readonly after: S }>
 }
 
-/** What its owner does with the state. */
+/** The hooks by which the owner of a {@link Latest} takes part in its changes. */
 export interface LatestOptions<S> {
-  /** Called with each change before others see it. The effect that it returns ends the update. */
+  /** Called with each change before others see it. The effect that it returns runs as the update's last step. */
   readonly onUpdate?: (before: S, after: S) => Effect.Effect<void>
   /** The state after the scope has closed. */
   readonly whenClosed?: (last: S) => S
@@ -57,7 +57,8 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   const latest: Latest<S> & { current: S } = {
     current: initial,
     get: Effect.sync(() => latest.current),
-    // Without a scope: `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every bundle.
+    // This stream has no scope, since `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every
+    // bundle.
     changes: Stream.suspend(() => {
       let news = Effect.void
       const next = Effect.map(

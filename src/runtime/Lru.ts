@@ -1,3 +1,6 @@
+/**
+ * A map of limited size that evicts its least recently used entries.
+ */
 /** An entry, with its neighbours in the order of use. */
 interface Link<K, V> {
   readonly key: K
@@ -22,7 +25,7 @@ export class Lru<K, V> {
     private readonly capacity: number,
     private readonly maxTotal = Infinity,
     private readonly sizeOf: (key: K, value: V) => number = () => 0,
-    /** Called for each entry that leaves for others. */
+    /** Called for each entry that is evicted to make room. */
     private readonly onEvict: (key: K, value: V) => void = () => {}
   ) {}
 
@@ -31,12 +34,12 @@ export class Lru<K, V> {
     return this.#entries.size
   }
 
-  /** The sum of their sizes. */
+  /** The sum of the entries' sizes. */
   get total(): number {
     return this.#total
   }
 
-  /** Does not count as a use. */
+  /** The value of a key. This does not count as a use. */
   get(key: K): V | undefined {
     return this.#entries.get(key)?.value
   }
@@ -52,8 +55,8 @@ export class Lru<K, V> {
   }
 
   /**
-   * Stores a value as the most recently used. One that is larger than all the room is not stored: the key then has
-   * none.
+   * Stores a value as the most recently used. A value larger than `maxTotal` is not stored, and the key then has no
+   * value.
    */
   set(key: K, value: V): boolean {
     const size = this.sizeOf(key, value)
@@ -93,7 +96,9 @@ export class Lru<K, V> {
     this.#total = 0
   }
 
-  /** All entries, the least recently used first. The one that was just given may be deleted. */
+  /**
+   * All entries, the least recently used first. The entry that was just yielded may be deleted during the iteration.
+   */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     for (let link = this.#oldest; link !== undefined; link = link.newer) yield [link.key, link.value]
   }

@@ -25,7 +25,10 @@ interface AsyncHooks {
   }
 }
 
-/** Undefined where the module does not exist, and in Node.js before 20.16, which cannot look it up. */
+/**
+ * The module `node:async_hooks`; undefined where it does not exist, and in Node.js before 20.16, which cannot look it
+ * up.
+ */
 export const asyncHooks = (): AsyncHooks | undefined => {
   const process: unknown = Reflect.get(globalThis, "process")
   if (!Predicate.hasProperty(process, "getBuiltinModule") || !Predicate.isFunction(process.getBuiltinModule)) return
@@ -35,8 +38,9 @@ export const asyncHooks = (): AsyncHooks | undefined => {
 }
 
 /**
- * A resource without the stores of any `AsyncLocalStorage`, which Node.js has no way to ask for. It keeps them in
- * members whose keys are symbols, so all of those are removed, except the ones that hold the resource's ids.
+ * Makes a resource without the stores of any `AsyncLocalStorage`, for which Node.js has no interface. Node.js keeps the
+ * stores in members whose keys are symbols. So all such members are removed, except the members that hold the
+ * resource's ids.
  */
 export const emptyResource = (Resource: ResourceClass): Resource => {
   const resource = new Resource("effect-ghostdb")
@@ -81,7 +85,7 @@ export const readersOf = <Listener>(socket: Readable<Listener>): ReadonlyArray<L
   return readers.length === 0 || socket.listenerCount("readable") > 0 ? undefined : readers
 }
 
-/** What a node reports when {@link readersOf} has found none. */
+/** What a node reports when {@link readersOf} has found no listeners. */
 export const missingReaders: Probes.Missing = {
   owner: "Node.js",
   member: "the listeners for data by which node:http reads a socket",

@@ -7,5 +7,8 @@ export type Registry = ReadonlyArray<MetricLabel.MetricLabel>
 /** The registry of a service that was made outside of any fiber. */
 export const global: Registry = []
 
-/** The registry of the fiber. A client keeps the one that it was made with: counts at a socket belong to no fiber. */
+/**
+ * The registry of the fiber. A client keeps the registry that it was made with, since counts at a socket belong to no
+ * fiber.
+ */
 export const current: Effect.Effect<Registry> = Effect.succeed(global)

@@ -1,4 +1,4 @@
-/** What fibers ask for at the same moment forms a batch. Its run ends when the last caller stops waiting. */
+/** Collects what fibers ask for at the same moment into a batch, whose run ends when the last caller stops waiting. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -26,8 +26,9 @@ export type Join<I, A, E, R, K> = <B, F>(
 ) => Effect.Effect<B, F, R>
 
 /**
- * `run` answers the items of a batch, by key. Those that it leaves open have the result `otherwise`, or the failure of
- * the run. `identityOf` gives the same value for keys that are equal. Callers join a batch until `gather` has ended.
+ * Makes a {@link Join}. `run` answers the items of a batch, by key. Items that it leaves unanswered get the result
+ * `otherwise`, or the failure of the run. `identityOf` gives the same value for keys that are equal. Callers join a
+ * batch until `gather` has ended.
  */
 export const make = <I, A, E, R, K = string>(
   run: (

@@ -7,10 +7,10 @@ import * as Fibers from "./Fibers.js"
 const isTransaction = (service: unknown): service is object =>
   Array.isArray(service) && Predicate.isNumber(service[1]) && Predicate.hasProperty(service[0], "executeUnprepared")
 
-/** A search takes time for each service, and most calls come with a context that was searched before. */
+/** The result for each context that was searched. A search visits every service, and most calls repeat a context. */
 const searched = /* @__PURE__ */ new WeakMap<object, object | null>()
 
-/** The service of the client whose transaction began last, or undefined if the context has none. */
+/** The transaction service of the SQL client whose transaction began last, or undefined if the context has none. */
 export const transactionIn = (context: Context.Context<never>): object | undefined => {
   let last = searched.get(context)
   if (last === undefined) {

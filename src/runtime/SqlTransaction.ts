@@ -14,8 +14,11 @@ const connection = /* @__PURE__ */ Context.GenericTag<object>(EffectInternals.tr
 export const of = (context: Context.Context<never>): object | undefined =>
   Fibers.optional(context, connection) ?? SqlServices.transactionIn(context)
 
-/** Has an effect run after the commit of the client's transaction. The clients of Effect 3 have no such callbacks. */
+/**
+ * Registers an effect to run after the commit of the client's transaction. On Effect 3 this does nothing, since its SQL
+ * clients have no such callbacks.
+ */
 export const afterCommit = (_client: object, _effect: Effect.Effect<void>): Effect.Effect<void> => Effect.void
 
-/** Whether the client has taken its transaction out of a context, as it does for those callbacks. */
+/** Whether the SQL client has taken its transaction out of a context, as it does for callbacks after a commit. */
 export const hasLeft = (_context: Context.Context<never>, _client: object): boolean => false

@@ -1,4 +1,4 @@
-/** The background work of a client that has an end, such as a reload, so that a caller can wait for all of it. */
+/** Tracks a client's finite background work, such as a reload, so that a caller can wait for all of it. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Fibers from "./Fibers.js"
@@ -14,7 +14,7 @@ export class Tasks {
   private readonly running = new Set<Task>()
   private readonly reached = new Set<Tasks>()
 
-  /** A wrapper's task also counts for the clients behind it, since its user may wait for either. */
+  /** Adds a task. A wrapper's task also counts for the clients behind the wrapper, since a user may wait for either. */
   add(task: Task): void {
     for (const { running } of this.all()) {
       running.add(task)
@@ -22,7 +22,7 @@ export class Tasks {
     }
   }
 
-  /** Notes that a wrapper with these tasks has sent a command to a client with the others. */
+  /** Notes that the wrapper which owns these tasks has sent a command to the client which owns `others`. */
   reach(others: Tasks): void {
     if (others === this || this.reached.has(others)) return
     // A wrapper may make a client for each command.
@@ -30,12 +30,12 @@ export class Tasks {
     this.reached.add(others)
   }
 
-  /** Whether these are the tasks of a client that is open, or of a wrapper that has reached one. */
+  /** Whether these are the tasks of a client that is open, or of a wrapper that has reached an open client. */
   hasOpenClient(): boolean {
     return [...this.all()].some(({ isClosed, isOfClient }) => isOfClient && !isClosed)
   }
 
-  /** Ends when no task runs, which includes those that begin meanwhile. */
+  /** Ends when no task runs. It also waits for tasks that begin meanwhile. */
   awaitIdle(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const [task] = [...this.all()].find(({ running }) => running.size > 0)?.running ?? []
