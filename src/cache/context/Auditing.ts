@@ -17,7 +17,7 @@ export interface AuditLoad {
   readonly storedAt: number
   /** True if inner entries that may be newer are loaded again, to show which of their parts change with each load. */
   readonly reloadsNewer: boolean
-  /** These keys have been audited for the same hit, which a recursive load must not do again. */
+  /** The keys that have been audited for the same hit. A recursive load must not audit them again. */
   readonly visited: Set<string>
   /** A read sets this if the load's result proves nothing. */
   isInconclusive: boolean

@@ -1,4 +1,6 @@
-/** The namespace that a fiber has entered or inherited. `Namespaces.ts` says whether that one counts. */
+/**
+ * The namespace that a fiber has entered or inherited. `Namespaces.ts` says whether a call really uses it.
+ */
 import * as Fibers from "../../runtime/Fibers.js"
 import * as Owners from "./Owners.js"
 
@@ -7,7 +9,7 @@ export interface Namespace {
   readonly owner: Owners.Owner
   /** These loads have entered the namespace themselves, so their values do not depend on their callers' namespaces. */
   readonly loads: ReadonlyArray<unknown>
-  /** This fiber has entered it, and so is sure to work for its tenant alone. */
+  /** The fiber that has entered the namespace, and so is sure to work for its tenant alone. */
   readonly fiber?: object | undefined
   /** This is true for {@link ambiguousOutside}. */
   readonly writesOutside?: boolean
@@ -20,7 +22,7 @@ export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 
 /**
  * The fiber runs a batch whose first caller has no namespace. Its reads may be for tenants. Its writes are not refused,
- * because the batch may as well be without any.
+ * because the batch may as well be without any tenant.
  */
 export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
 

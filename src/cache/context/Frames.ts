@@ -1,6 +1,6 @@
 /**
- * A frame is a run of the user's effect, perhaps inside another one. That effect stands between a load and the reads
- * inside it, so they find each other through the fiber.
+ * A frame is a run of the user's effect, perhaps inside another such run. That effect stands between a load and the
+ * reads inside it, so they find each other through the fiber.
  */
 import type * as Effect from "effect/Effect"
 import { version } from "../../backend/Backend.js"
@@ -15,16 +15,16 @@ export interface Frame {
    * another frame is in both.
    */
   readonly joins?: ReadonlyArray<Frame>
-  /** Callers inside the frame wait for these flights, and so the frame does. */
+  /** The flights that callers inside the frame wait for. The frame therefore waits for them too. */
   waiters: Set<ReadonlyArray<Framed>> | undefined
 }
 
-/** A flight lists the frames that do its work: that of its leader, and perhaps that of a batch. */
+/** A flight lists the frames that do its work: its leader's frame, and perhaps a batch's. */
 export interface Framed {
   readonly frames: Array<Frame>
 }
 
-/** The frame of work that is done for all of these. */
+/** The frame of work that is done for all of these frames. */
 export const join = (joins: ReadonlyArray<Frame>): Frame => ({
   loads: [...new Set(joins.flatMap(({ loads }) => loads))],
   outer: undefined,

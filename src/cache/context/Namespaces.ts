@@ -16,10 +16,10 @@ export const ofReader = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace
   return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous
 }
 
-/** The namespace in which a reader of this one writes. */
+/** The namespace in which a caller writes, given the namespace in which it reads. */
 export const forWrites = (namespace: Namespace): Namespace => (namespace.writesOutside === true ? outside : namespace)
 
-/** Whether a caller outside any namespace has left its own on purpose. */
+/** Whether a caller outside any namespace has left its namespace on purpose. */
 export const isLeft = ({ fiber }: Namespace): boolean => fiber !== undefined
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
@@ -46,8 +46,8 @@ interface Load {
 }
 
 /**
- * Notes that these loads have read a tenant's entry. Those that make a value for all tenants must keep it to their own
- * caller.
+ * Notes that these loads have read a tenant's entry. A load that makes a value for all tenants must then give that
+ * value only to its own caller.
  */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {

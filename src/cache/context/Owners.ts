@@ -36,7 +36,7 @@ export const isTenant = (owner: Owner): boolean => owner !== nobody && owner !==
 export const keyOf = (owner: Owner, key: string): string =>
   isTenant(owner) && typeof key === "string" ? ReservedKeys.inNamespace(owner, key) : key
 
-/** The tags that an owner's entry records for those that the user has given. */
+/** The tags that an owner's entry records for the tags that the user has given. */
 export const recorded = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
   owner === nobody || tags.length === 0 ? tags : tags.concat(tags.map((tag) => ReservedKeys.inNamespace(owner, tag)))
 
@@ -46,7 +46,7 @@ export const expired = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArra
     ? [owner, everybody].flatMap((one) => tags.map((tag) => ReservedKeys.tag(ReservedKeys.inNamespace(one, tag))))
     : tags.map(ReservedKeys.tag)
 
-/** The tags that the user has given, for those that an entry has recorded. */
+/** The tags that the user has given, for the tags that an entry has recorded. */
 export const given = (tags: ReadonlyArray<string>): ReadonlyArray<string> => [
   ...new Set(tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))
 ]

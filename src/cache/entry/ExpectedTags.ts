@@ -23,7 +23,7 @@ interface Use<A, R> {
   readonly backend: Backend
   readonly entries: Entries<A, R>
   readonly settings: Settings<A>
-  /** This gives a key as the user gave it. That takes time in a batch, so it is asked only for entries with tags. */
+  /** `idOf` gives a key as the user gave it. That takes time in a batch, so it is called only for entries with tags. */
   readonly asked: { idOf(key: string): unknown }
 }
 
@@ -31,13 +31,16 @@ const none: ReadonlyArray<string> = []
 
 const nothing: Expected = { named: none, guessed: none }
 
-/** A key is remembered with at most this many tags. Beside more of them, a second round trip matters little. */
+/** A key is remembered with at most this many tags. For an entry with more tags, a second round trip matters little. */
 const mostTags = 200
 
 /** What a client has learned. It keeps the patterns of 500 stores, and the tags of 10,000 keys in 2 million characters. */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
-  /** This has only the keys for which the patterns are wrong, as they are for the tags of joined rows. */
+  /**
+   * The tags of single keys. It has only the keys for which the patterns are wrong, as they are for the tags of joined
+   * rows.
+   */
   readonly exceptions = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
     tagKeys.reduce((sum, { length }) => sum + length, key.length)
   )
@@ -55,7 +58,7 @@ const familyOf = <A, R>({ asked, entries: { name } }: Use<A, R>, key: string): s
   return typeof id === "string" ? id.slice(0, Math.min(id.indexOf(":") + 1, 100)) : ""
 }
 
-/** The keys of the versions of the tags that the options give a key, as far as those are known without its value. */
+/** The keys of the versions of the tags that the options give a key, as far as the tags are known without its value. */
 export const named = <A, R>(
   entries: Entries<A, R>,
   { fixedTags, tagsOfKey }: Settings<A>,
@@ -92,7 +95,7 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
 /** Behind a user's wrapper, versions are never read with their entries, so a guess would be of no use. */
 const mayGuess = <A, R>({ backend, entries }: Use<A, R>) => backend.wrapper === undefined && entries.format.isExact
 
-/** The key's entry has turned out to record the versions with the keys `actual`. */
+/** Learns from a key's entry, which has turned out to record the versions with the keys `actual`. */
 export const learn = <A, R>(
   use: Use<A, R>,
   key: string,

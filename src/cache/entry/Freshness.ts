@@ -12,7 +12,7 @@ export type Freshness =
   | { readonly _tag: "Failure"; readonly entry: StoredEntry }
   | { readonly _tag: "Absence"; readonly entry: StoredEntry }
   | { readonly _tag: "Broken"; readonly error: ParseError }
-  /** The entry cannot be served. If it holds a value, a load gets that as the previous one. */
+  /** The entry cannot be served. If it holds a value, a load gets it as the previous value. */
   | { readonly _tag: "Expired"; readonly entry: StoredEntry | undefined }
 
 /** The settings of a reader that loads nothing in the background, and so has no use for a stale value. */

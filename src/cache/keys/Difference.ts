@@ -39,7 +39,7 @@ export const find = (given: unknown, copy: unknown): Path | undefined => {
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
-  // The JSON of these would hide the secrets in them, and give their Sets an order.
+  // The JSON of an Option or an Either would hide the secrets in them, and give their Sets an order.
   if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy)
   if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy])
   // The members of a Date or a URL do not show its content.
@@ -78,7 +78,7 @@ const roughlySorted = (items: Iterable<unknown>): Array<unknown> => {
 }
 
 const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>): Path | undefined => {
-  // Both are searched from the end, so that items in the same order take one step each.
+  // Both lists are searched from the end, so that items in the same order take one step each.
   for (const item of given.reverse()) {
     let at = unmatched.length - 1
     while (at >= 0 && find(item, unmatched[at]) !== undefined) at--

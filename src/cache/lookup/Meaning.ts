@@ -28,7 +28,10 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
   return { _tag: "Miss", key, reason, fence, origin, compared }
 }
 
-/** A `get` goes on in an outage only in a transparent store, since its caller may take a miss for the truth. */
+/**
+ * The verdict for a lookup that has failed. A `get` goes on in an outage only in a transparent store, since its caller
+ * may take a miss for the truth.
+ */
 export const ofError = <A, E, R>(
   { asked, entries, settings }: Call<A, E, R>,
   key: string,
@@ -88,7 +91,7 @@ const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: 
   error: settings.onDecodeError === "fail" ? error : undefined
 })
 
-/** A cached failure that does not decode is a miss, since the effect will give a new one. */
+/** A cached failure that does not decode is a miss, since the effect will give a new failure. */
 const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Meaning<A, E, R> => {
   const { failures } = call.settings
   if (failures === undefined) return unusable(found, "negative")
@@ -146,7 +149,10 @@ const decode = <A, R>(
   return value
 }
 
-/** Gives none for an entry that does not decode. A transparent store logs that, since it reads only its own version. */
+/**
+ * Gives none for an entry that does not decode. A transparent store logs such an entry, since it reads only its own
+ * version.
+ */
 const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, ParseError, R>) =>
   ValueCodec.orNone(
     entries.isTransparent ? RoundTrip.warnIfUnreadable(backend.context, entries.name.text, decoded) : decoded

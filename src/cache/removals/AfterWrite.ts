@@ -20,7 +20,10 @@ import * as RetryQueue from "./RetryQueue.js"
 
 const message = "GhostDB: a removal after a write or a transaction has failed, and is being retried"
 
-/** Tries a step, and leaves what fails to the retry queue, with the steps after it. It says whether all was confirmed. */
+/**
+ * Tries a step, and leaves what fails to the retry queue, with the steps after it. It says whether all keys were
+ * confirmed.
+ */
 const sendStep = /* @__PURE__ */ Effect.fnUntraced(function* (
   step: Removal,
   sending: Sending,
@@ -44,7 +47,8 @@ const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (
   for (const [at, step] of steps.entries()) {
     const later = () => steps.slice(at + 1)
     if (yield* sendStep(step, new Sending(step, caller, isWrapped), later)) continue
-    // One dead server must not keep the entries of the others alive. The order comes with the repeats, so these need none.
+    // The remaining steps are sent anyway, since one dead server must not keep the entries of other servers alive. They
+    // go out without order, because their repeats are sent in order later.
     for (const rest of Order.together(later())) {
       const once = { ...rest, isSentOnce: true }
       yield* sendStep(once, new Sending(once, caller, isWrapped), () => [])
@@ -57,7 +61,7 @@ const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (
  * Sends removals in their order.
  *
  * Effect 3 passes an interruption on to the children of an uninterruptible fiber, and a service around the client may
- * have some, for a timeout. So they are sent by a fiber of their own, which nobody interrupts.
+ * fork such children, for a timeout. So the removals are sent by a fiber of their own, which nobody interrupts.
  */
 export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
   const steps = Order.steps(removals)
@@ -125,7 +129,10 @@ export const sendAgain = Effect.fnUntraced(function* (
 /** A write, which all the invalidations in its pipeline and inside it share. */
 interface Write {
   isRunning: boolean
-  /** This fiber sends the latest second removal. The next waits for it, so that they keep their order. */
+  /**
+   * This fiber sends the latest second removal. The next such fiber waits for it, so that the removals keep their
+   * order.
+   */
   secondRemoval?: Fiber.RuntimeFiber<void> | undefined
 }
 
@@ -149,7 +156,7 @@ const watched = <A, E, R>(context: ClientContext.ClientContext, run: (write: Wri
     )
   })
 
-/** Whether a timeout of Effect 4 has ended a write. That of Effect 3 has another tag, and waits for the write. */
+/** Whether a timeout of Effect 4 has ended a write. A timeout of Effect 3 has another tag, and waits for the write. */
 const hasTimedOut = (exit: Exit.Exit<unknown, unknown>): boolean =>
   Exit.isFailure(exit) && Fibers.errorsOf(exit.cause).some(Predicate.isTagged("TimeoutError"))
 

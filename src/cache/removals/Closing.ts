@@ -16,7 +16,10 @@ export interface Hold {
   readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
 
-/** Closing waits so many milliseconds for each kind, first for the writes. A node that was dead is asked again within a second. */
+/**
+ * Closing waits this many milliseconds for each kind of hold, first for the writes. A node that was dead is asked again
+ * within a second.
+ */
 const patience = { write: 5000, removal: 1500 }
 
 /**

@@ -1,13 +1,17 @@
 /**
  * Turns the removals that a program has noted into steps, each of which is sent when the one before it is confirmed.
  *
- * A value may be made of others. If its entry went before theirs, a reader would build it again from their old entries.
- * So each call is a step of its own, as it is outside a transaction, until the round trips become too many.
+ * A value may be made of others. If its entry were removed before their entries, a reader would build the value again
+ * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips
+ * become too many.
  */
 import type { Backend } from "../../backend/Backend.js"
 import type { Removal } from "./Removals.js"
 
-/** More calls of one store in a row are taken for a loop over unrelated keys, and go out together. */
+/**
+ * If a store is called more than this many times in a row, the calls are taken for a loop over unrelated keys, and go
+ * out together.
+ */
 const longestRun = 16
 
 /** With more steps than this, a plan that sends some keys more than once is considered. */

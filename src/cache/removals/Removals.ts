@@ -1,4 +1,6 @@
-/** Entries or tags that are to be invalidated together, and one attempt at that. */
+/**
+ * Entries or tags that are to be invalidated together, and one attempt to invalidate them.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -11,7 +13,7 @@ import * as TagVersions from "../tags/TagVersions.js"
 /** An entry is deleted. A tag, or a clearable store, gets a new version. */
 export type Kind = "entries" | "tags"
 
-/** Keys among which there is no order. */
+/** Keys that are invalidated together, in any order. */
 export interface Removal {
   readonly backend: Backend
   readonly kind: Kind
@@ -19,7 +21,10 @@ export interface Removal {
   readonly keys: ReadonlyArray<string>
   /** Names the store that was called. Commands of `GhostDB` itself have none. */
   readonly store?: string | undefined
-  /** True if it is not repeated once it is confirmed. A repeat could remove a newer value that lives only in the cache. */
+  /**
+   * True if the removal is not repeated once it is confirmed. A repeat could remove a newer value that lives only in
+   * the cache.
+   */
   readonly isSentOnce?: boolean | undefined
 }
 

@@ -1,6 +1,7 @@
 /**
- * The removals that came after a failed one, in the order of their calls. While that waits for its retry, a reader may
- * build their entries again from its old entry. So they are sent once more when it is confirmed, one after the other.
+ * The removals that came after a failed removal, in the order of their calls. While the failed removal waits for its
+ * retry, a reader may build their entries again from the old entry that it has left. So they are sent once more when it
+ * is confirmed, one after the other.
  */
 import type { Backend } from "../../backend/Backend.js"
 import * as Order from "./Order.js"
@@ -18,7 +19,7 @@ const firstLimit = 1000
 /** Many steps are merged into this many rounds. With the retry before them, that is enough for values four deep. */
 const mostRounds = 3
 
-/** A key may be in each round, and in steps that are not merged yet. */
+/** The most keys that the steps may hold. A key may be in each round, and in steps that are not merged yet. */
 const mostKeys = (mostRounds + 2) * capacity
 
 const sizeOf = (steps: ReadonlyArray<Step>): number => steps.reduce((sum, { removal }) => sum + removal.keys.length, 0)
@@ -30,7 +31,7 @@ export class Repeats {
   /** The steps that are being sent, the next one last. */
   #due: Array<Step> = []
   #later: Array<Step> = []
-  /** The keys that have been given a value since the call with that number. A repeat would only remove it. */
+  /** The keys that have been given a value since the call with that number. A repeat would only remove that value. */
   readonly #spared = new Map<string, { readonly backend: Backend; readonly number: number }>()
   #size = 0
   #limit = firstLimit
@@ -85,7 +86,10 @@ export class Repeats {
     return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap((step) => this.#unspared(step).removal.keys)
   }
 
-  /** A program repeats its writes all through an outage, and they must not use up the room. */
+  /**
+   * Merges the steps once they have grown to the limit. A program repeats its writes all through an outage, and they
+   * must not use up the room.
+   */
   #keepSmall(): void {
     if (this.#size + this.#spared.size < this.#limit) return
     const [kept, merged] = [this.#later.map((step) => this.#unspared(step)), this.#merged(this.#later)]

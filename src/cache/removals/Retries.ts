@@ -12,7 +12,7 @@ const kinds: ReadonlyArray<Kind> = ["entries", "tags"]
 export class Retries {
   readonly repeats = new Repeats()
   readonly #backlogs = new Map<Backend, Backlog>()
-  /** The repeats also wait for the keys of these others, up to the call with that number. */
+  /** Other `Retries` that the repeats also wait for, each up to the call with the given number. */
   readonly #after = new Map<Retries, number>()
   /** All calls before this number are confirmed, and have been repeated if they had to be. */
   #oldest = 0
@@ -35,7 +35,7 @@ export class Retries {
     return [...this.#backlogs.values()].some((backlog) => backlog.place === place && backlog.has(key))
   }
 
-  /** Whether something of the call with this number, or of an earlier one, may still be sent. */
+  /** Whether something of the call with this number, or of an earlier call, may still be sent. */
   isPending(number: number): boolean {
     return number >= this.#oldest && !this.isEmpty
   }
@@ -74,7 +74,8 @@ export class Retries {
       }
       for (const [others, number] of this.#after) if (others.#waiting() > number) this.#after.delete(others)
       const repeat = this.#after.size === 0 ? this.repeats.next(this.#waiting()) : undefined
-      // A repeat may be for another client. If that has closed, it would hold up the later ones for good.
+      // A repeat may be for another client. If that client has closed, the repeat would hold up all later repeats for
+      // good.
       const isClosed = repeat !== undefined && ClientContext.tasksOf(repeat.backend.context).isClosed
       if (repeat !== undefined) this.repeats.settle(isClosed ? [] : yield* send(repeat))
       this.#oldest = Math.min(this.#waiting(), this.repeats.oldest)
@@ -122,7 +123,7 @@ class Backlog implements Unsent.Sender {
     return this.all.some((keys) => keys.has(key))
   }
 
-  /** Adds the keys of a call, and returns those for which there is no room. */
+  /** Adds the keys of a call, and returns the keys for which there is no room. */
   add({ keys, kind }: Removal, number: number): ReadonlyArray<string> {
     const refused: Array<string> = []
     for (const key of keys) {

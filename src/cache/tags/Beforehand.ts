@@ -22,7 +22,7 @@ export interface Target {
 
 export const noStates: States = /* @__PURE__ */ new Map()
 
-/** The states that the lookups have read for the expected tags, and for those of the entries that they have found. */
+/** The states that the lookups have read for the expected tags, and for the tags of the entries that were found. */
 export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): States => {
   // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
   if (backend.isNear) return noStates
@@ -38,8 +38,9 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
 }
 
 /**
- * Makes the missing versions while `load` takes its claims, so that both share a round trip. `load` gets the effect that
- * waits for the new states. The versions are provisional, so one for a wrong guess is shortened when the load ends.
+ * Makes the missing versions while `load` takes its claims, so that both share a round trip. `load` gets the effect
+ * that waits for the new states. The versions are provisional, so a version for a wrong guess is shortened when the
+ * load ends.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,

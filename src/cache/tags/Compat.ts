@@ -1,7 +1,8 @@
 /**
- * COMPAT(0.2.0, data): Reads the tagged entries of releases up to 0.2.0, whose loads made no tag versions. A tag without
- * a version counted as never expired, and an entry recorded that absence as `?`, followed by the node's epoch if it had
- * one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired first.
+ * COMPAT(0.2.0, data): Reads the tagged entries of releases up to 0.2.0, whose loads made no tag versions. A tag
+ * without a version counted as never expired, and an entry recorded the absence as `?`, followed by the node's epoch if
+ * it had one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired
+ * first.
  */
 import type { ClientContext } from "../../backend/ClientContext.js"
 import { perOwner } from "../../model/perProcess.js"
@@ -14,7 +15,7 @@ import { isAbsence } from "./TagIds.js"
 export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
   // An entry that was stored on a fallback node also has the id that the tag had on its usual node.
   if (id === currentId || ownerId === currentId) return currentId
-  // Of two absences, one from a server without epochs says nothing about the other.
+  // If one of two absences comes from a server without epochs, their ids cannot be compared.
   return isAbsence(id) && isAbsence(currentId) && (id === "?" || currentId === "?") ? undefined : id
 }
 
@@ -28,8 +29,9 @@ export const noteEntry = (context: ClientContext, record: string | undefined, ex
 }
 
 /**
- * The time until which a tag version from `expireTags` must live to keep such entries invalid. One such entry shows
- * that there are others, which are assumed to outlive it by `margin` milliseconds at most.
+ * The time until which a tag version from `expireTags` must live to keep invalid the entries that have recorded no
+ * version. One such entry shows that there are others, which are assumed to outlive it by `margin` milliseconds at
+ * most.
  */
 export const versionsNeededUntil = (context: ClientContext, margin: number): number =>
   latest(context).expiresAt + margin

@@ -26,7 +26,7 @@ export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
 
 export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
 
-/** The loads that have made a request, for a resolver that runs as part of these. */
+/** The loads that have made a request in a traversal. For any other request it gives the resolver's own `loads`. */
 export const ofRequest = (request: object, loads: Loads): Loads =>
   (Traversals.loadsOf(request) as Loads | undefined) ?? loads
 
@@ -64,15 +64,15 @@ export const dependsOn = (loads: Loads, caller: Owners.Owner, tags: ReadonlyArra
   declare(loads.filter(isRunning), caller, tags)
 
 /**
- * Gives tags to several loads, which may be of different stores and tenants. Those that are alike read the versions
- * together.
+ * Gives tags to several loads, which may be of different stores and tenants. Loads with the same back end and owner
+ * read the versions together.
  */
 const declare = ([first, ...others]: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> => {
   if (first === undefined) return Effect.void
   const isAlike = ({ backend, holder }: Dependencies) =>
     backend === first.backend && holder.holdsTags === first.holder.holdsTags && holder.owner === first.holder.owner
   const unlike = others.filter((load) => !isAlike(load))
-  // If the caller is in another namespace than the entry, the tags may be those of either.
+  // If the caller is in another namespace than the entry, the tags may belong to either namespace.
   const owner = (first.holder.owner ?? Owners.nobody) === caller ? caller : Owners.everybody
   const keys = Owners.recorded(owner, tags).map(ReservedKeys.tag)
   return Effect.flatMap(first.declare(keys, others.filter(isAlike)), () => declare(unlike, caller, tags))

@@ -5,10 +5,16 @@ import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { warnOnce } from "../../backend/WarningLog.js"
 import { shown } from "../../model/shown.js"
 
-/** Each of them begins with this, which no user is likely to choose. `outbox/TableTags.ts` has the rest of their format. */
+/**
+ * Each tag of a declared table begins with this prefix, which no user is likely to choose. `outbox/TableTags.ts` has
+ * the rest of their format.
+ */
 export const prefix = "outbox-table:"
 
-/** The tags of which each reader of a table has one, for the tag of the whole table. Any other tag stands for itself. */
+/**
+ * The tags to expire in order to reach all readers of a tag. The tag of a whole table gives two, and each reader of the
+ * table has one of them. Any other tag gives only itself.
+ */
 export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
   tag.startsWith(prefix) && !tag.includes("/") ? [tag, `${tag}/`] : [tag]
 

@@ -40,7 +40,10 @@ export interface Compared {
   readonly entry?: Tagged | undefined
 }
 
-/** Whether a version was unknown before the load. Such an entry is invalid, but tells the next load its tags. */
+/**
+ * Whether the version of one of an entry's tags was unknown before its load. Such an entry is invalid, but tells the
+ * next load its tags.
+ */
 export const isPartial = ({ seen }: Seen): boolean => seen.includes(TagState.noRecord)
 
 const validityOf = (backend: Backend, entry: Tagged, states: TagVersions.States): KeyResult<Validity> => {
@@ -71,8 +74,8 @@ const differs = (one: KeyResult<Validity>) =>
 const nothingKnown: TagVersions.States = new Map()
 
 /**
- * Checks entries against their tags. It reads each version once, unless that is among the `known` ones. If a version
- * cannot be read, its entries get the error, or count as invalid if the back end fails open.
+ * Checks entries against their tags. It reads each version once, unless the version is in `known`. If a version cannot
+ * be read, its entries get the error, or count as invalid if the back end fails open.
  */
 export const check = (
   backend: Backend,

@@ -8,7 +8,7 @@
  * | `<base>~<random>` | the version that a `keepStale` has written after either of those    |
  */
 
-/** Makes an id or a token of 64 random bits. They are short because entries hold up to three for each tag. */
+/** Makes an id or a token of 64 random bits. Ids and tokens are short because entries hold up to three for each tag. */
 export const random = (): string => {
   const uuid = crypto.randomUUID()
   return uuid.slice(0, 8) + uuid.slice(-8)
@@ -19,5 +19,5 @@ export const shortened = (id: string): string => id.slice(-8)
 /** The id that the version had before any `keepStale`. */
 export const baseOf = (id: string): string => (id.includes("~") ? id.slice(0, id.indexOf("~")) : id)
 
-/** Whether the id has the first form, which no expiry writes. */
+/** Whether the id has the form `?…` without a `~`, which no expiry writes. */
 export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")

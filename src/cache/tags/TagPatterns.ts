@@ -15,8 +15,8 @@ interface Pattern {
 }
 
 /**
- * A pattern is used from the score `trusted` on, which a new one reaches with a second entry. At the score `full`, it
- * outlasts one entry that lacks its tag, but not two in a row.
+ * A pattern is used from the score `trusted` on, which a new pattern reaches with a second entry. At the score `full`,
+ * it outlasts one entry that lacks its tag, but not two in a row.
  */
 const scores = { trusted: 2, full: 8, penalty: 4 }
 
@@ -38,7 +38,7 @@ export class TagPatterns {
     return keys
   }
 
-  /** An entry has had exactly the tags that {@link guess} gave. */
+  /** Raises the scores after an entry has had exactly the tags that {@link guess} gave. */
   confirm(): void {
     for (const pattern of this.#all) if (pattern.score >= scores.trusted) raise(pattern)
   }
@@ -52,12 +52,13 @@ export class TagPatterns {
       const key = filled(pattern, id, owner)
       if (key !== undefined && recorded.has(key) && !byKey.has(key)) byKey.set(key, raise(pattern))
       else {
-        // A pattern may be for keys of another form, or for the entries of tenants.
+        // A trusted pattern that this key cannot fill keeps its score, since it may be for keys of another form, or for
+        // the entries of tenants.
         pattern.score -= key === undefined && pattern.score >= scores.trusted ? 0 : scores.penalty
         if (pattern.score > 0) others.push(pattern)
       }
     }
-    // A store's first entry is all that is known of it, so its patterns are used at once.
+    // A store's first entry is all that is known of the store, so that entry's patterns are used at once.
     const score = this.#isNew ? scores.trusted : 1
     this.#isNew = false
     let room = most.patterns - byKey.size - others.length
@@ -71,7 +72,7 @@ export class TagPatterns {
         fitting.push({ parts: partsOf(key, texts), score })
       }
     }
-    // Without room for new patterns, the old ones have to earn their places again.
+    // If there is no room for the new patterns, the old patterns that did not fit this entry are dropped.
     this.#all = room < 0 ? fitting : fitting.concat(others)
   }
 }
@@ -107,14 +108,14 @@ const textOf = (part: unknown): string | undefined =>
 const isObject = (part: unknown): part is Readonly<Record<string, unknown>> =>
   typeof part === "object" && part !== null && !Redacted.isRedacted(part)
 
-/** A key such as `user:7` has its pieces between these. */
+/** The characters at which a key such as `user:7` is split into pieces. */
 const separators = /[:/|,;=\s]/
 
 const tenant: Gap = (_, owner) => (Owners.isTenant(owner) ? owner : undefined)
 
 /**
- * The gaps that a key fills, the longest text first. A secret column's tag has the digest of a part. That is also the
- * only way in which a `Redacted` fills a gap, so that no guess shows it to a server.
+ * The gaps that a key fills, the longest text first. A secret column's tag has the digest of a part. A digest is also
+ * the only way in which a `Redacted` fills a gap, so that no guess shows the secret to a server.
  */
 const gapsOf = (id: unknown, owner: Owners.Owner, withDigests: boolean): ReadonlyArray<GapText> => {
   const gaps: Array<Gap> = []

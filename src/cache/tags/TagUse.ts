@@ -2,8 +2,9 @@
  * Expires tags, and tells whether entries had them.
  *
  * No server lists entries, so the answer comes from the tags' versions. A version's `until` is the time up to which it
- * promises to stay, and a client renews the version if an entry needs it for longer. The versions written here promise no
- * time at all, so the first entry that uses one renews it. One that is still unrenewed has had no entry.
+ * promises to stay, and a client renews the version if an entry needs it for longer. The versions written here promise
+ * no time at all, so the first entry that uses such a version renews it. A version that is still unrenewed has had no
+ * entry.
  */
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError } from "../../backend/Backend.js"
@@ -11,7 +12,9 @@ import * as Fill from "../flight/Fill.js"
 import type * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"
 
-/** `used` does not prove that an entry was still there, since a version outlives its entries. */
+/**
+ * Whether entries had a tag. `used` does not prove that an entry was still there, since a version outlives its entries.
+ */
 export type Use = "used" | "unused" | "unknown"
 
 /** Whether this is a version of {@link expire} that no entry has used. */
@@ -25,7 +28,7 @@ export const expire = (
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(TagVersions.expireWithoutPromise(backend, keys), (before) => {
     const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-    // This fill stores nothing. It only finds out which servers have fences, since the others get no renewals.
+    // This fill stores nothing. It only finds out which servers have fences, since the other servers get no renewals.
     return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
       const useOf = (key: string, state: TagState.TagState): Use => {
         if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"

@@ -14,8 +14,8 @@ export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
 export type Step = Effect.Effect<AfterEnd | undefined>
 
 /**
- * The steps of each SQL client. All copies of the package share them, since one may track a client and another add its
- * steps.
+ * The steps of each SQL client. All copies of the package share them, since one copy may track a client and another
+ * copy add its steps.
  */
 const steps = /* @__PURE__ */ perProcess("Transaction/1/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 

@@ -54,7 +54,7 @@ export const run = <Tx, A, E, R>(
         return yield* Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
       })
     )
-  // Nothing tells a savepoint from a second transaction, so each counts as one of another database.
+  // Nothing tells a savepoint from a second transaction, so each call counts as a transaction of another database.
   return Effect.suspend(() => {
     let hasSucceeded = false
     const onSuccess = () => {

@@ -13,7 +13,10 @@ export interface Statement {
   compile(): readonly [text: string, parameters: ReadonlyArray<unknown>]
 }
 
-/** Is called before statements run together. The effect that it may give runs when they have ended, however they have. */
+/**
+ * A function that is called before statements run together. If it gives an effect, that effect runs when the statements
+ * have ended, in success or failure.
+ */
 export type Hook = (
   statements: ReadonlyArray<Statement>,
   context: Context.Context<never>
@@ -32,18 +35,18 @@ interface Client {
 export const isClient = (client: unknown): client is Client =>
   Predicate.isFunction(client) && Predicate.hasProperty(client, "unsafe") && "withoutTransforms" in client
 
-/** The clients that have a hook, each with its proxy. Both lead to the pair. */
+/** The clients that have a hook, each with its proxy. The map has each pair under both the client and the proxy. */
 const pairs = /* @__PURE__ */ perProcess(
   "Transaction/1/proxies",
   () => new WeakMap<object, readonly [client: object, proxy: object]>()
 )
 
-/** A client and its proxy, if it has one. Others may know it as either. */
+/** A client and its proxy, if it has one. Other code may hold either of the two. */
 export const namesOf = (client: object): ReadonlyArray<object> => pairs.get(client) ?? [client]
 
 export const isHooked = (client: object): boolean => pairs.has(client)
 
-/** The key under which a statement with a hook has the one without. */
+/** The key under which a statement with a hook keeps the original statement. */
 const bare = /* @__PURE__ */ Symbol.for("effect-ghostdb/Transaction/1/statement")
 
 /** The members of a statement that run it as an effect. */
@@ -55,7 +58,10 @@ const followed = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query
     return after === undefined ? query : Effect.ensuring(query, after)
   })
 
-/** The finalizer is added before those of the rows, so it runs when their connection is back in the pool. */
+/**
+ * Runs the hook's effect after a stream of rows. Its finalizer is added before the finalizers of the rows, so it runs
+ * when their connection is back in the pool.
+ */
 const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<unknown, unknown>) =>
   Stream.unwrapScoped(
     Fibers.withCaller((fiber) => {
