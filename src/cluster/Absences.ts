@@ -1,6 +1,6 @@
 /**
  * What a client knows of the owners that it cannot reach, and tells their fallback nodes with each request.
- * `server/handoff/README.md` explains the whole. All times are milliseconds of the monotonic clock.
+ * `server/handoff/README.md` explains the protocol. All times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
 import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../model/Fallback.js"
@@ -35,9 +35,9 @@ export interface Absences {
   readonly of: (owner: string) => Absence
   /** For how long a node has counted as dead; undefined if it is live. */
   readonly awayFor: (node: string) => number | undefined
-  /** From when on a node counts as having taken no writes; undefined if it may still take some. */
+  /** From when on a node counts as having taken no writes; undefined if it may still take writes. */
   readonly idleSince: (node: string) => number | undefined
-  /** The node has answered a command that began at this time. */
+  /** Records that the node has answered a command that began at `startedAt`. */
   readonly answered: (node: string, startedAt: number) => void
   /** A fallback node has named a new term. Returns whether the owner may be back, so that the client must look for it. */
   readonly newTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
@@ -55,7 +55,7 @@ export const hasTimedOut = (state: ClusterState.NodeState | undefined): boolean 
 export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Settings, clock: Clock.Clock): Absences => {
   const absences = new Map<string, Absence>()
 
-  /** When the last command began that each node has answered. */
+  /** For each node, the start of the latest command that it has answered. */
   const answeredAt = new Map<string, number>()
 
   const of = (owner: string): Absence => {
@@ -85,7 +85,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
 
   const sightingOf = (owner: string): Sighting => {
     const state = ref.current.nodes.get(owner)
-    // A node times out only after an attempt has waited in vain, which it does not beyond the deadline.
+    // A node times out only after an attempt has waited in vain, and no attempt waits beyond the deadline.
     const waited = hasTimedOut(state) ? Math.min(attemptTimeout, deadline) : 0
     return {
       sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),

@@ -52,8 +52,8 @@ export interface ClusterState {
   /** The live node that leads its raft cluster, if known. */
   readonly leader: string | undefined
   /**
-   * The end of the leader's lease, in milliseconds of the monotonic clock: until then, reads go to it without asking it
-   * again.
+   * The end of the leader's lease, in milliseconds of the monotonic clock: until then, reads go to the leader without a
+   * new check that it leads.
    */
   readonly leaderUntil: number
   /** Grows whenever a raft member may have been restarted empty: it has lost a connection, died or returned. */
@@ -69,8 +69,8 @@ export interface ClusterState {
 
 /**
  * `down`: the node cannot be reached. `suspect`: it was reached, but did not answer correctly. `redirect`: the node
- * works, but another one must be asked. `refusal`: the node lives, and refuses this request. `local`: not the node's
- * fault. Of the last two, nothing is counted against the node, and the command fails.
+ * works, but another node must be asked. `refusal`: the node lives, and refuses this request. `local`: not the node's
+ * fault. For the last two, nothing is counted against the node, and the command fails.
  */
 export type FaultClass = "down" | "suspect" | "redirect" | "refusal" | "local"
 
@@ -89,12 +89,12 @@ const classes: { readonly [R in FailureReason]: FaultClass } = {
   Overloaded: "local"
 }
 
-/** The class of a failure. Only this function knows it. */
+/** The class of a failure. All other code gets the class from this function. */
 export const classify = ({ reason, status }: Fault): FaultClass => (status === undefined ? classes[reason] : "refusal")
 
 /**
- * Refusals of one moment: a request that came too slowly, on the wrong connection, too early, or as one of too many.
- * Any other refused request would be refused again.
+ * The HTTP statuses of temporary refusals: a request that came too slowly, on the wrong connection, too early, or as
+ * one of too many. Any other refused request would be refused again.
  */
 const passing: ReadonlySet<number | undefined> = new Set([408, 421, 425, 429])
 
@@ -108,7 +108,7 @@ export const isRepeatable = (fault: Fault): boolean => {
 
 /** The topology of one or more states. */
 export interface TopologyView {
-  /** The first look takes time in proportion to the number of nodes. */
+  /** The first read takes time in proportion to the number of nodes. */
   readonly topology: Topology
 }
 
@@ -159,7 +159,7 @@ const newNode = (node: string, dialect: Dialect | undefined, now: number): NodeS
   resetAt: 0
 })
 
-/** All nodes live. `dialect` is the dialect of all of them, if known. */
+/** The first state, in which all nodes are live. `dialect` is the dialect of all of them, if known. */
 export const make = (
   nodes: ReadonlyArray<string>,
   options: { readonly replicas: number; readonly dialect: Dialect | undefined; readonly now: number }
@@ -289,8 +289,8 @@ export const suspected = (
 }
 
 /**
- * A dead node is back. Half-open: one suspect failure before a success kills it again. `dialect` is undefined if the
- * node refuses to tell it.
+ * A dead node is back. It is half-open: one suspect failure before a success kills it again. `dialect` is undefined if
+ * the node refuses to tell it.
  */
 export const revived = (
   self: ClusterState,

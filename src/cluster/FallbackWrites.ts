@@ -1,6 +1,7 @@
 /**
- * Tracks the writes of this client on fallback nodes that know no handoff, such as GhostDB's published servers. They are
- * deleted when the owner is back. Otherwise the owner's next outage would bring back old values.
+ * Tracks the writes of this client on fallback nodes without the hinted handoff, such as GhostDB's published servers.
+ * The written entries are deleted when the owner is back. Otherwise the owner's next outage would bring back old
+ * values.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -33,9 +34,9 @@ export const maxKeys = 10_000
 const concurrency = 64
 
 /**
- * The writes of a key, of which the latest is last, that have left an old value on their node: the node does not serve
- * the key any more, or another one took a later write. Not those on raft members: a delete there would be one in the
- * whole cluster.
+ * The writes of a key that have left an old value on their node: the node does not serve the key any more, or another
+ * node took a later write. `writes` has the latest write last. Writes on raft members are left out, since a delete
+ * there would apply to the whole cluster.
  */
 const strays = (
   self: ClusterState.ClusterState,
@@ -58,10 +59,10 @@ export const make = Effect.fnUntraced(function* (
   { attemptTimeout }: Settings
 ): Effect.fn.Return<FallbackWrites, never, Scope.Scope> {
   const clock = yield* Effect.clock
-  /** For each key, the last write of each node that took one instead of the owner, the latest last. */
+  /** For each key, the last write on each node that stood in for the owner. The latest write is last. */
   const written = new Map<string, ReadonlyArray<FallbackWrite>>()
 
-  // Not a later write on the same node, which may have been sent while the deletion was in flight.
+  // Forgets only this write. A later write on the same node may have been sent while the deletion was in flight.
   const forget = (key: string, write: FallbackWrite) =>
     Effect.sync(() => {
       const others = written.get(key)?.filter((other) => other !== write) ?? []
@@ -102,7 +103,7 @@ export const make = Effect.fnUntraced(function* (
     ),
     writing: (key, node) => {
       const others = written.get(key)?.filter((write) => write.node !== node) ?? []
-      // A map keeps the order of insertion.
+      // The key is deleted first so that it becomes the newest: a map keeps the order of insertion.
       written.delete(key)
       written.set(key, [...others, { node }])
       if (written.size > maxKeys) written.delete(written.keys().next().value ?? key)

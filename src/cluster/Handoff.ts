@@ -19,8 +19,8 @@ import type { StateRef } from "./StateRef.js"
 
 export interface Handoff {
   /**
-   * Runs an attempt to use an owner again, in which `handOff` brings it up to date. New terms are used only after the
-   * attempt, or the owner's keys would be served in two places.
+   * Runs an attempt to use an owner again, in which `handOff` brings the owner up to date. New terms are used only
+   * after the attempt, or the owner's keys would be served in two places.
    */
   readonly lookFor: <E>(
     owner: string,
@@ -28,13 +28,16 @@ export interface Handoff {
   ) => Effect.Effect<void, E>
   /** Fetches the hints that an owner in quarantine awaits. */
   readonly catchUp: (owner: string) => Effect.Effect<void>
-  /** Passes on to a live owner what a node has written for clients that could not reach it. */
+  /** Passes on to a live owner the hints that `node` has from clients that could not reach the owner. */
   readonly deliver: (node: string, owner: string) => Effect.Effect<void>
 }
 
 /** What came of asking one of the owner's peers. */
 interface Visit extends Omit<Peer, "age"> {
-  /** Since when its hints are complete or, if it was not reached, until when it may have taken writes; monotonic. */
+  /**
+   * Since when the peer's hints are complete or, if it was not reached, until when it may have taken writes. This is a
+   * time of the monotonic clock.
+   */
   readonly since: number
   /** Whether the peer awaits the owner's hints in turn. */
   readonly awaitsOwner: boolean
@@ -124,7 +127,7 @@ export const make = (
   ): Effect.fn.Return<Visit, Fault> {
     const until = Fibers.now(clock) + timeout
     if (fences === undefined && !(yield* Effect.isSuccess(ping(node, until)))) return unreached(node)
-    // Other servers keep no hints, so there is nothing to wait for.
+    // A server without fences keeps no hints, so there is nothing to wait for.
     if (ref.current.nodes.get(node)?.fences !== true) {
       return { node, isReached: true, since: -Infinity, awaitsOwner: false }
     }
@@ -144,7 +147,7 @@ export const make = (
       (node) => {
         const peer = ref.current.nodes.get(node)
         return (peer === undefined ? Effect.succeed(removed(node)) : visit(peer, owner, attemptTime)).pipe(
-          // A peer that is only out of this client's reach may have taken the writes of others.
+          // A peer that is only out of this client's reach may have taken the writes of other clients.
           Effect.tap((visited) =>
             visited.isReached || ClusterState.isDown(peer)
               ? send(owner, { _tag: "Report", peers: peersOf([visited], Fibers.now(clock)) })
@@ -158,7 +161,7 @@ export const make = (
 
   /**
    * Brings an owner up to date. The first client to reach it visits all its peers. A later client visits only the
-   * fallback nodes that it has used itself, since it may have written there after the first one's visit.
+   * fallback nodes that it has used itself, since it may have written there after the first client's visit.
    */
   const handOff = Effect.fnUntraced(function* (owner: string, terms: Terms) {
     if (ref.current.nodes.get(owner)?.fences === false) return

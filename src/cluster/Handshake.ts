@@ -23,7 +23,7 @@ export interface PingFault extends Fault {
   readonly isSilence: boolean
 }
 
-/** Pings. Each ends by `deadline`, in milliseconds of the monotonic clock. */
+/** The pings of a client. Each ends by `deadline`, in milliseconds of the monotonic clock. */
 export interface Handshake {
   /** Asks a node for its dialect. Concurrent callers share one ping; the state does not change. */
   readonly ping: (node: string, deadline: number) => Effect.Effect<Dialect, PingFault>
@@ -125,7 +125,7 @@ export const headroom = 1.25
 
 /**
  * The maximum duration of a ping, in milliseconds. The transport ends the attempt, which may first have to wait for an
- * earlier one that also times out.
+ * earlier attempt that also times out.
  */
 export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
   Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)

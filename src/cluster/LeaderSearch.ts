@@ -39,7 +39,8 @@ const minSearchInterval = 50
 const sequentialRequests = 5
 
 /**
- * Searches over `connections`. If the leader is not live, it may be a dead node that has returned: `revival` finds it.
+ * Makes the leader search, which uses `connections`. If the leader is not among the live nodes, it may be a dead node
+ * that has returned, which `probeDead` finds.
  */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
@@ -109,7 +110,8 @@ export const make = Effect.fnUntraced(function* (
     const protocol = yield* handshake.handshake(leader, endsAt)
     yield* request(connections, leader, protocol.nodeSize, endsAt)
     const address = yield* Effect.orElseSucceed(request(connections, leader, protocol.getLeader, endsAt), Option.none)
-    // The members have just followed it, so that until then no other can have been elected: it names itself.
+    // The members have just followed this leader, so no other member can be elected within `shortestElection`. Until
+    // then, the address that it names is its own.
     if (now() < askedAt + shortestElection) raftAddress = Option.getOrUndefined(address)
   })
 
@@ -175,8 +177,9 @@ const makeLastLeader = (ref: StateRef, now: () => number) => {
 }
 
 /**
- * Searches for the leader at the addresses that members name: first the one that a majority names, as soon as there is
- * one, then the others. A raft address has a different port than HTTP, so its host decides which nodes are asked first.
+ * Searches for the leader at the addresses that members name: first the address that a majority names, as soon as there
+ * is a majority, then the other addresses. A raft address has a different port than HTTP, so its host decides which
+ * nodes are asked first.
  */
 const followVotes = Effect.fnUntraced(function* (
   members: RaftMembers.RaftMembers,

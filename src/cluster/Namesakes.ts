@@ -1,7 +1,7 @@
 /**
  * Finds namesakes: several nodes behind one name, as behind a headless service or a load balancer, or after a name has
- * moved while its old node still runs. Each process stays with the one that it has reached, and misses the others' writes.
- * Times are milliseconds of the monotonic clock.
+ * moved while its old node still runs. Each process stays with the node that it has reached, and misses the writes on
+ * the other nodes. Times are milliseconds of the monotonic clock.
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -15,22 +15,22 @@ import { request } from "./request.js"
 /** A name is looked up at this interval while its node gets commands. */
 const lookupInterval = 5000
 
-/** Its nodes are asked who they are when its addresses change, and at every so many lookups. */
+/** The nodes behind a name are asked who they are when its addresses change, and once in this many lookups. */
 const lookupsPerSurvey = 12
 
-/** So many connections are made at least, since a load balancer hides its nodes behind one address. */
+/** A survey makes at least this many connections, since a load balancer hides its nodes behind one address. */
 const minConnections = 4
 
 /** So many addresses of a name are tried. */
 const maxAddresses = 8
 
 interface Voice {
-  /** Undefined for the connection that is in use. */
+  /** The address that has answered; undefined for the connection that is in use. */
   readonly address: string | undefined
   readonly greeting: Dialects.Greeting
 }
 
-/** Pings the node in use, and each address on a connection of its own. Leaves out those that do not answer. */
+/** Pings the node in use, and each address on a new connection. Addresses that do not answer are left out. */
 const voicesOf = (
   connections: Connections,
   names: Names,
@@ -47,7 +47,10 @@ const voicesOf = (
     { concurrency: "unbounded" }
   ).pipe(Effect.map((voices) => voices.flat()))
 
-/** Says what is wrong with these answers to one name. Gateways hold no entries, and raft members all hold the same. */
+/**
+ * Describes the mistake that the answers to one name show, if any. Gateways and raft members show none, since gateways
+ * hold no entries, and raft members all hold the same entries.
+ */
 const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
   const holders = voices.filter(({ greeting }) => greeting.dialect !== "raft")
   const where = [...new Set(holders.map(({ address }) => address))].filter((address) => address !== undefined).sort()
@@ -59,13 +62,16 @@ const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
       ? `leads to several nodes, at ${where.join(", ")}`
       : `leads to another node than the one in use, which still runs: now to ${where.join(", ")}`
   }
-  // Published servers do not say who they are. One of them may well have an address of each family.
+  // Published servers do not say who they are. A single server may well have an address of each family.
   const ofIPv6 = where.filter((address) => address.includes(":")).length
   const isAmbiguous = identities.has(undefined) && Math.max(ofIPv6, where.length - ofIPv6) > 1
   return isAmbiguous ? `seems to lead to several nodes, at ${where.join(", ")}` : undefined
 }
 
-/** Asks the nodes behind a name who they are. `isReported` says that a program has lately found namesakes of one. */
+/**
+ * Asks the nodes behind a name who they are. `isReported` says that a program has lately found namesakes of one of
+ * these nodes.
+ */
 export const survey = Effect.fnUntraced(function* (
   connections: Connections,
   names: Names,
@@ -77,7 +83,7 @@ export const survey = Effect.fnUntraced(function* (
   const at = addresses.slice(0, maxAddresses).flatMap((address) => Array.from({ length: times }, () => address))
   const ask = (isReport: boolean) => voicesOf(connections, names, node, at, Dialects.greetAbout(isReport))
   const voices = yield* ask(false)
-  // A node that restarts between two pings also gives two answers, but not twice.
+  // The survey is repeated, since a node that restarts between two pings also gives two identities, but not twice.
   const mistake = mistakeIn(voices) && mistakeIn(yield* ask(false))
   if (mistake !== undefined && reports) yield* ask(true)
   return { mistake, isReported: voices.some(({ greeting }) => greeting.hasNamesake) }
@@ -95,7 +101,10 @@ interface Watched {
 }
 
 export interface Namesakes {
-  /** The node has answered a command of this time. Commands start the checks, so that an idle client sends nothing. */
+  /**
+   * Records that the node has answered a command that began at `at`. Commands start the checks, so that an idle client
+   * sends nothing.
+   */
   readonly used: (node: string, at: number) => void
   /** The node has left the list. */
   readonly forget: (node: string) => void
@@ -129,7 +138,7 @@ export const make = Effect.fnUntraced(function* (
     used: (node, at) => {
       const watched = nodes.get(node) ?? { dueAt: at, lookups: 0 }
       if (at < watched.dueAt) return
-      // It stays so for an IP address.
+      // For an IP address, `dueAt` stays infinite, so the node is never checked again.
       watched.dueAt = Infinity
       nodes.set(node, watched)
       Runtime.runFork(runtime)(Fibers.forkIn(scope)(Effect.interruptible(look(node, watched))))

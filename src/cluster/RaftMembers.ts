@@ -65,8 +65,8 @@ const isOfAnotherDialect = ({ ref }: RaftMembers, node: string): boolean => {
 }
 
 /**
- * Asks members at once for their leader, in a fiber of the caller's. A majority is one of `size` members, by default of
- * those that are asked.
+ * Asks all `members` at once for their leader, in a child fiber of the caller. A majority is more than half of `size`,
+ * which by default is the number of members that are asked.
  */
 export const poll = Effect.fnUntraced(function* (
   self: RaftMembers,

@@ -59,7 +59,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Effect.clock
   const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
 
-  // Whatever a server says that it has counted, it is empty.
+  // The answer is ignored: whatever count a server reports, it is empty afterwards.
   const flush = (node: string, dialect: Dialect) =>
     request(connections, node, Dialects.protocols[dialect].flush, deadline())
 
@@ -70,8 +70,8 @@ export const make = Effect.fnUntraced(function* (
       Effect.tap((dialect) =>
         settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
       ),
-      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But one that is
-      // to be emptied first, and refuses that, may return old values.
+      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But a node that
+      // is to be flushed first, and refuses that, stays dead, since it may return old values.
       Effect.catchIf(
         (fault) => settings.onRevival === "keep" && ClusterState.classify(fault) === "refusal",
         () => Effect.succeed(ref.current.nodes.get(node)?.dialect)
@@ -85,7 +85,9 @@ export const make = Effect.fnUntraced(function* (
       Effect.ignore
     )
 
-  /** Work that its callers wait for, whatever comes of it. It may take as long as so many requests. */
+  /**
+   * Makes shared work, whose callers wait for its end but not for a result. It may take as long as `requests` requests.
+   */
   const shared = <E>(requests: number, work: (key: string) => Effect.Effect<void, E>) =>
     SharedWork.make<void, E>({
       work,
@@ -119,7 +121,7 @@ export const make = Effect.fnUntraced(function* (
   )
 
   let probeAgainAt = -Infinity
-  // A ping and a flush.
+  // A probe has the time of two requests: a ping and a flush.
   const probes = yield* shared(2, () =>
     Effect.map(probe, () => {
       probeAgainAt = Fibers.now(clock) + minProbeInterval

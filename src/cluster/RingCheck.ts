@@ -1,5 +1,5 @@
 /**
- * Compares a client's ring with the one that each node knows from its other clients. That is a part of the handshake,
+ * Compares a client's ring with the ring that each node knows from its other clients. That is a part of the handshake,
  * so even a script with one command hears of a difference. Times are milliseconds of the monotonic clock.
  */
 import * as Effect from "effect/Effect"
@@ -21,9 +21,12 @@ export interface RingCheck {
     send: (claim: RingId.Claim) => Effect.Effect<A, E>,
     ringIn: (answer: A) => string | undefined
   ) => Effect.Effect<A, E>
-  /** A command of this time was answered. Commands start the reminders, so that an idle client sends nothing. */
+  /**
+   * Records that a command that began at `at` was answered. Commands start the reminders, so that an idle client sends
+   * nothing.
+   */
   readonly used: (at: number) => void
-  /** The client has a new list of nodes, of which it tells them at once. */
+  /** Takes the client's new list of nodes, and tells the nodes of the new ring at once. */
   readonly reloaded: () => void
 }
 
@@ -49,7 +52,9 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Effect.clock
   const scope = yield* Effect.scope
   const runtime = yield* Effect.runtime()
-  /** The nodes that compare rings, each with the last ring on which it agreed, and since when it has another. */
+  /**
+   * The nodes that compare rings. Each has the last ring on which it agreed, and the time since when its ring differs.
+   */
   const known = new Map<string, { readonly agreed: string | undefined; readonly differsSince?: number }>()
   let own = idOf(ref.current.ring)
   let remindAt = Fibers.now(clock) + reminderInterval

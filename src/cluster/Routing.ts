@@ -17,8 +17,8 @@ const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): Cluster
 
 /**
  * The key's live owner; if that is a raft member and the command needs the leader, the leader. For a read, pass the
- * time in milliseconds of the monotonic clock: it only goes to a leader whose lease is still valid. A write needs no
- * lease, because followers reject it.
+ * time in milliseconds of the monotonic clock: a read only goes to a leader whose lease is still valid. A write needs
+ * no lease, because followers reject it.
  */
 export const route = (
   self: ClusterState.ClusterState,
@@ -49,7 +49,7 @@ export const currentRing = (
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
   Ring.find(ring, key, (position) => nodes.at(position))?.node
 
-/** The dead nodes in whose place a live one serves the key. */
+/** The dead nodes in whose place a live node serves the key. */
 export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): ReadonlyArray<string> => {
   const dead: Array<string> = []
   Ring.find(ring, key, (position) => {
@@ -79,7 +79,7 @@ export const isFallback = (
   ownerOf(self, key) !== node
 
 /**
- * The node for a read while there is no leader: the key's live owner. If that was reset since the last leader was
+ * The node for a read while there is no leader: the key's live owner. If the owner was reset since the last leader was
  * found, it may lack entries, so another raft member is chosen.
  */
 export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string): Route => {

@@ -8,7 +8,9 @@ import * as ClusterState from "./ClusterState.js"
 
 export type StateRef = Latest.Latest<ClusterState.ClusterState>
 
-/** Holds a state until the scope closes. Then the cluster has no nodes, so that later commands cannot mark one dead. */
+/**
+ * Holds a state until the scope closes. Then the cluster has no nodes, so that later commands cannot mark a node dead.
+ */
 export const make = (initial: ClusterState.ClusterState): Effect.Effect<StateRef, never, Scope.Scope> =>
   Effect.flatMap(Registry.current, (registry) => {
     const none = { live: 0, dead: 0 }

@@ -23,8 +23,8 @@ export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
 
 export interface Suspicion {
   /**
-   * Nodes of which a command failed, or did not end in time, and none has succeeded since: the next success must be
-   * reported.
+   * The nodes on which a command has failed or timed out, and no command has succeeded since. Their next success must
+   * be reported.
    */
   readonly suspects: ReadonlySet<string>
   /**
@@ -91,11 +91,11 @@ export const make = Effect.fnUntraced(function* (
 
 interface Verdicts {
   readonly markDead: (node: string, fault: Fault) => Effect.Effect<"dead">
-  /** Counts one more failure in a row; the last one allowed kills the node. */
+  /** Counts one more failure in a row. At `failureThreshold` failures, the node is dead. */
   readonly suspect: (node: string, fault: Fault) => Effect.Effect<"dead" | "suspect">
 }
 
-/** Applies transitions. If one marks the node dead, all attempts on it end. */
+/** Applies the transitions of a node's state. If a transition marks the node dead, all attempts on the node end. */
 const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThreshold }: Settings): Verdicts => {
   const kill = (node: string, transition: Parameters<StateRef["update"]>[0]) =>
     Effect.flatMap(ref.update(transition), ({ after, before }) => {
@@ -117,7 +117,8 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
 }
 
 /**
- * How servers refuse a request in another dialect: v1 misses its fields, and does not know the commands of the others.
+ * The HTTP statuses with which servers refuse a request in another dialect: v1 misses its fields, and does not know the
+ * commands of the other dialects.
  */
 const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
 
@@ -216,8 +217,8 @@ const makeChecks = Effect.fnUntraced(function* (
   const checks = new Map<string, Check>()
 
   /**
-   * The node's running check, unless its time limit has passed. One that belongs to a caller may vanish with it, and
-   * then never ends by itself.
+   * The node's running check, unless its time limit has passed. A check that belongs to a caller may vanish with the
+   * caller, and then never ends by itself.
    */
   const current = (node: string): Check | undefined => {
     const check = checks.get(node)

@@ -20,7 +20,8 @@ export interface Claim {
 }
 
 /**
- * The last leader that was found, and how many milliseconds ago it stopped being known as the leader; 0 while it is.
+ * The last leader that was found, and how many milliseconds ago it stopped being known as the leader. `lostFor` is 0
+ * while it is still known as the leader.
  */
 export interface FormerLeader {
   readonly node: string
@@ -69,7 +70,7 @@ export class Votes {
  * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and
  * lead a cluster of its own. So a majority must name its host.
  *
- * That is not enough for an empty member that was the leader before: for some seconds the others name it out of habit.
+ * That is not enough for an empty member that was the leader before: for some seconds the other members still name it.
  * It is believed in the first second, when it cannot have been restarted and elected yet, and after three, when the
  * others have noticed.
  */

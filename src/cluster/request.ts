@@ -1,10 +1,16 @@
+/**
+ * Sends the requests that a client makes on its own behalf, such as pings and handoffs.
+ */
 import * as Effect from "effect/Effect"
 import type { Fault } from "../model/GhostDBError.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import { inOrder } from "../transport/PostOnly.js"
 import type { Connections } from "../transport/Transport.js"
 
-/** The fault for a redirect of any other request than a command on a key with the member `Fence`. */
+/**
+ * The fault for a redirect that answers such a request. Only a command on a key with the member `Fence` may be
+ * redirected.
+ */
 const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
 
 /** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */

@@ -1,7 +1,7 @@
 /**
  * A strict, incremental parser of pipelined HTTP/1.1 replies (RFC 9112), for the socket transport.
  *
- * It accepts only unambiguous replies: if the end of a reply were uncertain, the next one could answer the wrong
+ * It accepts only unambiguous replies: if the end of a reply were uncertain, the next reply could answer the wrong
  * request. After the first violation, the connection must be closed. A body that is too large but of known length is
  * not a violation: it is read to its end, so that later replies are not lost.
  */
@@ -11,7 +11,9 @@ import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead
 
 /** The callbacks of a parser. */
 export interface ReplyHandler {
-  /** A whole reply, for the oldest request without one. What follows the connection's last one is not read. */
+  /**
+   * Gets a whole reply, which answers the oldest unanswered request. Nothing after the connection's last reply is read.
+   */
   readonly onReply: (status: number, body: string, isLast: boolean) => void
   /**
    * The reply that is being read is larger than it may be. Its body is discarded, and at its end `onReply` is called.
@@ -37,7 +39,7 @@ const plainHead = parseHead("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
 
-/** Faster than `startsWith`, which V8 runs character by character. */
+/** Whether `text` has `part` at `at`. This is faster than `startsWith`, which V8 runs character by character. */
 const hasAt = (text: string, part: string, at: number): boolean => text.slice(at, at + part.length) === part
 
 /** Where the head that begins at `from` ends, if it differs from `head` only in the length; otherwise -1. */
@@ -70,18 +72,19 @@ export class ReplyParser {
   private head = plainHead
   /** The beginning of a line or a head whose end has not been read. */
   private carry: Buffer = nothing
-  /** The first `size` bytes are what has been read of the body. */
+  /** The buffer for the body. Its first `size` bytes have been read. */
   private body: Buffer = nothing
   private size = 0
   /** Whether the body is too large: it is read, and not kept. */
   private discarding = false
   /** The bytes of the body, or of the chunk, that have not been read. */
   private remaining = 0
-  /** Interim replies before the reply, then trailers after it. */
+  /** Counts the interim replies before a reply, and then the trailers after it. */
   private interimOrTrailers = 0
 
   /**
-   * `maxBodyBytes` bounds each body. A larger one is discarded, or a violation if its end is unknown or too far away.
+   * `maxBodyBytes` bounds each body. A larger body is discarded. It is a violation if its end is unknown or too far
+   * away.
    */
   constructor(
     private readonly handler: ReplyHandler,
@@ -108,9 +111,9 @@ export class ReplyParser {
   }
 
   /**
-   * The connection is closed, or broken if `isBroken`. That completes a body that lasts until then, and what has been
-   * read of a refusal (a status of 400 to 499): servers break the connection if they have not read all of the request
-   * that they refuse. Any other reply stays incomplete.
+   * Reports that the connection is closed, or broken if `isBroken`. A close completes a body that lasts until the
+   * close. Either also completes what has been read of a refusal (a status of 400 to 499), since servers break the
+   * connection if they have not read all of the request that they refuse. Any other reply stays incomplete.
    */
   end(isBroken = false): void {
     const { status } = this.head
@@ -126,7 +129,7 @@ export class ReplyParser {
       chunk = Buffer.concat([this.carry, read])
       this.carry = nothing
     }
-    // `chunk` from `base` on as latin-1, made when first needed; `ascii` when it is UTF-8 as well.
+    // `text` is `chunk` from `base` on as latin-1, made when first needed. `ascii` says that it is right as UTF-8 too.
     let text = ""
     let base = -1
     let ascii = false
@@ -265,8 +268,8 @@ export class ReplyParser {
     const end = Math.min(chunk.length, at + this.remaining)
     const length = end - at
     if (!this.discarding && this.size + length > this.body.length) {
-      // Room for the announced size. At least doubled, so that a body of many small chunks is not copied with each of
-      // them.
+      // The buffer grows to the announced size. It at least doubles, so that a body of many small chunks is not copied
+      // for each chunk.
       const doubled = Math.min(2 * this.body.length, this.maxBodyBytes)
       const larger = Buffer.allocUnsafe(Math.max(this.size + this.remaining, doubled))
       this.body.copy(larger, 0, 0, this.size)

@@ -17,15 +17,15 @@ export class RequestLimit {
   }
 
   /**
-   * A connection has had as many replies as the limit allows, and the last one does not close it. Returns whether that
-   * lifts it.
+   * Called when a connection has had as many replies as the limit allows, and the last reply does not close it. Returns
+   * whether that lifts the limit.
    */
   isOutlived(): boolean {
     if (this.announced) this.lift()
     return this.announced
   }
 
-  /** A connection stayed open after as many requests as the limit allows: there is no limit, or no longer one. */
+  /** Removes the limit, because a connection has stayed open after as many requests as the limit allows. */
   lift(): void {
     this.requests = Infinity
   }

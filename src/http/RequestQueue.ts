@@ -24,7 +24,10 @@ export interface Tick {
   readonly blockedSince: number
 }
 
-/** The sender of one request or of many, each known by an index: one sender for many costs less than one for each. */
+/**
+ * The sender of one request or of many, each known by an index. One sender for many requests costs less than a sender
+ * for each.
+ */
 export interface Requester {
   /** Makes the body when the request can be written, and again if it is sent again. Undefined: it is not sent. */
   readonly payload: (index: number) => Payload | undefined
@@ -36,7 +39,7 @@ export interface Requester {
 
 /** A request, from its creation to its only outcome. */
 export class PendingRequest {
-  /** When it was last written, without the time in which this process was paused. */
+  /** When the request was last written, not counting the time in which this process was paused. */
   writtenAt = 0
 
   constructor(
@@ -68,12 +71,12 @@ export class PendingRequest {
     this.requester = undefined
   }
 
-  /** Undefined if the request must not be sent. */
+  /** Makes the request's body. Gives undefined if the request must not be sent. */
   payload(): Payload | undefined {
     return this.requester?.payload(this.index)
   }
 
-  /** The texts of the requests that the node must carry out before it. */
+  /** The texts of the requests that the node must carry out before this request. */
   get earlier(): ReadonlyArray<string> {
     return none
   }
@@ -92,9 +95,9 @@ export class PendingRequest {
 const none: ReadonlyArray<string> = []
 
 /**
- * A request that a node must carry out after others, whose replies are not reported. All of them go into one write on
- * one connection, which the node serves in order. Where there is never room for so many, each is sent when the one
- * before it is answered. It stands in the pipeline once for each of them.
+ * A request that a node must carry out after earlier requests, whose replies are not reported. All of them go into one
+ * write on one connection, which the node serves in order. If the pipeline never has room for so many, each request is
+ * sent when the previous request is answered. This object stands in the pipeline once for each of the requests.
  */
 export class LaterRequest extends PendingRequest {
   private sentInPart: RequestQueue | undefined
@@ -184,9 +187,10 @@ export class RequestQueue {
   /**
    * Takes the requests of the next write, `most` at most, and appends them to `inFlight`. Bodies are made now and not
    * kept: garbage collections would copy strings that live until the reply. The node takes `interval` milliseconds for
-   * each request. One that would be answered too late, behind those in flight, is not sent, so that it does not delay
-   * others that can be answered. With nothing in flight, a request is always sent: the node may be faster now. One with
-   * {@link PendingRequest.earlier} requests may take more than `most`, up to the connection's `room`.
+   * each request. A request that would be answered too late, behind the requests in flight, is not sent, so that it
+   * does not delay others that can be answered. With nothing in flight, a request is always sent: the node may be
+   * faster now. A request with {@link PendingRequest.earlier} requests may take more than `most`, up to the
+   * connection's `room`.
    */
   take(
     most: number,
@@ -207,7 +211,7 @@ export class RequestQueue {
         continue
       }
       const { earlier } = request
-      // Its own reply takes as long as each of those before it.
+      // The wait includes the request's own reply, which takes as long as each reply before it.
       const wait = inFlight.length === 0 ? 0 : interval * (inFlight.length + earlier.length + 1)
       if (request.deadline <= now + wait) {
         request.settle(request.deadline <= now ? queueTimeout : replyTooLate)
@@ -245,7 +249,9 @@ export class RequestQueue {
     return requests === 0 ? undefined : { requests, text, bytes }
   }
 
-  /** Ends those whose deadline has passed. `failure` is the reason, if it was not the queue. */
+  /**
+   * Ends the requests whose deadline has passed. `failure` is given if something other than the queue has held them up.
+   */
   expire(tick: Tick, failure: Failure = queueTimeout): void {
     if (tick.now < this.nextDeadline) return
     for (const request of this.requests) request.expire(tick, failure)

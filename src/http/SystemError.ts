@@ -1,3 +1,6 @@
+/**
+ * Classifies the errors of the operating system as failures of a connection.
+ */
 import type { Failure } from "./Failure.js"
 
 const reasons: { readonly [code: string]: Failure["reason"] } = {
@@ -21,7 +24,10 @@ const reasons: { readonly [code: string]: Failure["reason"] } = {
   EAI_MEMORY: "Overloaded"
 }
 
-/** Out of ephemeral ports. On IPv6, the code can also mean that the system has no address of that family. */
+/**
+ * Whether the system is out of ephemeral ports. On IPv6, the same code can also mean that the system has no address of
+ * that family.
+ */
 const isOutOfPorts = (error: object): boolean =>
   "code" in error &&
   error.code === "EADDRNOTAVAIL" &&

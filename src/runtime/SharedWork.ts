@@ -32,7 +32,7 @@ export const make = <A, E>(options: {
   readonly timeout: number
   /** Whether each caller has its own run. */
   readonly isolated: boolean
-  /** The result of a run that takes longer. Default: `late`. */
+  /** The result of a run that takes longer than `timeout`. Default: `late`. */
   readonly timedOut?: (key: string, endsAt: number) => Exit.Exit<A, E>
   /** The result for a caller whose deadline passes first, and of a run during which this process was blocked. */
   readonly late: Exit.Exit<A, E>

@@ -18,7 +18,7 @@ const pem = (option: "ca" | "cert" | "key", text: string, kind: Pem.Kind): strin
   )
 }
 
-/** Node.js skips an authority that it cannot read. */
+/** Checks the text of `tls.ca`, because Node.js would skip an authority that it cannot read. */
 const authorities = (text: string): string => {
   const lines = pem("ca", text, "certificate")
   try {
@@ -29,7 +29,10 @@ const authorities = (text: string): string => {
   return lines
 }
 
-/** Throws if a certificate or a key cannot be used: without the authorities that are given, others would be trusted. */
+/**
+ * Makes the TLS context. Throws if a certificate or a key cannot be used: without the given authorities, other
+ * authorities would be trusted.
+ */
 export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
   const trusted = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authorities)
   if (trusted?.length === 0) throw illegal("tls.ca is an empty list: no node could be trusted")

@@ -87,7 +87,7 @@ export const layerWith = (options: FetchTransportOptions): Layer.Layer<Transport
  */
 export const layer: Layer.Layer<Transport> = layerWith({})
 
-/** For untyped code; otherwise the compiler checks these. */
+/** Checks the types of the options, which only untyped code can get wrong. */
 const problemOf = ({ connect, fetch }: FetchTransportOptions): string | undefined => {
   if (fetch !== undefined && typeof fetch !== "function") return `fetch must be a function, not ${shown(fetch)}`
   if (connect !== undefined && typeof connect !== "function") return `connect must be a function, not ${shown(connect)}`
@@ -104,7 +104,7 @@ const connect = Effect.fnUntraced(function* (settings: TransportSettings, option
   return connections
 })
 
-/** Detected by the user agent that Cloudflare documents. */
+/** Whether this is Cloudflare Workers, by the user agent that Cloudflare documents. */
 const isWorker = (): boolean => {
   const navigator: unknown = Reflect.get(globalThis, "navigator")
   return Predicate.hasProperty(navigator, "userAgent") && navigator.userAgent === "Cloudflare-Workers"
@@ -137,7 +137,7 @@ const isRefusal = ({ status }: Response): boolean => status >= 400 && status < 5
 /** The text of a body; undefined if it is longer than `limit` bytes. */
 const textWithin = async (limit: number, response: Response, onProgress: () => void): Promise<string | undefined> => {
   const length = response.headers.get("content-length")
-  // A short body of a known length costs less in one piece. What is compressed has no known length.
+  // A short body of a known length costs less in one piece. A compressed body has no known length.
   if (length !== null && response.headers.get("content-encoding") === null) {
     if (Number(length) > limit) return undefined
     if (!Requests.isLong(Number(length))) return response.text()
@@ -161,7 +161,10 @@ const inWords: ReadonlyArray<readonly [words: RegExp, reason: Fault["reason"]]> 
   [/network is unreachable|no route to host/i, "Unreachable"]
 ]
 
-/** Undefined if the runtime does not say what happened, as in Workers and browsers. */
+/**
+ * The fault that an error of `fetch` stands for; undefined if the runtime does not say what happened, as in Workers and
+ * browsers.
+ */
 const faultOf = (error: unknown): Fault | undefined => {
   const fault = failureOfSystemError(error)
   if (fault.detail !== "") return fault

@@ -1,3 +1,6 @@
+/**
+ * A transport over Effect's `HttpClient`. Its implementation, `overHttpClient.ts`, is loaded on demand.
+ */
 import type * as HttpClient from "@effect/platform/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

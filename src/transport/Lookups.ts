@@ -1,10 +1,11 @@
 /**
  * Looks up the names of nodes and of Redis servers. Node.js cannot cancel a lookup, and runs only two at a time in the
- * whole process. So all clients share one of those threads, and the program keeps the other however many names get no
- * answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later attempts.
+ * whole process. So all clients share one of the two threads, and the program keeps the other thread however many names
+ * get no answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later
+ * attempts.
  *
- * A name's last addresses stand in only where the attempt would fail otherwise. Another server may have them by now, and
- * would confirm a delete that the named one never gets.
+ * A name's last addresses stand in only where the attempt would fail otherwise. Another server may have them by now,
+ * and would confirm a delete that the named server never gets.
  */
 import dns, { type LookupAddress } from "node:dns"
 import type { AddressUser } from "../http/Dialing.js"
@@ -22,25 +23,34 @@ const slowAfter = 250
 /** The last addresses stand in after this share of an attempt's time. */
 const awaitedShare = 3 / 4
 
-/** They stand in after this many milliseconds for an attempt that follows a slow lookup. */
+/** For an attempt that follows a slow lookup, the last addresses stand in after this many milliseconds. */
 const shortPatience = 20
 
-/** A lookup that has waited for a thread for this many milliseconds tries to get the program's. */
+/** A lookup that has waited for a thread for this many milliseconds tries to borrow the program's thread. */
 const borrowAfter = 50
 
-/** The same for a lookup that runs, and whose packet may be lost. This is also the pause between two such tries. */
+/**
+ * A lookup that has run for this many milliseconds may have lost its packet, and tries to borrow the program's thread
+ * for a repetition. This is also the pause between two tries to borrow it.
+ */
 const repeatAfter = 900
 
-/** After a failed attempt, the next one follows within this many milliseconds. */
+/** After a failed attempt to connect, the next attempt follows within this many milliseconds. */
 const nextAttemptWithin = 3000
 
-/** The system's resolver ends a lookup sooner than this. A replacement of `dns.lookup` may never call back. */
+/**
+ * A lookup is given up after this many milliseconds. The system's resolver ends sooner, but a replacement of
+ * `dns.lookup` may never call back.
+ */
 const lostAfter = 60_000
 
 /** So many names are remembered. */
 const maxNames = 4096
 
-/** libuv gives lookups half of its threads. One of those is left to the program, if there are several. */
+/**
+ * The number of threads that this package uses. libuv gives lookups half of its threads, and one of them is left to the
+ * program if there are several.
+ */
 const ownThreads = (): number => Math.max(Math.ceil((Number(process.env.UV_THREADPOOL_SIZE) || 4) / 2) - 1, 1)
 
 const after = (millis: number, f: () => void) => AsyncContext.outside(() => setTimeout(f, millis).unref())
@@ -61,10 +71,12 @@ class Name {
   /** When the last lookup has ended, and whether it was slow. */
   endedAt = 0
   wasSlow = false
-  /** Whether the name servers have just answered for it, so that it may borrow the program's thread. */
+  /** Whether the name servers have just answered for this name, so that its lookup may borrow the program's thread. */
   isVouchedFor = false
   vouchAt = 0
-  /** Whether it was slow on the borrowed thread all the same. It gets that again only after a quick lookup. */
+  /**
+   * Whether a lookup was slow on the borrowed thread all the same. The name may borrow again only after a quick lookup.
+   */
   hasMisled = false
 
   constructor(
@@ -123,7 +135,7 @@ class Lookups {
     return name
   }
 
-  /** Keeps a name that has an answer from waiting behind those that have none. */
+  /** Asks the name servers directly, so that a name that has an answer does not wait behind names that have none. */
   private vouchFor(name: Name): void {
     const now = performance.now()
     const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
@@ -141,7 +153,7 @@ class Lookups {
   private proceed(): void {
     const now = performance.now()
     for (const name of this.due) {
-      // The next attempt will need the answer, also if the one that has asked is over.
+      // The next attempt will need the answer, even if the attempt that has asked is over.
       const isWanted = now < name.askedAt + nextAttemptWithin || name.waiters.some(({ isWaiting }) => isWaiting())
       if (!isWanted && name.running === 0) this.due.delete(name)
     }
@@ -164,7 +176,7 @@ class Lookups {
       clearTimeout(timer)
       this.running--
       name.running--
-      // A lookup that its repetition has overtaken has the older answer.
+      // If a repetition has overtaken this lookup, this answer is the older one, and is ignored.
       if (name.since <= startedAt && this.due.delete(name)) {
         name.endedAt = performance.now()
         name.wasSlow = name.endedAt > startedAt + slowAfter
@@ -188,5 +200,8 @@ class Lookups {
   }
 }
 
-/** Gives the addresses of a host, in a later turn. If the lookup is too slow for the attempt, the last ones stand in. */
+/**
+ * Gives the addresses of a host, in a later turn. If the lookup is too slow for the attempt, the host's last addresses
+ * stand in.
+ */
 export const lookUp: Lookups["lookUp"] = (...args) => perProcess("lookups", () => new Lookups()).lookUp(...args)

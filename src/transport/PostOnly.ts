@@ -9,8 +9,8 @@ import { queueTimeout } from "./Faults.js"
 import { type Connections, type EarlierRequest, withheld } from "./Transport.js"
 
 /**
- * Posts the earlier requests, each after the reply to the last, and then the request itself. If its body is withheld,
- * none of them is sent.
+ * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If its body is
+ * withheld, none of them is sent.
  */
 export const inOrder = (
   post: (command: string, body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>,
@@ -70,7 +70,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
       }
       const bodyOf = (index: number) => () => {
         const body = exchanges.body(index)
-        // Withheld: that is its outcome.
+        // A withheld request needs no further outcome.
         if (body === undefined) waiting.delete(index)
         return body
       }
@@ -102,7 +102,8 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
             for (const index of waiting) fail(index, ended)
           }
           open.set(end, node)
-          // The node is dead, or the scope has closed, or a post has died: a single `post` reports that defect.
+          // The fiber also ends if the node is dead, the scope has closed, or a post has a defect, which a single
+          // `post` reports.
           fiber.addObserver(end)
           return () => {
             waiting.clear()

@@ -37,7 +37,10 @@ const progressBytes = 64 * 1024
 /** Whether a reply of this length may take longer than an attempt, and so must be read in parts. */
 export const isLong = (length: number): boolean => length >= progressBytes
 
-/** Counts the bytes of a reply as they arrive, and calls `onProgress` when there are enough. Returns their number. */
+/**
+ * Makes a function that counts the bytes of a reply as they arrive, and returns their total. It calls `onProgress` for
+ * each {@link progressBytes}.
+ */
 export const counter = (onProgress: () => void): ((bytes: number) => number) => {
   let size = 0
   let counted = 0
@@ -57,7 +60,7 @@ export interface Requests extends Required<Pick<Connections, "interrupt" | "rele
   readonly post: (send: Send, ...request: Parameters<Connections["post"]>) => Effect.Effect<Reply, Fault>
 }
 
-/** How they are sent. */
+/** How the requests are sent. */
 export interface RequestsOptions {
   /** The maximum number of requests in flight to one node. */
   readonly concurrency: number
@@ -67,9 +70,9 @@ export interface RequestsOptions {
 
 /** A request that has not ended. */
 interface OpenRequest {
-  /** Ends it, unless it has ended already. */
+  /** Ends the request, unless it has ended already. */
   readonly end: (exit: Exit.Exit<Reply, Fault>) => void
-  /** When it must have ended, unless its caller is gone, in milliseconds of the monotonic clock. */
+  /** When the request must have ended, unless its caller is gone, in milliseconds of the monotonic clock. */
   goneAt: number
 }
 
@@ -88,7 +91,7 @@ const ignoredOptions = (settings: TransportSettings): ReadonlyArray<string> => [
   ...(["connections", "idleTimeout", "pipelining"] as const).filter((name) => settings[name] !== defaults[name])
 ]
 
-/** Starts without requests. Those in flight when the scope closes fail. */
+/** Starts without requests. Requests in flight when the scope closes fail. */
 export const make = Effect.fnUntraced(function* (
   settings: TransportSettings,
   { concurrency, isolatesCallers }: RequestsOptions
@@ -204,8 +207,8 @@ const encodeAndSend = async (
 }
 
 /**
- * A function for others to call, in the context of the request that made it here. If callers are isolated, it also runs
- * as part of that request: on Workers, a promise continues in the request that made it.
+ * Binds `f` to the context of the current request, whoever calls it later. If callers are isolated, `f` also runs as
+ * part of that request: on Workers, a promise continues in the request that made it.
  */
 const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
   if (!isolatesCallers) return AsyncContext.bind(f)
@@ -241,7 +244,8 @@ const makeTurns = (limit: number) => {
       if (next === undefined) free++
       else {
         waiting.delete(next)
-        // Later, so that a caller that ends all requests of a node can also end the next one before it starts.
+        // The start is deferred, so that a caller that ends all requests of a node can end the next request before it
+        // starts.
         queueMicrotask(next)
       }
     }

@@ -121,7 +121,7 @@ export const connect = Effect.fnUntraced(function* (
       (address) =>
       (node, ...request) =>
         Effect.suspend(() => {
-          // No node has a blank in its address.
+          // The key of this extra pool cannot collide with a node, since no node has a blank in its address.
           const visit = `${node} ${visits++}`
           const resolve = resolverOf(address)
           pools.set(visit, makePool(node, settings, { ...surroundings, resolve, onDisconnect: () => {} }))
@@ -176,7 +176,10 @@ const posted = (body: Body): Exchange<Reply, Fault> => ({
   onFault: Exit.fail
 })
 
-/** A single request. The failures of http/ are faults, which the compiler checks here. */
+/**
+ * The sender of a single request. It passes the failures of http/ on as faults, and the compiler checks here that they
+ * fit.
+ */
 class OneRequester<A, E> implements Requester {
   constructor(
     private readonly exchange: Exchange<A, E>,
@@ -212,13 +215,13 @@ class OneRequester<A, E> implements Requester {
   }
 }
 
-/** Many requests of one command. */
+/** The sender of many requests of one command. */
 class ManyRequester implements Requester {
   private isWithdrawn = false
 
   constructor(private readonly exchanges: Exchanges) {}
 
-  /** Their outcomes are not reported any more. */
+  /** Withdraws the requests, so that their outcomes are not reported. */
   withdraw(): void {
     this.isWithdrawn = true
   }
@@ -324,7 +327,7 @@ interface Surroundings extends Pick<HttpEndpoint, "now" | "paused" | "onDisconne
   readonly onConnect: () => void
 }
 
-/** The addresses of both families in turns: one of the two may lead nowhere. */
+/** Orders the addresses so that IPv4 and IPv6 alternate, since one of the two families may lead nowhere. */
 const inTurns = (found: ReadonlyArray<Dns.LookupAddress>): ReadonlyArray<string> => {
   const isFirst = ({ family }: Dns.LookupAddress) => family === found[0]?.family
   const firsts = found.filter(isFirst)
@@ -335,7 +338,7 @@ const inTurns = (found: ReadonlyArray<Dns.LookupAddress>): ReadonlyArray<string>
 
 const resolverOf = (host: string): HttpEndpoint["resolve"] => {
   if (Net.isIP(host) !== 0) return (callback) => callback(null, [host])
-  // What `net.connect` asks for: no addresses of a family that this machine does not use.
+  // These are the hints of `net.connect`: they leave out the addresses of a family that this machine does not use.
   const hints = process.platform === "win32" ? 0 : Dns.ADDRCONFIG
   return (callback, user) => lookUp(host, { hints }, (error, found) => callback(error, inTurns(found)), user)
 }

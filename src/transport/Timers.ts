@@ -7,7 +7,7 @@ import { lateForDeadline, queueTimeout } from "./Faults.js"
 export interface RequestTimer {
   readonly deadline: number
   readonly expire: (fault: Fault) => void
-  /** The slices that are left of the attempt; 0 while it waits to be sent. */
+  /** The slices that are left of the attempt; 0 while the request waits to be sent. */
   slices: number
   sliceEndsAt: number
   /** The number of slices that the attempt has used. It exceeds `slicesOfAttempt` only while a reply arrives slowly. */
@@ -17,11 +17,11 @@ export interface RequestTimer {
 export interface Timers {
   /** Adds a request, which `expire` ends: at most once, and not before `waiting` or `sent` is called. */
   readonly add: (deadline: number, expire: (fault: Fault) => void) => RequestTimer
-  /** It waits to be sent, until its deadline. */
+  /** The request waits to be sent, until its deadline. */
   readonly waiting: (timer: RequestTimer) => void
-  /** It has been sent: its attempt begins. */
+  /** The request has been sent, and its attempt begins. */
   readonly sent: (timer: RequestTimer) => void
-  /** A part of its reply has arrived: it may take as long again, but not beyond its deadline. */
+  /** A part of the reply has arrived: the attempt gets its whole time again, but not beyond the deadline. */
   readonly progressed: (timer: RequestTimer) => void
   readonly remove: (timer: RequestTimer) => void
   /** Ends no more requests. */
@@ -29,8 +29,8 @@ export interface Timers {
 }
 
 /**
- * The number of slices of an attempt. A blocked process uses up only one, so that an attempt lasts as many turns of the
- * event loop.
+ * The number of slices of an attempt. A blocked process uses up only one slice, so that an attempt lasts at least as
+ * many turns of the event loop.
  */
 const slicesOfAttempt = 16
 

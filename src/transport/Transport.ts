@@ -1,5 +1,6 @@
 /**
- * Sends bytes to a node and returns its bytes. It does not know what they mean, or what follows a failure.
+ * The interface of a transport, which sends bytes to a node and returns the node's bytes. A transport does not know
+ * what they mean, or what follows a failure.
  */
 
 import * as Context from "effect/Context"
@@ -54,8 +55,8 @@ export interface Exchange<A, E> {
   /** Makes the body when it can be written, and again if it is sent again; undefined withholds it, see {@link Body}. */
   readonly body: () => JsonText | undefined
   /**
-   * What the node must carry out before it, in this order; not sent if the body is withheld. Default: nothing. A
-   * transport that handles them says so in {@link Connections.handlesEarlier}.
+   * The requests that the node must carry out before this request, in order. They are not sent if the body is withheld.
+   * Default: nothing. A transport that handles them says so in {@link Connections.handlesEarlier}.
    */
   readonly earlier?: ReadonlyArray<EarlierRequest> | undefined
   /**
@@ -63,7 +64,7 @@ export interface Exchange<A, E> {
    * fiber.
    */
   readonly onReply: (reply: Reply) => Effect.Effect<A, E>
-  /** The same for a failure. */
+  /** Like `onReply`, for a failure. */
   readonly onFault: (fault: Fault) => Effect.Effect<A, E>
 }
 
@@ -77,15 +78,15 @@ export interface Exchanges {
   /** The number of requests. Their indices are 0 to `size - 1`. */
   readonly size: number
   /**
-   * Makes the body of one when it can be written, and again if it is sent again; undefined withholds it: it is not
-   * sent, and has no outcome. It must not throw.
+   * Makes the body of a request when it can be written, and again if it is sent again; undefined withholds it: it is
+   * not sent, and has no outcome. It must not throw.
    */
   readonly body: (index: number) => JsonText | undefined
-  /** {@link Exchange.earlier} of one. */
+  /** The {@link Exchange.earlier} requests of the request at `index`. */
   readonly earlier?: ((index: number) => ReadonlyArray<EarlierRequest> | undefined) | undefined
-  /** The reply to one. For each index, either this or `onFault` is called, once. */
+  /** Gets the reply to a request. For each index, either this or `onFault` is called, once. */
   readonly onReply: (index: number, reply: Reply) => void
-  /** One has failed. */
+  /** Gets the failure of a request. */
   readonly onFault: (index: number, fault: Fault) => void
 }
 
@@ -97,7 +98,7 @@ export interface Exchanges {
 export interface Names {
   /** The present addresses of a node's name; none if it is not found, and undefined if the node has an IP address. */
   readonly addressesOf: (node: string) => Effect.Effect<ReadonlyArray<string> | undefined>
-  /** Posts on a new connection to one of them. Its failure says nothing about the node. */
+  /** Posts on a new connection to one address of a node's name. A failure says nothing about the node. */
   readonly postAt: (address: string) => Connections["post"]
 }
 
@@ -155,8 +156,8 @@ export interface Connections {
   readonly handlesEarlier?: boolean | undefined
   /**
    * Starts many posts of one command, each with the same bounds and in the same queue as a `post`, and does not wait
-   * for them. It returns a function that withdraws those without an outcome: they are not reported any more, and those
-   * that have not been written are not written.
+   * for them. It returns a function that withdraws the posts without an outcome: they are not reported any more, and
+   * are not written if they still wait.
    *
    * Absent in a transport that could only call `post` many times.
    */
@@ -195,8 +196,8 @@ export class Transport extends Context.Tag("effect-ghostdb/Transport")<
     /**
      * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or
      * reset, before its requests fail: the node may have been restarted. It is called with `isIdle` when this side
-     * closed the last one because it was idle: a later restart of the node goes unnoticed. A transport that cannot
-     * detect this never calls it.
+     * closed the last connection because it was idle: a later restart of the node goes unnoticed. A transport that
+     * cannot detect this never calls it.
      */
     readonly connect: (
       settings: TransportSettings,

@@ -1,3 +1,6 @@
+/**
+ * The implementation of `HttpClientTransport`. It is a module of its own because `HttpClient` takes long to load.
+ */
 import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import * as Headers from "@effect/platform/Headers"
 import * as HttpBody from "@effect/platform/HttpBody"
@@ -51,13 +54,13 @@ const connections = (
   const text = (response: HttpClientResponse.HttpClientResponse, onProgress: () => void) => {
     const { "content-encoding": encoding, "content-length": length } = response.headers
     const size = Number(length)
-    // A short body of a known length costs less in one piece. What is compressed has no known length.
+    // A short body of a known length costs less in one piece. A compressed body has no known length.
     if (encoding === undefined && size > 0 && size <= settings.maxReplyBytes && !Requests.isLong(size)) {
       return response.text
     }
     const count = Requests.counter(onProgress)
     return response.stream.pipe(
-      // The error of fetch for a reply that cannot have a body, such as a 204.
+      // `fetch` fails with this error for a reply that cannot have a body, such as a 204.
       Stream.catchAll((error) => (HttpError.reasonOf(error) === "EmptyBody" ? Stream.empty : Stream.fail(error))),
       Stream.mapEffect((chunk) =>
         count(chunk.length) > settings.maxReplyBytes ? Effect.fail(tooLarge) : Effect.succeed(chunk)
@@ -85,8 +88,8 @@ const connections = (
     )
   return {
     ...others,
-    // Runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is interruptible
-    // even if the caller is not.
+    // Each request runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is
+    // interruptible even if the caller is not.
     post: (...request) =>
       Effect.flatMap(Effect.runtime<never>(), (runtime) => {
         const send: Requests.Send = (url, json, signal, onProgress) =>
@@ -108,7 +111,7 @@ const statusIn = (error: unknown): number | undefined => {
   return status !== undefined && status >= 400 && status < 500 ? status : undefined
 }
 
-/** Clients report "Decode" if a connection breaks within a body. */
+/** The fault for an error of the `HttpClient`. Clients report "Decode" if a connection breaks within a body. */
 const faultOf = (error: HttpClientError.HttpClientError): Fault => {
   const reason = HttpError.reasonOf(error)
   return reason === "Transport" || reason === "Decode"
