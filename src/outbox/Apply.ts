@@ -11,13 +11,18 @@ import { escaped, shorten } from "../model/shown.js"
 import type { Rule } from "./Rule.js"
 import * as TableTags from "./TableTags.js"
 
-/** A rule, and the back end of its store. That must be strict: one that fails open would report an outage as a removal. */
+/**
+ * A rule, and the back end of its store. The back end must be strict, since a back end that fails open would report an
+ * outage as a removal.
+ */
 export interface Target {
   readonly rule: Rule
   readonly backend: Backend
 }
 
-/** What became of a batch. The cache has confirmed all keys and tags of the rows that are in neither collection. */
+/**
+ * What became of a batch. For a row that is neither waiting nor rejected, the cache has confirmed all keys and tags.
+ */
 export interface Outcome {
   /** The rows that met an outage, and are tried again. */
   readonly waiting: ReadonlySet<string>
@@ -27,9 +32,9 @@ export interface Outcome {
 }
 
 /**
- * Runs a step for each rule in turn, because a value may be made of those of earlier rules. A step tells whether the
- * cache could be reached. After an outage the others run together: each might wait for the deadline, and the order
- * comes when their notes are applied again.
+ * Runs a step for each rule in turn, because a rule's values may be made of the values of earlier rules. A step tells
+ * whether the cache could be reached. After an outage the remaining steps run together, since each might wait for the
+ * deadline. Their order is restored when their notes are applied again.
  */
 export const inOrder = <A, E>(
   items: ReadonlyArray<A>,

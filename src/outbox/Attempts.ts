@@ -1,12 +1,16 @@
 /**
- * The SQL that runs the steps of a migration on a busy database. All later statements on a table queue behind one that
- * waits for a lock. So an attempt waits only briefly, then gives up all its locks and lets them pass.
+ * The SQL that runs the steps of a migration on a busy database. All later statements on a table queue behind a
+ * statement that waits for a lock. So an attempt waits only briefly, then gives up all its locks and lets the queued
+ * statements pass.
  */
 import { body } from "./Quote.js"
 
 /** One step of a migration. Both members are expressions for texts of SQL, and may use the variable `home`. */
 export interface Step {
-  /** A query for the tables that `work` will alter: each as `member`, and as `is_exclusive` whether readers must wait too. */
+  /**
+   * A query for the tables that `work` will alter. `member` is the table, and `is_exclusive` says whether readers must
+   * wait too.
+   */
   readonly locks: string
   readonly work: string
 }
@@ -37,8 +41,8 @@ const tableLocks =
 
 /**
  * The SQL that finds out whether the migration may commit. PostgreSQL does not tell whether a block may commit, and
- * refuses it in any exception block. But it gives another reason there than in a block that may never commit, in
- * whatever language.
+ * refuses a commit in any exception block. But if the migration may commit, that refusal has another message than the
+ * refusal in a block that may never commit. Comparing the two messages works in any language.
  */
 const findMayCommit = `
   begin commit; exception when invalid_transaction_termination then refusal := sqlerrm; end;
@@ -69,7 +73,7 @@ const findTables = `
 /**
  * The SQL that gets autovacuums out of the way, by asking for a lock. This lock conflicts with vacuums and index
  * builds, but with no reader or writer. PostgreSQL cancels an autovacuum for a statement that has waited for
- * `deadlock_timeout`. Only its workers have no user, and every role can see that.
+ * `deadlock_timeout`. Autovacuum workers are recognized by having no user, which every role can see.
  */
 const stopVacuums = `
         perform pg_stat_clear_snapshot();
@@ -83,8 +87,8 @@ const stopVacuums = `
 
 /**
  * The SQL that locks a step's tables. A longer wait helps only against transactions that end, so it is used only when
- * those of the last one have. While the attempt holds a table, it stops waiting before PostgreSQL would abort a writer
- * for a deadlock with it.
+ * the transactions that blocked the last wait have ended. While the attempt holds a table, it stops waiting before
+ * PostgreSQL would abort a writer for a deadlock with it.
  */
 const lockTables = `
         is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));

@@ -1,4 +1,4 @@
-/** What an outbox adds to the audits of its cache. Nothing of it runs unless the client is that of `GhostDB.audited`. */
+/** What an outbox adds to the audits of its cache. None of it runs unless the client comes from `GhostDB.audited`. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Service from "../backend/Service.js"
@@ -16,7 +16,10 @@ import * as Transformer from "./Transformer.js"
 const blind =
   "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Node.js 20.16 or newer"
 
-/** This is a layer of its own so that it closes before the outbox, whose scope takes no more work once it is closing. */
+/**
+ * Connects the outbox's database to the audits. This is a separate layer so that it closes before the outbox, whose
+ * scope takes no more work once it is closing.
+ */
 export const layer = <R>(
   rules: ReadonlyArray<Rule>,
   database: Effect.Effect<{ readonly pool: Pool }, never, R>

@@ -1,6 +1,7 @@
 /**
- * How long ago a transaction can have committed at most. A note has the time of its write, which may be long before its
- * commit, and nobody could apply it in between. PostgreSQL keeps no commit times by default, but recent snapshots bound them.
+ * Bounds how long ago a transaction can have committed. A note has the time of its write, which may be long before its
+ * commit, and nobody could apply the note in between. PostgreSQL keeps no commit times by default, but recent snapshots
+ * bound them.
  */
 import type { Snapshot } from "./Cursor.js"
 

@@ -1,28 +1,28 @@
 /**
- * Where a queue of notes may still have some. PostgreSQL keeps deleted notes for as long as any snapshot is open, and a
- * poll that began at the start of the queue would read them all. A note's place is the id of a transaction, so notes can
- * only appear at the places of transactions that had not ended at the last poll.
+ * The places at which a queue may still have notes. PostgreSQL keeps deleted notes for as long as any snapshot is open,
+ * and a poll that began at the start of the queue would read them all. A note's place is the id of a transaction, so
+ * notes can only appear at the places of transactions that had not ended at the last poll.
  */
 
 export interface Cursor {
-  /** All places from this one on. */
+  /** The cursor covers all places from this place on. */
   readonly from: number
-  /** Single places before it, so that one long transaction does not hold the cursor back. */
+  /** Single places before `from`, so that one long transaction does not hold the cursor back. */
   readonly open: ReadonlyArray<number>
 }
 
-/** The transactions that had not ended: those in `running`, and all from `next` on. */
+/** The transactions that had not ended: the ids in `running`, and all ids from `next` on. */
 export interface Snapshot {
   readonly next: number
   readonly running: ReadonlyArray<number>
 }
 
-/** No place comes after this one. */
+/** The highest possible place. */
 export const last = Number.MAX_SAFE_INTEGER
 
 export const start: Cursor = { from: 0, open: [] }
 
-/** The places of a cursor from this one on. */
+/** The part of a cursor from `place` on. */
 export const since = ({ from, open }: Cursor, place: number): Cursor => ({
   from: Math.max(from, place),
   open: open.filter((other) => other >= place)
@@ -33,13 +33,13 @@ export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: n
   [from, last]
 ]
 
-/** The cursor after a look that has seen all notes, and found them at these places. */
+/** The cursor after a query that has seen all notes. `found` has the places of these notes. */
 export const only = ({ next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => ({
   from: next,
   open: [...new Set([...found, ...running])].filter((place) => place < next)
 })
 
-/** The places that any of the cursors has left. */
+/** A cursor that covers the places of all the given cursors. */
 export const union = (cursors: ReadonlyArray<Cursor>): Cursor =>
   only(
     { next: Math.min(...cursors.map(({ from }) => from)), running: [] },

@@ -6,7 +6,10 @@ import * as Fibers from "../runtime/Fibers.js"
 import type { Health } from "./Health.js"
 import type { Found, Lane, Lanes } from "./Lanes.js"
 
-/** The pause after a failure or a batch that got no further, and the longest one while notes wait, in milliseconds. */
+/**
+ * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes
+ * wait.
+ */
 const retryDelay = 200
 
 /** The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll. */
@@ -14,7 +17,7 @@ const shortestPause = 20
 
 /**
  * A sweep is a poll from the start of the queues. It finds notes that no cursor expects, such as those of a restored
- * dump. These are the pauses after a sweep and after one that has failed, in milliseconds.
+ * dump. These are the pauses after a sweep and after a failed sweep, in milliseconds.
  */
 const [sweepInterval, sweepRetry] = [60_000, 5000]
 
@@ -42,7 +45,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     let hasMore = false
     let nextSweep = -Infinity
 
-    /** Ends when the lanes of earlier rules have settled their batches, unless one of those hangs. */
+    /** Ends when the lanes of earlier rules have settled their batches, or after `retryDelay` if such a lane hangs. */
     const afterEarlier = ({ earlier, isPostponed }: Lane) => {
       const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
       return Effect.timeoutOption(
@@ -51,7 +54,10 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
       )
     }
 
-    /** Settles one batch, and a second for notes that had to wait their turn. After a full one, the next poll comes at once. */
+    /**
+     * Settles one batch, and a second batch if notes had to wait for earlier rules. After a full batch, the next poll
+     * comes at once.
+     */
     const work = (found: Found) =>
       Effect.gen(function* () {
         let worked = yield* lanes.work(found)

@@ -3,7 +3,10 @@ import * as Moves from "./Moves.js"
 import * as Names from "./Names.js"
 import { literal } from "./Quote.js"
 
-/** Triggers with one of PostgreSQL's own functions, as those of foreign keys, are of no interest. */
+/**
+ * The condition that an oid belongs to a user's object. Triggers with one of PostgreSQL's own functions, as for foreign
+ * keys, are of no interest.
+ */
 const isOfUser = (column: string) => `${column} >= 16384`
 
 /**
@@ -20,7 +23,7 @@ export const of = (tables: string): string => {
   const withTriggers = `array(select tgrelid from pg_trigger where tgname ^@ ${literal(Names.trigger("row", ""))})`
   const parts = [
     "md5(roots::text)",
-    // A table's row is also written by each `TRUNCATE`.
+    // A table's row is hashed by its columns and not by `xmin`, since each `TRUNCATE` also writes that row.
     sum(`pg_class where oid = any (roots || ${withTriggers})`, "concat_ws(' ', oid, relname, relnamespace, relkind)"),
     sum("pg_attribute where attrelid = any (roots)"),
     sum(`pg_trigger where ${isOfUser("tgfoid")}`),

@@ -1,5 +1,5 @@
 /**
- * Reads the notes of all rules at once, by the primary key. A note's id follows from its transaction's, so the
+ * Reads the notes of all rules at once, by the primary key. A note's id follows from its transaction's id, so the
  * transactions that a cursor has left are a few ranges of ids, whatever the number of rules.
  */
 import type * as Cursor from "./Cursor.js"
@@ -16,7 +16,7 @@ export interface Seen {
   readonly postponed: number | null
   readonly replicas: string | null
   readonly age: number
-  /** What it takes to apply and delete the note, if the glance has brought that. */
+  /** What is needed to apply and delete the note; null if the glance has not fetched it. */
   readonly content: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
@@ -33,8 +33,8 @@ export const byId = (notes: string, low: string, high: string, condition: string
 const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /**
- * The parameter `$1` of {@link query}. Its second range has the ids from the table's sequence, which a migration's notes
- * have. They say nothing of their transactions.
+ * The parameter `$1` of {@link query}. Its second range covers the ids from the table's sequence, which the notes of a
+ * migration have. Such ids say nothing of their transactions.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
@@ -43,7 +43,10 @@ export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
     ...open.map((place) => ({ place }))
   ])
 
-/** Whether the ids have not begun again since the cursor's place. If they have, a glance misses the latest notes. */
+/**
+ * Whether the ids of notes have not wrapped around since the cursor's place. If they have, a glance misses the latest
+ * notes.
+ */
 export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
   Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
 
@@ -53,16 +56,17 @@ export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
 /** An expression for a note's `content`. */
 export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
 
-/** An expression for the JSON of a {@link Seen}. The argument is one for its content. */
+/** An expression for the JSON of a {@link Seen}. The argument is an expression for its member `content`. */
 export const json = (content: string): string => `json_build_object('rule', rule, 'xid', xid, 'size', size,
       'postponed', postponed, 'replicas', replicas, 'age', date_part('epoch', clock_timestamp() - noted), 'content', ${content})`
 
 export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
 
 /**
- * A query for some columns of the notes that a cursor has left, with one row too many if they are more than {@link most}.
- * A transaction that is still open costs no lookup. The notes of other rules are left out, unless their ids are from the
- * sequence: no cursor passes those, so only the limit keeps a glance from reading any number of them each time.
+ * A query for some columns of the notes that a cursor has left, with one row too many if they are more than
+ * {@link most}. A transaction that is still open costs no lookup. The notes of other rules are left out, unless their
+ * ids are from the sequence: no cursor moves past such ids, so only the limit keeps a glance from reading any number of
+ * them each time.
  */
 export const query = (notes: string, columns: string, condition: string): string => {
   const first = Names.firstId("place")

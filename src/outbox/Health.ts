@@ -20,7 +20,10 @@ const longestLag = 5000
 /** For how many milliseconds a note that is lost or set aside keeps the alarm on, so that a scrape sees it. */
 const alarmTime = 60_000
 
-/** A process that starts within this many milliseconds of a loss reports it: none may have been running. */
+/**
+ * A process that starts within this many milliseconds of a loss reports it: no process may have been running at the
+ * time.
+ */
 const lossMemory = 86_400_000
 
 export interface Health {

@@ -1,6 +1,6 @@
 /**
- * Tells when the database may have lost commits, or is another one. The rows that the cache was made of may then be gone
- * without a note.
+ * Tells when the database may have lost commits, or is a different database. The rows that the cache was made of may
+ * then be gone without a note.
  *
  * A clean restart counts too, because nothing tells it from the start of an old copy of the data directory: the copy has
  * the same system identifier and timeline, and later writes take its log position past any that was seen before.
@@ -17,7 +17,7 @@ const signs = [
   "(select oid from pg_database where datname = current_database())"
 ]
 
-/** Whether the server has refused a query itself, as for a missing right, and not for a passing trouble. */
+/** Whether the server has refused a query itself, as for a missing right, and not for a temporary problem. */
 const isRefusal = (error: unknown): boolean =>
   Predicate.hasProperty(error, "code") && /^(?:42|0A|P0|XX)\w{3}$/.test(String(error.code))
     ? true
@@ -28,14 +28,18 @@ export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>)
 /** Runs a read that contains an expression whose text changes with the database's history. */
 export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>
 
-/** A sign that the server refuses is left out from then on. A hosted service may lack a function, and a role a right. */
+/**
+ * Makes a {@link History}. A sign that the server refuses is left out from then on, since a hosted service may lack a
+ * function, and a role may lack a right.
+ */
 export const make = (): History => {
   let allowed: ReadonlyArray<string> = signs
   return (query, read) => {
     const attempt = (some: ReadonlyArray<string>) => read(`concat_ws(' ', ${["''", ...some].join(", ")})`)
     const isAllowed = (sign: string) =>
       Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
-    // A pooler in trouble may refuse every query for a while. So a sign counts as refused only if the others then work.
+    // A pooler in trouble may refuse every query for a while. So a sign counts as refused only if the other signs then
+    // work.
     const withFewer = Effect.gen(function* () {
       const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
       const result = yield* attempt(left)

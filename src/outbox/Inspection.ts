@@ -1,10 +1,10 @@
 /**
  * Reads from the catalog whether the rules' triggers work. One query does that for a list of rules, since planning it
- * costs many times as much as running it for one.
+ * costs many times as much as running it for one rule.
  *
- * Its answer is kept while its fingerprint stays. So it may read only the rows that `Fingerprint.ts` covers, and only in
- * the query's snapshot. Functions such as `to_regprocedure` see the catalog at another moment. The tables' names need
- * one for the `search_path`, so the fingerprint has its results.
+ * The query's answer is kept while the fingerprint stays the same. So the query may read only the rows that
+ * `Fingerprint.ts` covers, and only in its own snapshot. Functions such as `to_regprocedure` see the catalog at another
+ * moment. The tables' names need such a function because of the `search_path`, so the fingerprint includes its results.
  */
 import * as Effect from "effect/Effect"
 import * as Compat from "./Compat.js"
@@ -23,11 +23,11 @@ import * as Writing from "./Writing.js"
 export interface Declared {
   /** The columns whose types are of the declared kinds. */
   readonly exact: ReadonlyArray<string>
-  /** A text that changes whenever one of its triggers is made, dropped, disabled or enabled. */
+  /** A text that changes whenever one of the table's triggers is made, dropped, disabled or enabled. */
   readonly triggers: string
-  /** A text that changes when it is replaced, or gains or loses a partition. */
+  /** A text that changes when the table is replaced, or gains or loses a partition. */
   readonly members: string
-  /** The names of all its installed rules, which include those of other deploys. */
+  /** The names of all the table's installed rules, including the rules of other deploys. */
   readonly rules: ReadonlyArray<string>
 }
 

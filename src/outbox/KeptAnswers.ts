@@ -1,6 +1,6 @@
 /**
- * Keeps what `TablesRead.ts` has found out. A suite repeats few queries very often, and each question takes at least six
- * statements. With a kept answer it takes one, which shows that the answer still holds.
+ * Keeps what `TablesRead.ts` has found out. A suite repeats few queries very often, and each question takes at least
+ * six statements. With a kept answer it takes one statement, which shows that the answer still holds.
  */
 import * as Effect from "effect/Effect"
 import type { Answer, Statements } from "../cache/audit/Undeclared.js"
@@ -9,7 +9,7 @@ import type { Connection, Failure } from "./Pool.js"
 
 const mostAnswers = 1000
 
-/** PostgreSQL's own objects have lower ids. */
+/** The condition that an object is a user's. PostgreSQL's own objects have lower ids. */
 const isUserObject = "oid >= 16384"
 
 /**
@@ -33,10 +33,13 @@ select md5(concat(current_user, current_setting('search_path'),
 where not exists (select from reading where strpos(lower($1::text), name) > 0
   or exists (select from pg_depend where refclassid = 'pg_proc'::regclass and refobjid = reading.oid))`
 
-/** A statement whose parameters may set the role or the `search_path`. The name of a program's own setting has a dot. */
+/**
+ * Matches a statement whose parameters may set the role or the `search_path`. A program's own settings do not match,
+ * since their names have a dot.
+ */
 const setsSession = /set_config\s*\((?!\s*'\w+\.)/i
 
-/** Gives the answer for some statements and their declared tables. It runs `ask` unless it has kept one. */
+/** Gives the answer for some statements and their declared tables. It runs `ask` unless it has kept an answer. */
 export type KeptAnswers = (
   connection: Connection,
   question: { readonly statements: Statements; readonly declared: ReadonlyArray<string> },

@@ -1,6 +1,6 @@
 /**
- * The kinds of columns by which a reader can narrow a table. Equal values of these have one text, so the reader's tag
- * is the trigger's. That is not so for `numeric`, `citext` or `char(n)`.
+ * The kinds of columns by which a reader can narrow a table. Equal values of these kinds have the same text, so the
+ * reader and the trigger make the same tag. That is not so for `numeric`, `citext` or `char(n)`.
  */
 import * as Redacted from "effect/Redacted"
 import { literal } from "./Quote.js"
@@ -47,7 +47,7 @@ export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" 
 export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
 
 /**
- * The text that a trigger gives for a value, or undefined if that is in doubt. PostgreSQL also finds the row 7 by
+ * The text that a trigger gives for a value, or undefined if that text is uncertain. PostgreSQL also finds the row 7 by
  * `"007"`, and a uuid without its dashes.
  */
 const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefined => {
@@ -58,7 +58,7 @@ const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefin
   return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined
 }
 
-/** The texts of which a trigger gives one for a reader's value, or undefined if that is in doubt. */
+/** The texts that a trigger may give for a reader's value, or undefined if they are uncertain. */
 export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null> | undefined => {
   if (value === null) return [null]
   if (kind === "secret") {
@@ -70,8 +70,8 @@ export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null
 }
 
 /**
- * The condition that a column is of a kind, or of a domain over one, and that its collation tells different texts apart.
- * The arguments are expressions.
+ * The condition that a column's type is of a kind, or is a domain over such a type, and that its collation tells
+ * different texts apart. The arguments are expressions.
  */
 export const holds = (table: string, column: string, kind: string): string => {
   const cases = Object.entries(types).map(([name, condition]) => `when ${literal(name)} then ${condition}`)

@@ -1,4 +1,4 @@
-/** `LISTEN`, if the client is that of `@effect/sql-pg`. The package knows that client by its shape alone. */
+/** `LISTEN`, if the SQL client comes from `@effect/sql-pg`. This package recognizes that client by its shape alone. */
 import type * as SqlClient from "@effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

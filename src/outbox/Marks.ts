@@ -38,15 +38,15 @@ export interface Mark {
 
 /** What a check has found of a table. */
 export interface Finding {
-  /** The keys of the tags of which each of its readers has one. */
+  /** The keys of the table's tags. Each reader of the table has one of these tags. */
   readonly tags: ReadonlyArray<string>
   readonly marks: ReadonlyArray<Mark>
-  /** False while its changes may not reach this cache. */
+  /** False while the table's changes may not reach this cache. */
   readonly isReliable: boolean
 }
 
 export interface Settings {
-  /** It must be strict. */
+  /** The back end of the cache, which must not fail open. */
   readonly backend: Backend
   readonly health: Health
   /** What the layer has found at its start. */
@@ -56,11 +56,14 @@ export interface Settings {
 export interface Marks {
   /** Ends when the cache has no entry from before a change of the marks. `backlog` runs before reads may hit again. */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
-  /** Takes later findings of the same tables, and tries once to invalidate those that need it. */
+  /** Takes later findings of the same tables, and tries once to invalidate the tables that need it. */
   readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
 }
 
-/** A declared table. While its entries may be old, its tags are listed in `Unsent`, so this process's reads of them miss. */
+/**
+ * A declared table. While its entries may be old, its tags are listed in `Unsent`, so this process's reads of these
+ * entries miss.
+ */
 interface Table extends Unsent.Sender {
   finding: Finding
   /** What is to be done next. */
@@ -69,7 +72,7 @@ interface Table extends Unsent.Sender {
 
 const isSame = (one: Finding, other: Finding) => one.marks.every(({ value }, at) => value === other.marks[at]?.value)
 
-/** Works until the scope closes. */
+/** Makes the keeper of the marks, which works until the scope closes. */
 export const make = ({ backend, findings, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
   Effect.gen(function* () {
     const unsent = Unsent.of(backend.context)
@@ -77,7 +80,7 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
       (finding): Table => ({
         finding,
         step: finding.isReliable ? "compare" : "invalidate",
-        // No write has this place, so none cancels the doubt.
+        // No write has this place, so no write takes the table's tags out of `Unsent`.
         place: "\0outbox",
         cancel: () => {}
       })
@@ -117,7 +120,10 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     const marksOf = (some: ReadonlyArray<Finding>) => some.flatMap(({ marks }) => marks)
     const tagsOf = (some: ReadonlyArray<Finding>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
-    /** Takes a step for the tables that are at it. A table whose finding `update` has replaced meanwhile keeps its new step. */
+    /**
+     * Runs `work` for the tables that are at `step`. A table whose finding `update` has replaced meanwhile keeps its
+     * new step.
+     */
     const take = <A, E>(
       step: Table["step"],
       work: (some: ReadonlyArray<Finding>) => Effect.Effect<A, E>,
@@ -168,7 +174,10 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
       )
     )
 
-    /** A mark that another process has replaced is left alone. That process may know better. */
+    /**
+     * Renews the marks in the cache. A mark that another process has replaced is left alone, since that process may
+     * know better.
+     */
     const renew = Effect.gen(function* () {
       const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ finding }) => finding))
       if (marks.length === 0) return

@@ -52,7 +52,7 @@ const statement = (
 }
 
 /**
- * Creates the schema if it is missing. Everybody may look into the schema, as into `public`. The table has rights of
+ * Creates the schema if it is missing. Everybody gets `USAGE` on the schema, as on `public`. The table has rights of
  * its own.
  */
 const createSchema = (schema: string) => `
@@ -83,8 +83,8 @@ const noteAllRows = (schema: string, name: string) =>
   `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
 
 /**
- * A declared table that lacks triggers may have had changes that left no note. Even a new outbox may meet old entries,
- * as when a database is made anew and its cache stays.
+ * Writes a note for all rows if a declared table lacks triggers, since the table may have had changes that left no
+ * note. Even a new outbox may meet old entries, as when a database is made anew and its cache stays.
  */
 const noteGap = (schema: string, rule: Rule) => `
   if exists (${Triggers.changes(rule)}) then
@@ -118,8 +118,8 @@ export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notif
   )
 
 /**
- * The notes of a declared table stay while it has other triggers. Entries may be narrowed by a column that only these
- * triggers have noted, so all are invalidated.
+ * Deletes a rule's notes. The notes of a declared table stay while it has other triggers. Entries may be narrowed by a
+ * column that only the dropped triggers have noted, so all of the table's entries are invalidated.
  */
 const dropNotes = (schema: string, name: string) => {
   const queue = Names.queue(name)

@@ -3,14 +3,14 @@
  * of the transition tables of the `UPDATE` trigger, and fires only the row triggers of `DELETE` and `INSERT`.
  *
  * A note for each deleted or inserted row would make bulk writes slow. So these triggers fire only for a deletion in a
- * client's statement that also updates the table, and for the insertions after such a deletion. The conditions tell each
- * other of that in settings, whose value is the statement's start, so that nothing has to reset them.
+ * client's statement that also updates the table, and for the insertions after such a deletion. The conditions pass
+ * this state on in settings. A setting's value is the statement's start time, so that nothing has to reset it.
  */
 import * as Sha256 from "../cache/keys/Sha256.js"
 import { literal } from "./Quote.js"
 import type { Rule } from "./Rule.js"
 
-/** The functions of the conditions that an administrator may have revoked, to harden the database. */
+/** The functions that the conditions call, and that an administrator may have revoked to harden the database. */
 const needed = [
   "set_config(text, text, boolean)",
   "current_setting(text, boolean)",
@@ -19,7 +19,10 @@ const needed = [
   "pg_trigger_depth()"
 ]
 
-/** A condition runs with the writer's rights, and must not fail the write. */
+/**
+ * The SQL condition that everybody may call these functions. A trigger's condition runs with the writer's rights, and
+ * must not fail the write.
+ */
 export const arePossible = needed.map((name) => `has_function_privilege('public', '${name}', 'execute')`).join(" and ")
 
 const now = "extract(epoch from statement_timestamp())::text"

@@ -27,7 +27,7 @@ const longestList = 32_768
 export const tooMany = "*"
 
 /**
- * The settings under which values become texts, so that those do not depend on the writer's session. They are
+ * The settings under which values become texts, so that the texts do not depend on the writer's session. They are
  * PostgreSQL's defaults, but for the time zone.
  */
 const formats =
@@ -79,7 +79,10 @@ const readChanges = (rule: Rule) => {
 
 const firstId = Names.firstId("txid_current()")
 
-/** Opens a cursor whose rows are the packs of all changed rows. It is planned each time, for the number of those. */
+/**
+ * Opens a cursor whose rows are the packs of all changed rows. Its query is planned each time, for the number of
+ * changed rows.
+ */
 const openPacks = (rule: Rule) => {
   const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
   const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
@@ -93,8 +96,8 @@ const openPacks = (rule: Rule) => {
 }
 
 /**
- * Opens that cursor for a declared table. Its one pack has the distinct values of each column, or says that they are
- * many. So the size of a statement changes neither the number of its notes nor that of the tags.
+ * Opens the cursor `packs` for a declared table. Its one pack has the distinct values of each column, or says that they
+ * are many. So the size of a statement changes neither the number of its notes nor the number of tags.
  */
 const openSummary = (rule: Rule) => {
   const ofColumn = (column: string) => {
@@ -125,23 +128,27 @@ const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) =
 }
 
 /**
- * How long a transaction's first note waits for a lock on the table, and for any other lock. The latter is mostly the
- * one by which PostgreSQL adds a page, which a backend that stalls may hold.
+ * How long a transaction's first note waits for a lock on the table, and for any other lock. The other lock is mostly
+ * the lock under which PostgreSQL adds a page, and a stalled backend may hold it.
  */
 const [tableTimeout, stallTimeout] = ["250ms", "5s"]
 
-/** COMPAT(0.3.0, data): A declaration that its trigger function lacks, by which `Compat.ts` tells the two apart. */
+/**
+ * COMPAT(0.3.0, data): A declaration that the trigger function of 0.3.0 lacks, by which `Compat.ts` tells it from the
+ * current function.
+ */
 export const markOfRelease = "packs refcursor"
 
 /**
  * Creates a rule's trigger function. It runs with its owner's rights, so that other programs need no rights on the
  * table of notes.
  *
- * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
- * a transaction's first note is written there. It proves that the table works, and its lock keeps the table that way.
- * What later notes need is read in such a block, which costs no subtransaction, and is written outside it.
+ * A write inside an exception block is a subtransaction, and more than 64 subtransactions slow the whole server down.
+ * So only a transaction's first note is written there. It proves that the table works, and its lock keeps the table
+ * that way. What later notes need is read in such a block, which costs no subtransaction, and is written outside it.
  *
- * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few of them.
+ * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few
+ * expressions.
  */
 export const create = (schema: string, rule: Rule, notifies: boolean): string => {
   const [noter, notes] = [Names.noter(schema, rule.name), Names.notes(schema)]

@@ -29,9 +29,15 @@ export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb
 export type Failure = SqlError.SqlError | DriverError
 
 export interface Connection {
-  /** Runs a statement without preparing it, because a prepared one would keep the plan that was made for an empty table. */
+  /**
+   * Runs a statement without preparing it, because a prepared statement would keep the plan that was made for an empty
+   * table.
+   */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
-  /** Runs several statements as one transaction, and gives the rows of the last. If it is there, it replaces `begin`. */
+  /**
+   * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, it is
+   * used instead of `begin`.
+   */
   readonly atOnce?:
     | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
     | undefined

@@ -1,4 +1,7 @@
-/** Definitions take no parameters, so every name and text in them goes through one of these functions. */
+/**
+ * Quoting for SQL. DDL statements take no parameters, so every name and text in them goes through one of these
+ * functions.
+ */
 
 export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`
 

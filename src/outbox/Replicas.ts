@@ -11,10 +11,16 @@ import type { Health } from "./Health.js"
 import type { Key, Notes } from "./Notes.js"
 import * as RealTime from "./RealTime.js"
 
-/** For how many milliseconds a new note waits for a replica's answer. Readers of the primary need its removal now. */
+/**
+ * For how many milliseconds a new note waits for a replica's answer. Readers of the primary need the invalidation at
+ * once.
+ */
 const patience = 100
 
-/** Gives each note a digit for each replica, which is 1 if the replica has it. */
+/**
+ * Asks the replicas about some notes. The result gives each note a digit for each replica: 1 if the replica has the
+ * note.
+ */
 export type Ask = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
 
 const textOf = ({ id, noted }: Key) => `${id} ${noted}`
@@ -23,7 +29,7 @@ const nothing: ReadonlySet<string> = new Set()
 
 /**
  * Makes the function that asks one replica. Nobody waits for a replica whose last answer is overdue or has failed, and
- * it gets one query at a time.
+ * such a replica gets one query at a time.
  */
 const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
