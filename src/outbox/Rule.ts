@@ -72,8 +72,8 @@ export interface RuleOptions<C extends Columns, K> {
   /** The tags that a change of the row expires. */
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
   /**
-   * The namespace in which the row's keys and tags are invalidated, or null for none. Without one, the tags end the
-   * entries of all namespaces, and the keys end none of them.
+   * The namespace in which the row's keys and tags are invalidated, or null for none. Without a namespace, the tags
+   * invalidate the entries of all namespaces, and the keys invalidate no entry in any namespace.
    *
    * @since 0.4.0
    */
@@ -114,7 +114,7 @@ export interface Rule {
    * @since 0.5.0
    */
   readonly store?: string | undefined
-  /** Whether tenants use the rule's store, whose entries its keys do not reach. */
+  /** Whether tenants use the rule's store although the rule has no `namespace`, so that its keys miss their entries. */
   readonly lacksNamespace?: (() => boolean) | undefined
   /**
    * The kinds of the columns, if the rule is a table of `Outbox.table`.
@@ -137,7 +137,10 @@ const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } 
   namespace: true
 }
 
-/** Throws unless PostgreSQL takes the name as it is: it would cut a longer one short, and two names could become one. */
+/**
+ * Throws unless PostgreSQL takes the name as it is. It would truncate a longer name, so that two names could become
+ * one.
+ */
 export const checkName = (what: string, name: unknown, maxBytes = 63): void => {
   const isText = typeof name === "string" && name !== "" && name.isWellFormed() && !name.includes("\0")
   if (isText && new TextEncoder().encode(name).length <= maxBytes) return
@@ -167,7 +170,7 @@ const listOf = <A>(what: string, list: ReadonlyArray<A>): ReadonlyArray<A> => {
   throw illegal(`${what} returns an array, not ${shown(list)}`)
 }
 
-/** Throws if the options are invalid. */
+/** Makes a rule. Throws if the options are invalid. */
 export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => {
   check(options)
   const { columns = {}, keys, name, namespace, schema, store, table, tags } = options

@@ -10,13 +10,13 @@ import type { Query } from "./Session.js"
 
 /** The notes that a writer waits for. */
 export interface Window extends Notes.Span {
-  /** Whether notes count that have been applied, and stay for a replica. */
+  /** Whether the writer also waits for notes that have been applied, but stay until a replica has them. */
   readonly awaitsReplicas: boolean
 }
 
 /** Where notes may still be. */
 export interface Cursors {
-  /** The cursor of a glance. Its places are the transactions that wrote the notes, also if those are postponed. */
+  /** The cursor of a glance. Its places are the transactions that wrote the notes, even for postponed notes. */
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
   /** Whether `ofAll` may be far behind, so that a poll begins with a survey. A glance would read other programs' backlogs. */
@@ -38,11 +38,11 @@ export interface Settings {
 export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   /** The first notes of a lane, among those that were not taken. */
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
-  /** False if those notes only wait for whoever has taken them. */
+  /** False if the notes of `headsOf` only wait for the process that has taken them. */
   readonly needsWork: boolean
-  /** Whether it has met the notes of several transactions. */
+  /** Whether the search has met the notes of several transactions. */
   readonly isBusy: boolean
-  /** The cursors for the next search. They stay if this one has left a part of the notes out. */
+  /** The cursors for the next search. They stay as they were if this search has left a part of the notes out. */
   readonly cursors: Cursors
 }
 
@@ -55,7 +55,7 @@ const headsAmong =
       .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
       .map(({ age, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
 
-/** Asks each lane. It also works on the table of 0.2.0. */
+/** Asks each lane for its first notes. This also works on the table of 0.2.0. */
 export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
   const { awaitsReplicas = true, before, since = 0 } = window ?? {}
   const parts = lanes.map((lane) => ({
@@ -80,7 +80,7 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
   })
 }
 
-/** Glances, and makes a survey if the notes are too many for that. */
+/** Finds the notes by a glance, or by a survey if they are too many for a glance. */
 export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
     const { cursors, isLeased, lanes, notes, window } = settings

@@ -1,6 +1,7 @@
 /**
- * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a note holds
- * no secret, and a process that does not know the kind applies the note as that of a text column with another name.
+ * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a note
+ * holds no secret, and a process that does not know the kind applies the note as if it came from a text column with
+ * another name.
  */
 import * as Sha256 from "../cache/keys/Sha256.js"
 
@@ -24,10 +25,13 @@ const asUuid = (text: string) =>
 export const hashesOf = (text: string): ReadonlyArray<string> =>
   [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
 
-/** A last word by which a name only speaks of a secret, as `token_type` does. */
+/** Matches the last word of a column's name that only describes a secret, as in `token_type`. */
 const aboutSecret = /^(?:id|uuid|type|kind|name|label|status|state|scope|version|count|at)$/
 
-/** Whether a column seems to hold secrets without that kind. An integer is a count or a reference, as `token_count` is. */
+/**
+ * Whether a column seems to hold secrets without having the kind `"secret"`. An integer is a count or a reference, as
+ * `token_count` is.
+ */
 export const isExposed = (column: string, kind: string): boolean => {
   const words = (column.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())
   return (

@@ -10,7 +10,7 @@ import type { Query } from "./Session.js"
 
 /**
  * Whether to apply a note now. A note that has been applied is applied again only when a further replica has got it,
- * and when it waits for nothing any more. More would only cost loads.
+ * and when it waits for nothing any more. Applying it more often would only cost loads.
  */
 const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
   before === null ||
@@ -26,7 +26,7 @@ export interface Settled {
   readonly hasProgressed: boolean
   /** Whether any note stays to be applied again. */
   readonly hasPostponed: boolean
-  /** Whether another process has taken a note too that had no lease. It may not have applied it yet. */
+  /** Whether another process has also taken a note that had no lease. That process may not have applied it yet. */
   readonly isContested: boolean
   readonly outage: NoMoreServers | undefined
 }
@@ -37,7 +37,7 @@ export interface Share {
   readonly taken: ReadonlyArray<Taken>
 }
 
-/** Settles the notes of some rules, in their order. One query removes all that are done. */
+/** Settles the notes of some rules, in the rules' order. One query removes all notes that are done. */
 export const settle = (
   { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
   shares: ReadonlyArray<Share>,

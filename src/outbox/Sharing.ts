@@ -1,6 +1,7 @@
 /**
  * Finds the other tables whose notes go to a rule's queue. A queue's name does not say which table a `search_path` has
- * found, and each note is applied once. So a program that has such a table and another cache discards this one's notes.
+ * found, and each note is applied once. So a program that has such a table and another cache discards this program's
+ * notes.
  */
 import { quoted } from "../model/shown.js"
 import * as Names from "./Names.js"

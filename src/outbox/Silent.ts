@@ -1,7 +1,8 @@
 /**
- * Gets rid of a connection that has fallen silent. `@effect/sql-pg` has no public way to close one: after an
- * interruption it goes back into the pool, where the user's next query would hang on it. So this file, and no other of
- * the outbox, uses a private member: the `pg` of a reserved connection, which is the client of node-postgres.
+ * Gets rid of a connection that has fallen silent. `@effect/sql-pg` has no public way to close a connection: after an
+ * interruption the connection goes back into the pool, where the user's next query would hang on it. So this file, and
+ * no other of the outbox, uses a private member: the `pg` of a reserved connection, which is the client of
+ * node-postgres.
  */
 import type * as SqlClient from "@effect/sql/SqlClient"
 import type * as SqlError from "@effect/sql/SqlError"
@@ -19,8 +20,8 @@ const clientOf = (connection: unknown): Closable | undefined =>
   Predicate.hasProperty(connection, "pg") && isClosable(connection.pg) ? connection.pg : undefined
 
 /**
- * Closes the connection if that is possible, and tells what must become of its query. That is left to end by itself, so
- * a connection that cannot be closed stays out of the pool until it answers or breaks.
+ * Closes the connection if that is possible, and tells what must become of its query. The query is left to end by
+ * itself, so a connection that cannot be closed stays out of the pool until it answers or breaks.
  */
 export const abandon = (connection: unknown): "leave" | "interrupt" => {
   clientOf(connection)?.end(() => {})

@@ -2,7 +2,10 @@
 import * as Names from "./Names.js"
 import { array, identifier, literal } from "./Quote.js"
 
-/** Its text changes when the table of notes, or the function of one of these rules, is made, dropped or renamed. */
+/**
+ * An expression whose text changes when the table of notes, or the function of one of these rules, is made, dropped or
+ * renamed.
+ */
 export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
   const homes = array(Names.homes(option), "name")
   const inHome = `in (select oid from pg_namespace where nspname = any (${homes}))`
@@ -13,8 +16,9 @@ export const exact = (option: string | undefined, rules: ReadonlyArray<string>):
 }
 
 /**
- * Its text changes whenever that of {@link exact} does, and also with the rules of other programs. It names no rule and
- * has one subquery, so it is cheap enough for each look at the notes. One range of the index has both kinds of functions.
+ * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
+ * It names no rule and has one subquery, so it is cheap enough for each look at the notes. One range of the index has
+ * both kinds of functions.
  */
 export const rough = (option: string | undefined): string => {
   const namespace = (home: string) => `to_regnamespace(${literal(identifier(home))})`

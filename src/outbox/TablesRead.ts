@@ -1,6 +1,6 @@
 /**
- * Asks PostgreSQL which tables some statements read, for audits in tests. They run again in a read-only transaction, whose
- * locks then name the tables, also those behind views, policies and functions.
+ * Asks PostgreSQL which tables some statements read, for audits in tests. The statements run again in a read-only
+ * transaction, whose locks then name the tables, including tables behind views, policies and functions.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -11,7 +11,7 @@ import * as KeptAnswers from "./KeptAnswers.js"
 import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 
-/** These are in milliseconds. A statement that takes longer is only planned. */
+/** The time limits of one statement and of all, in milliseconds. A statement that takes longer is only planned. */
 const limits = { statement: 2000, all: 15_000 }
 
 const oidsOf = (names: string) =>
@@ -22,8 +22,9 @@ const prepare = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
   set_config('statement_timeout', '${limits.statement}', true), set_config('jit', 'off', true)`
 
 /**
- * The tables that are locked for reading, except PostgreSQL's own. A table's triggers cover its partitions and children,
- * so those count as their ancestors do. Before PGlite 0.4, the only backend has the id 0, and its locks have none.
+ * The tables that are locked for reading, except PostgreSQL's own. A table's triggers cover its partitions and
+ * children, so a partition or child counts as its ancestors do. Before PGlite 0.4, the only backend has the id 0, and
+ * its locks have no `pid`.
  */
 const locked = `with recursive read(member) as (
     select relation from pg_locks where coalesce(pid, 0) = pg_backend_pid() and locktype = 'relation' and relation >= 16384
@@ -37,7 +38,7 @@ select member::regclass::text as name, coalesce(bool_or(ancestor = any($2::text:
 
 /** The ways to have a statement take its locks, the best first. Planning alone does not look into functions. */
 const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyArray<string> => {
-  // A text without parameters may have several statements, and the later ones would run as they are.
+  // A text without parameters may have several statements, and the later statements would run without `explain`.
   if (parameters.length === 0 && /;.*(\b(commit|end|rollback|abort|prepare)\b|advisory)/is.test(text)) return []
   if (/^\s*set\s/i.test(text)) return [text]
   // A rollback does not release a session's advisory lock.
@@ -54,7 +55,10 @@ const reasonOf = (error: unknown): string => {
   return quotesValues.test(code) ? `it fails with PostgreSQL's error ${code}` : String(error)
 }
 
-/** Other statements, such as `lock` and `show`, cannot be planned, and give no rows of a table. An unknown text is empty. */
+/**
+ * Whether a statement may read a table. Other statements, such as `lock` and `show`, cannot be planned, and give no
+ * rows of a table. An unknown text is empty, and counts as a read.
+ */
 const mayRead = (text: string) => /^$|\bselect\b|^\s*(?:copy|execute)\b/i.test(text)
 
 const inTransaction = (
@@ -81,7 +85,10 @@ const inTransaction = (
     return { tables: rows.map(({ listed, name }) => ({ name, isListed: listed === "true" })), unknown }
   }).pipe(Effect.scoped)
 
-/** `listed` are the tables of the outbox and `declared` those of a load, by their quoted names. */
+/**
+ * Makes the function that asks which tables a load's statements read. `listed` are the outbox's tables and `declared`
+ * the load's tables, by their quoted names.
+ */
 export const make = (pool: Pool, listed: ReadonlyArray<string>): Database["ask"] => {
   const kept = KeptAnswers.make()
   return Effect.fnUntraced(function* (statements, declared) {

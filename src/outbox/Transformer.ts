@@ -12,7 +12,10 @@ export const current = /* @__PURE__ */ globalValue(transformerKey, () =>
   FiberRef.unsafeMake(Option.none<Statement.Statement.Transformer>())
 )
 
-/** A transformer of the user's runs first. In a batched traversal, resolvers run outside the effect, and get the hook too. */
+/**
+ * Calls `onStatement` for each SQL statement of an effect, after any transformer of the user's. In a batched traversal,
+ * resolvers run outside the effect, and get the hook too.
+ */
 export const observe = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>

@@ -1,9 +1,9 @@
 /**
- * Lets commits wake the layer, and says so where they cannot. The migration adds `NOTIFY` only when asked to, since
- * that makes commits wait for each other.
+ * Lets commits wake the layer, and warns where they cannot. The migration adds `NOTIFY` only when asked to, since that
+ * makes commits wait for each other.
  *
- * COMPAT(0.2.0, programs): Its layer listened by default, so a program may have a long `pollInterval` and no `listen`.
- * Such a layer listens if its triggers notify, which costs the writers nothing more.
+ * COMPAT(0.2.0, programs): That release's layer listened by default, so a program may have a long `pollInterval` and no
+ * `listen`. Such a layer listens if its triggers notify, which costs the writers nothing more.
  */
 import type * as SqlClient from "@effect/sql/SqlClient"
 import * as Duration from "effect/Duration"
@@ -60,7 +60,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     yield* isAnySilent() ? warnOfSilence : Fibers.forkScoped(Effect.zipRight(until(isAnySilent), warnOfSilence))
 
     const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
-    // A notification only saves time: the next poll finds what a lost one would have announced.
+    // A notification only saves time: the next poll finds what a lost notification would have announced.
     yield* until(() => listen === true || silent().length < rules.length).pipe(
       Effect.flatMap(() => listenOnce(sql, settings)),
       Effect.catchAllCause((cause) =>
@@ -73,8 +73,9 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
   })
 
 /**
- * Listens until the connection is silent. Commits from before its `LISTEN` are not announced, and not every driver tells
- * when that has taken effect. So the layer notifies itself until it hears something, unless a poll comes as soon.
+ * Listens until the connection is silent. Commits from before its `LISTEN` are not announced, and not every driver
+ * tells when the `LISTEN` has taken effect. So the layer notifies itself until it hears something, unless the next poll
+ * comes just as soon.
  */
 const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {

@@ -1,21 +1,25 @@
 /**
- * Tells the statements that may write from those that only read, by their words. Each doubt counts as a write, which
- * costs one query.
+ * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
+ * write, which costs one query.
  */
 
 /** The first word, after any parentheses and comments. It does not match behind a nested comment. */
 const firstWord = /^(?:[\s(]|--[^\n\r]*[\n\r]|\/\*(?:(?!\*\/|\/\*).)*\*\/)*([a-z]+)/is
 
-/** A statement's first word in lower case, or the empty text if that is in doubt, and the rest of the statement. */
+/**
+ * A statement's first word in lower case, or the empty text if the word is uncertain, and the rest of the statement.
+ */
 export const firstWordOf = (text: string): readonly [word: string, rest: string] => {
   const [start = "", word = ""] = firstWord.exec(text) ?? []
   return [word.toLowerCase(), text.slice(start.length)]
 }
 
-/** These statements write only if they name a write, as a `WITH` can. */
+/** The first words of statements that write only if they contain a write, as a `WITH` can. */
 const wrappers = ["with", "explain", "copy"]
 
-/** These change no rows: they read, or concern the session, its cursors and its savepoints. */
+/**
+ * The first words of statements that change no rows: they read, or concern the session, its cursors and its savepoints.
+ */
 const readers = [
   ...["select", "values", "table", "show", ...wrappers],
   ...["set", "reset", "discard", "deallocate", "lock", "listen", "unlisten", "notify"],
@@ -26,8 +30,9 @@ const readers = [
 const calls = /(?<![\p{L}\p{N}_$])[\p{L}\p{N}_$]+(?="?\s*\()/gu
 
 /**
- * An expression for a JSON array of the names of the functions that may write. PostgreSQL lets only volatile ones do
- * that. Its own functions have lower ids, and those of extensions in C are mostly generators of ids.
+ * An expression for a JSON array of the names of the functions that may write. PostgreSQL lets only volatile functions
+ * write. Its own functions, which have lower ids, are left out. So are the functions of extensions in C, which are
+ * mostly generators of ids.
  */
 export const functions = `(select coalesce(json_agg(distinct proname), '[]')::text from pg_proc
   where oid >= 16384 and provolatile = 'v' and prorettype <> 'trigger'::regtype
@@ -35,7 +40,7 @@ export const functions = `(select coalesce(json_agg(distinct proname), '[]')::te
 
 const calledIn = (text: string): ReadonlyArray<string> => text.toLowerCase().match(calls) ?? []
 
-/** The words by which {@link mayWrite} knows the functions in that array. */
+/** The words by which {@link mayWrite} recognizes the functions in the JSON array of {@link functions}. */
 export const wordsOf = (json: string): ReadonlySet<string> => {
   const names: ReadonlyArray<string> = JSON.parse(json)
   return new Set(names.flatMap((name) => calledIn(`${name}(`)))

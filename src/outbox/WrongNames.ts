@@ -1,6 +1,6 @@
 /**
  * The SQL that fails the migration for a table or a column that does not exist, with the remedy. The errors have the
- * codes of PostgreSQL's own, by which drivers classify them.
+ * same codes as PostgreSQL's own errors, by which drivers classify them.
  */
 import * as Names from "./Names.js"
 import { array, identifier, literal } from "./Quote.js"

@@ -1,7 +1,8 @@
 /**
- * Tells audits which loads a driver's statement belongs to. A promise belongs to the loads of the fiber that has made it,
- * and so do the promises that its callbacks make. An `AsyncLocalStorage` would not do: one callback of Effect's scheduler
- * runs the fibers of many loads, and of none. The hook of Node.js is enabled only while an audited load runs.
+ * Tells audits which loads a driver's statement belongs to. A promise belongs to the loads of the fiber that has made
+ * it, and so do the promises that its callbacks make. An `AsyncLocalStorage` would not do: one callback of Effect's
+ * scheduler runs the fibers of many loads, and fibers outside any load. The hook of Node.js is enabled only while an
+ * audited load runs.
  */
 import * as Effect from "effect/Effect"
 import * as Undeclared from "../../cache/audit/Undeclared.js"
@@ -28,7 +29,10 @@ const current = (): Enclosing.Loads => {
   return (tracking && owners.get(tracking.resource())) ?? Enclosing.none
 }
 
-/** Undefined in a runtime that has no such hook, or one that is never called, as Bun's. */
+/**
+ * Makes the async hook that follows promises. Gives undefined in a runtime that has no such hook, or never calls it, as
+ * Bun does.
+ */
 const track = () => {
   const hooks = NodeInternals.asyncHooks()
   let isCalled = false
@@ -46,7 +50,7 @@ const track = () => {
   return hooks && hook && isCalled ? { hook, resource: hooks.executionAsyncResource } : undefined
 }
 
-/** Is called when a driver gets the hook. */
+/** Turns the tracking on. This is called when a driver is wrapped. */
 export const enable = (): void => {
   isEnabled = true
 }

@@ -10,9 +10,12 @@ import * as Steps from "./Steps.js"
 import { Writes } from "./Writes.js"
 
 export interface Statement {
-  /** Undefined if the driver does not show it. */
+  /** The statement's text; undefined if the driver does not show it. */
   readonly text: string | undefined
-  /** Undefined if the statement is no load's, or if the audit learns of it in another way. */
+  /**
+   * The parameters, for audits. Undefined if the statement belongs to no load, or if the audit learns of it in another
+   * way.
+   */
   readonly parameters: ReadonlyArray<unknown> | undefined
 }
 
@@ -41,9 +44,15 @@ export class Connection implements Sender, Lendable {
   readonly #driver: object
   readonly #lending: Lending | undefined
   #transaction: Writes | undefined
-  /** While the outbox has the connection, the user's statements are held here. `ended` is there once it has it. */
+  /**
+   * While the outbox has the connection, the user's statements are held here. `ended` is set once the outbox has got
+   * its lease.
+   */
   #loan: { readonly held: Array<() => void>; ended?: Promise<void> } | undefined
-  /** The commits that wait for their notes. A connection that is back in its pool is not the hook's to lend. */
+  /**
+   * The commits that wait for their notes. The set is replaced on release, since the hook must not lend a connection
+   * that is back in its pool.
+   */
   #waiting = new Set<object>()
 
   /** `driver` is the object that the user has given to the hook. */
@@ -57,7 +66,7 @@ export class Connection implements Sender, Lendable {
     return this.whenFree(() => this.#send(steps, run))
   }
 
-  /** Runs something of the user's at once, or in its turn after the outbox's loan. */
+  /** Runs an operation of the user's at once, or in its turn after the outbox has returned the connection. */
   whenFree<A>(run: () => Promise<A>): Promise<A> {
     if (this.#loan === undefined) return run()
     return new Promise((resolve) => this.#inTurn(() => resolve((async () => run())())))
@@ -116,7 +125,8 @@ export class Connection implements Sender, Lendable {
           },
           release: () => {
             own.release()
-            // The held statements must not run in the outbox's fiber, whose loads an audit would take for theirs.
+            // The held statements must not run in the outbox's fiber, since an audit would attribute them to that
+            // fiber's loads.
             queueMicrotask(takeBack)
           }
         }),
@@ -129,7 +139,7 @@ export class Connection implements Sender, Lendable {
 
   #inTurn(run: () => void): void {
     if (this.#loan === undefined) return void run()
-    // A tracer of the driver, or an audit, must find the caller's context, and not that of the loan's end.
+    // A tracer of the driver, or an audit, must find the caller's context, and not the context in which the loan ends.
     const bound = AsyncContext.bind(run)
     this.#loan.held.push(() => bound(undefined))
   }
@@ -153,7 +163,10 @@ export class Connection implements Sender, Lendable {
     return committed === undefined ? result : result.finally(() => this.#await(committed, waiting))
   }
 
-  /** Updates the transaction's state, and gives the writes that the steps commit. The first commit's wait covers later ones. */
+  /**
+   * Updates the transaction's state, and gives the writes that the steps commit. The first commit's wait covers the
+   * later commits.
+   */
   #follow(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
     let committed: Writes | undefined
     const commit = (writes: Writes) => {

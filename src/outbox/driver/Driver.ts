@@ -39,7 +39,9 @@ const make = (given: unknown): Hooked => {
   throw illegal(`${drivers}, not ${Predicate.isPromiseLike(given) ? "a promise: await it" : kindOf(given)}`)
 }
 
-/** The drivers that have a hook. Both a driver and its proxy lead to it, also in another copy of the package. */
+/**
+ * The drivers that have a hook. Both a driver and its proxy are keys for the hook, also in another copy of the package.
+ */
 const known = /* @__PURE__ */ perProcess(
   "Outbox/1/drivers",
   () => new WeakMap<object, Hooked & { readonly driver: object }>()

@@ -3,8 +3,8 @@
 export type Members = Record<PropertyKey, unknown>
 
 /**
- * `members` take the place of the object's own. A spy that replaces one of them changes only the proxy. On the driver,
- * the spy and the hook would call each other for ever.
+ * Makes the proxy, in which `members` take the place of the object's own members. A spy that replaces one of them
+ * changes only the proxy. If it changed the driver, the spy and the hook would call each other for ever.
  */
 export const make = <A extends object>(
   target: A,
@@ -20,7 +20,8 @@ export const make = <A extends object>(
       const isMethod = typeof member === "function" && key !== "constructor" && !Object.hasOwn(target, key)
       // A function's own `call` and `apply` must call the proxy.
       if (!isMethod || apply !== undefined) return member
-      // A method may use private fields, which a proxy lacks. One that returns its object returns the proxy.
+      // A method may use private fields, which a proxy lacks. A method that returns its object returns the proxy
+      // instead.
       return (...parts: Array<unknown>) => {
         const result: unknown = Reflect.apply(member, target, parts)
         return result === target ? proxy : result

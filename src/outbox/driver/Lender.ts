@@ -1,7 +1,7 @@
 /**
- * Finds the outbox a connection of the user's driver. A library holds its connection until its commit has returned, and
- * the commit waits for the outbox's queries. With as many writers as the pool has connections, none would be left for
- * those queries. So the outbox borrows the connection of a waiting writer if the pool is full.
+ * Finds a connection of the user's driver for the outbox. A library holds its connection until its commit has returned,
+ * and the commit waits for the outbox's queries. With as many writers as the pool has connections, none would be left
+ * for those queries. So the outbox borrows the connection of a waiting writer if the pool is full.
  */
 
 /** A connection that the outbox has to itself. */
@@ -15,7 +15,7 @@ export interface Lease {
 }
 
 export interface Lendable {
-  /** Undefined if the connection is in a transaction, or is lent already. */
+  /** Lends the connection. Gives undefined if it is in a transaction, or is lent already. */
   readonly borrow: () => Promise<Lease> | undefined
 }
 
@@ -43,7 +43,7 @@ export class Lender {
     if (this.#pool !== undefined) this.#offers.delete(connection)
   }
 
-  /** Gives the offered connections that are free to those who wait for one. */
+  /** Gives the offered connections that are free to the borrowers that wait. */
   serve(): void {
     if (this.#borrowers.size === 0 || this.#pool?.isFull() === false) return
     for (const offer of this.#offers) {
@@ -55,7 +55,7 @@ export class Lender {
     }
   }
 
-  /** Gives a connection of the pool or a borrowed one, whichever comes first. */
+  /** Gives a connection of the pool or a borrowed connection, whichever comes first. */
   lease(): Promise<Lease> {
     return new Promise((resolve, reject) => {
       this.#borrowers.add(resolve)
@@ -78,7 +78,10 @@ export interface Hooked {
 export const unseenTransaction = (): Error =>
   new Error("its connection is in a transaction that has not begun through Outbox.driver, or was left open")
 
-/** The two times are equal only in a transaction's first statement, and only by the simple protocol. */
+/**
+ * A query that has a row only if the connection was in no transaction. The two times are equal only in a transaction's
+ * first statement, and only by the simple protocol.
+ */
 const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
 
 /**

@@ -18,9 +18,13 @@ export interface PGlite extends Queryable {
   readonly transaction: <A>(body: (tx: Queryable) => Promise<A>) => Promise<A>
 }
 
-/** `transaction` is the only way to have PGlite to oneself. The outbox ends that transaction, and begins its own. */
+/**
+ * Leases the connection. `transaction` is the only way to get exclusive use of a PGlite, so the outbox calls it, ends
+ * that transaction, and begins its own.
+ */
 const leaseOf = async (pglite: PGlite): Promise<Lease> => {
-  // A local setting outlasts its statement only in a transaction. A test may have stopped the clock that `ifIdle` needs.
+  // This finds an open transaction, since a local setting outlasts its statement only there. `ifIdle` would not do,
+  // since a test may have stopped the clock that it needs.
   await pglite.exec("select set_config('ghostdb.probe', 'on', true)")
   const [probe] = await pglite.exec("select 1 where current_setting('ghostdb.probe', true) = 'on'")
   if (probe?.rows.length !== 0) throw unseenTransaction()

@@ -32,7 +32,10 @@ export interface Pool extends Queryable {
 
 const isCallback = (value: unknown): value is Callback => typeof value === "function"
 
-/** A query is a text, its options, or an object such as a cursor. A stream has its cursor as a member. */
+/**
+ * Reads the statement from the arguments of `query`, which takes a text, its options, or an object such as a cursor. A
+ * stream has its cursor as a member.
+ */
 const statementOf = (query: unknown, values: unknown): Statement => {
   const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
   if (text === undefined && Predicate.isObject(cursor)) return statementOf(cursor, undefined)
@@ -72,8 +75,9 @@ const queryOf =
 const ignore = () => {}
 
 /**
- * Without a listener, the error of a connection that breaks between two queries would end the process. A client outside a
- * pool has no `release`, and is never ended, since nothing would replace it.
+ * Leases a client, and listens to its errors. Without a listener, the error of a connection that breaks between two
+ * queries would end the process. A client outside a pool has no `release`, and is never ended, since nothing would
+ * replace it.
  */
 const leaseOf = (client: Client, release?: (isBroken: boolean) => void): Lease => {
   let isBroken = false
@@ -83,7 +87,8 @@ const leaseOf = (client: Client, release?: (isBroken: boolean) => void): Lease =
       try {
         return (await client.query(text, [...parameters])).rows
       } catch (error) {
-        // Only the server's refusal of a statement leaves the connection fit for use. Its class 57P ends the session.
+        // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
+        // session.
         const { code, severity } = Object(error)
         isBroken ||= severity === undefined || severity === "FATAL" || /^57P/.test(code)
         throw error

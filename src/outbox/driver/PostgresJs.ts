@@ -11,7 +11,7 @@ type Made = (...parts: Array<unknown>) => object
 interface Sql extends Made {
   readonly unsafe: Made
   readonly file: Made
-  /** Version 4 has added this. */
+  /** A method that only version 4 of postgres.js has. */
   readonly batch: Made
 }
 
@@ -89,7 +89,8 @@ export const ofPostgresJs = (client: Client): Hooked => {
   const lender = new Lender({
     isFull,
     lease: async () => {
-      // A query cannot leave the pool's queue. This empty one waits there, so that the outbox can still borrow meanwhile.
+      // A query cannot leave the pool's queue. So an empty query waits there in place of the outbox's query, so that
+      // the outbox can still borrow meanwhile.
       if (isFull() && only?.isInTransaction !== true) await client.unsafe("select")
       return Leases.ofPool(client, () => only?.isInTransaction === true)
     }

@@ -1,7 +1,7 @@
 /**
- * The outbox's own queries on postgres.js. On the pool, each is one text, which PostgreSQL runs as one transaction. The
- * driver's own ways to keep a connection are not safe in version 3: `reserve` loses one that is reconnecting, and `begin`
- * can leave one in a transaction if its pipeline is full.
+ * The outbox's own queries on postgres.js. On the pool, each query is one text, which PostgreSQL runs as one
+ * transaction. The driver's own ways to keep a connection are not safe in version 3: `reserve` loses a connection that
+ * is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
 import type { Lease } from "./Lender.js"
 import { inline } from "./Tokens.js"
@@ -28,8 +28,8 @@ type RawRows = ReadonlyArray<ReadonlyArray<Uint8Array | null>> & {
 const decoder = /* @__PURE__ */ new TextDecoder()
 
 /**
- * Runs a query without the client's transforms, which only version 4 can turn off. Raw rows escape those of values, and
- * the words of the query tell the true names of the columns.
+ * Runs a query without the client's transforms, which only version 4 can turn off. Raw rows bypass the transforms of
+ * values, and the words of the query tell the true names of the columns.
  */
 const rowsOf = async ({ options }: Client, sql: Sql, text: string, parameters: ReadonlyArray<unknown>) => {
   const query = Object(sql.unsafe(text, [...parameters])).raw()
@@ -49,7 +49,10 @@ const isDisconnection = (error: unknown): boolean => {
   return severity === "FATAL" || syscall !== undefined || /^CONNECTION_/.test(code)
 }
 
-/** A reserved connection. Once it has closed, version 3 throws outside all promises if it gets a query or is released. */
+/**
+ * A lease on a reserved connection. Once the connection has closed, version 3 throws outside all promises if it gets a
+ * query or is released.
+ */
 export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease => {
   let closed: { readonly error: unknown } | undefined
   const query: Lease["query"] = async (text, parameters) => {
@@ -66,8 +69,9 @@ export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease 
 const pause = 5
 
 /**
- * The pool. Only an audit sends `begin`, and gets a reserved connection for that. `isInTransaction` tells whether the
- * user has sent a plain `BEGIN`, as a pool of one connection allows: the outbox's query would become part of that.
+ * A lease on the pool. Only an audit sends `begin`, and gets a reserved connection for that. `isInTransaction` tells
+ * whether the user has sent a plain `BEGIN`, as a pool of one connection allows: the outbox's query would become part
+ * of that transaction.
  */
 export const ofPool = (client: Client, isInTransaction: () => boolean): Lease => {
   let reserved: Lease | undefined
@@ -79,7 +83,10 @@ export const ofPool = (client: Client, isInTransaction: () => boolean): Lease =>
     }
     return run()
   }
-  /** The outbox's queries are safe to repeat. Version 3 also gives the error of a closed connection to the next query. */
+  /**
+   * Sends a query, and repeats it after a disconnection, which is safe for the outbox's queries. Version 3 also gives
+   * the error of a closed connection to the next query.
+   */
   const send = (text: string, parameters: ReadonlyArray<unknown>, repeats = 2): ReturnType<Lease["query"]> =>
     inTurn(() => rowsOf(client, client, text, parameters)).catch((error: unknown) =>
       repeats > 0 && !isAbandoned && isDisconnection(error)

@@ -1,6 +1,7 @@
 /**
- * Follows a query of postgres.js. That is a promise which is sent when somebody awaits it, and until then it may become
- * a fragment of another query. So it stays the driver's object, and gets methods of its own in front of its class's.
+ * Follows a query of postgres.js. Such a query is a promise which is sent when somebody awaits it, and until then it
+ * may become a fragment of another query. So it stays the driver's object, and gets methods of its own that shadow the
+ * methods of its class.
  */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "./Callers.js"
@@ -13,7 +14,7 @@ type Method = (...parts: Array<unknown>) => unknown
 export interface Source {
   readonly strings: ReadonlyArray<string> | undefined
   readonly values: ReadonlyArray<unknown>
-  /** The text has its placeholders already, as that of `unsafe` does. */
+  /** Whether the text has its placeholders already, as the text of `unsafe` does. */
   readonly isPlain: boolean
 }
 
@@ -98,7 +99,7 @@ export const follow = (query: object, source: Source, sender: Sender): object =>
     return sent
   }
 
-  /** From here on the query is the driver's alone. */
+  /** Removes the hook's methods, so that the driver alone handles the query from here on. */
   const pass = () => {
     for (const name of Object.keys(methods)) Reflect.deleteProperty(query, name)
     if (sent === undefined) sender.pass(read(), () => {})

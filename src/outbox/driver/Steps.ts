@@ -1,4 +1,4 @@
-/** Splits the text of a query into its statements, and tells those that begin and end a transaction. */
+/** Splits the text of a query into its statements, and recognizes the statements that begin and end a transaction. */
 import * as Writing from "../Writing.js"
 import { split } from "./Tokens.js"
 
@@ -31,6 +31,6 @@ const stepsOf = (text: string): ReadonlyArray<Step> => {
   }
 }
 
-/** An unknown text, as that of a file, is one statement without words, which counts as a write. */
+/** The steps of a text. An unknown text, such as a file's, is one statement without words, which counts as a write. */
 export const of = (text: string | undefined): ReadonlyArray<Step> =>
   text === undefined ? [{ text: "" }] : split(text).flatMap(stepsOf)

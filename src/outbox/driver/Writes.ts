@@ -1,4 +1,7 @@
-/** Knows whether a transaction has written, and waits for its notes. A statement outside of one is its own transaction. */
+/**
+ * Knows whether a transaction has written, and waits for its notes. A statement outside a transaction is its own
+ * transaction.
+ */
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.js"
 import * as Writing from "../Writing.js"
@@ -36,7 +39,10 @@ export class Writes {
     if (this.#sample === undefined ? this.#mayWrite(text) : Writing.changesCatalog(text)) this.#sample = text
   }
 
-  /** Plain writes count even if no outbox runs, since one may start before the commit. Only an outbox knows the functions that write. */
+  /**
+   * Whether a statement may write. Plain writes count even if no outbox runs, since an outbox may start before the
+   * commit. Only an outbox knows the functions that write.
+   */
   #mayWrite(text: string): boolean {
     if (Writing.mayWrite(text, noFunctions)) return true
     return Outboxes.ofDriver(this.#driver).some(({ forStatements }) => forStatements?.([text]) !== undefined)
