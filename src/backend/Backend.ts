@@ -30,9 +30,9 @@ export interface Commands {
   readonly add: (entries: ReadonlyArray<Entry>, options?: WriteOptions) => Results<Answer.Written>
   readonly delete: (keys: ReadonlyArray<string>, options?: WriteOptions) => Results<DeleteResult>
   /**
-   * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and one that does
-   * not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server
-   * may keep an old one until the load is over.
+   * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and a server that
+   * does not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the
+   * server may keep an old entry until the load is over.
    */
   readonly fences: (
     keys: ReadonlyArray<Located>,
@@ -43,16 +43,20 @@ export interface Commands {
   readonly holds: (fenced: ReadonlyArray<Fenced>, options?: Options) => Effect.Effect<ReadonlyArray<boolean>>
   /**
    * Gives back fences that no `put` has used, each once, for servers that keep something for a fence. It does not wait
-   * for them, and other loads of the keys keep their fences.
+   * for the servers, and other loads of the keys keep their fences.
    */
   readonly release: (unused: ReadonlyArray<Fenced>) => Effect.Effect<void>
-  /** Counts a rate limit on the server. An outage is always an error. A wrapper has none, since it may rename keys. */
+  /**
+   * Counts a rate limit on the server. An outage is always an error. A wrapper lacks this command, since it may rename
+   * keys.
+   */
   readonly count?: Counter | undefined
 }
 
 /**
- * The commands with none left out. A new one is optional in {@link Commands}, because a back end of another copy of the
- * package may lack it. Back ends and middleware of this copy have this type, so the compiler asks each what it does.
+ * The commands with none left out. A new command is optional in {@link Commands}, because a back end of another copy of
+ * the package may lack it. Back ends and middleware of this copy have this type, so the compiler makes each of them say
+ * what it does with every command.
  */
 export type EveryCommand = { readonly [Name in keyof Required<Commands>]: Commands[Name] }
 
@@ -71,21 +75,21 @@ export interface Backend extends Commands {
   /** True if a read may be answered from this process, unless it is `fresh`. */
   readonly isNear: boolean
   /**
-   * This is set if the commands go through a service that a user has written. If that was made as `{ ...client, get }`,
-   * `spreads` is the back end of that client.
+   * This is set if the commands go through a service that a user has written. If the service was made as
+   * `{ ...client, get }`, `spreads` is the back end of that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
   /** True while a fence takes a round trip of its own, and the server is known to give one. That is so on Redis. */
   readonly takesClaims?: (() => boolean) | undefined
-  /** A store may put middleware of its own on the back end of a service, which is then this one. */
+  /** The service's own back end, if a store has put middleware of its own on it. */
   readonly base?: Backend | undefined
   /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
   readonly peek?: ((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) | undefined
-  /** Names the server of a key, and says for how many milliseconds that keeps the entry, if it knows. */
+  /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
     | undefined
-  /** Opens more connections to the nodes for long polls, since commands must not queue behind those. */
+  /** Opens more connections to the nodes for long polls, since commands must not queue behind a long poll. */
   readonly connect?:
     | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)
     | undefined
@@ -100,8 +104,8 @@ export interface Options {
   /** The command is part of a read, and fails once its server has been silent for this many milliseconds. */
   readonly readTimeout?: number | undefined
   /**
-   * If a user's wrapper passes the command on to a client, it goes to the back end that this gives for the client's. A
-   * near cache above the wrapper answers in this way in the client's place.
+   * If a user's wrapper passes the command on to a client, the command goes to the back end that this function gives
+   * for the client's back end. In this way, a near cache above the wrapper answers in the client's place.
    *
    * COMPAT(0.3.0, programs): Only the near cache of a copy of that release reads `isRenamed`.
    */
@@ -113,7 +117,9 @@ export interface ReadOptions extends Options {
   readonly fresh?: boolean | undefined
   /** A near cache holds the value for at most this many milliseconds. A store passes its TTL here. */
   readonly holdFor?: number | undefined
-  /** If values carry their own expiry, this tells a near cache that time, in milliseconds since 1970. */
+  /**
+   * If values carry their own expiry, this function gives a near cache a value's expiry, in milliseconds since 1970.
+   */
   readonly expiryOf?: ((value: Json) => number) | undefined
   /** If this is true, a hit says how long its entry has left, provided that the server can tell. */
   readonly withTimeLeft?: boolean | undefined
@@ -122,7 +128,10 @@ export interface ReadOptions extends Options {
 export interface ReadManyOptions extends ReadOptions {
   /** A back end may call this with results that arrive before the others, so that a slow node holds up only its keys. */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
-  /** The caller can do without the keys for which this holds, so a back end may leave them unread. `Guesses.ts` says when. */
+  /**
+   * The caller can do without the keys for which this function returns true, so a back end may leave them unread.
+   * `Guesses.ts` says when.
+   */
   readonly isGuess?: ((key: string) => boolean) | undefined
 }
 
@@ -146,7 +155,10 @@ export interface Entry {
   readonly key: string
   readonly value: unknown
   readonly ttl: Ttl
-  /** With a fence, a `put` stores the entry only if its key was not written since. So does an `add` on a node. */
+  /**
+   * With a fence, a `put` stores the entry only if its key was not written since. The same holds for an `add` on a
+   * node.
+   */
   readonly fence?: Fence | undefined
 }
 
@@ -161,7 +173,7 @@ export interface Origin {
 
 /**
  * An `"unknown"` entry is kept where this package cannot see it, so only another read can tell whether somebody's load
- * has filled it. A `"bypassed"` one is that of a wrapper which has not asked its client, and which no load will fill.
+ * has filled it. A `"bypassed"` entry belongs to a wrapper that has not asked its client, so no load will fill it.
  */
 export type Doubt = "unknown" | "bypassed"
 
@@ -179,7 +191,10 @@ export interface Decoded {
 }
 
 export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }
-/** A miss `isOutage` if no server has answered, and the back end fails open. A guess that was given up `isUnread`. */
+/**
+ * A miss has `isOutage` if no server has answered and the back end fails open. It has `isUnread` if its key was a guess
+ * that the read has given up.
+ */
 export type Miss = Answer.Miss &
   Pick<Located, "origin"> & { readonly isOutage?: boolean | undefined; readonly isUnread?: boolean | undefined }
 export type Read = Hit | Miss

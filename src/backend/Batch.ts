@@ -14,8 +14,8 @@ export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
 
 /**
  * The iterable for an effect that may run again, as a retry does. It is read in each run, since a collection may have
- * changed. If reading uses it up, as it does `map.keys()`, later runs get the same items, or the same error. What is no
- * iterable is left to {@link iterable}.
+ * changed. If reading uses it up, as it does `map.keys()`, later runs get the same items, or the same error. An
+ * argument that is not iterable is left to {@link iterable}.
  */
 export const repeatable = <A>(items: Iterable<A>): Iterable<A> => {
   if (Array.isArray(items) || typeof items === "string" || !Predicate.isIterable(items)) return items

@@ -98,7 +98,10 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
 
 type Place = Pick<ClientContext, "scope" | "tasks">
 
-/** COMPAT(0.2.0, programs): The tasks of clients that a copy of that release has made, which keep none themselves. */
+/**
+ * COMPAT(0.2.0, programs): The tasks of clients that a copy of that release has made, since such clients keep no tasks
+ * themselves.
+ */
 const ofOlderClients = /* @__PURE__ */ new WeakMap<Place, Tasks>()
 
 /** The background work that `GhostDB.awaitIdle` waits for. */

@@ -37,7 +37,7 @@ export class Grace<A> {
     private readonly giveUp: (results: Array<KeyResult<A>>) => void
   ) {}
 
-  /** A result has arrived at this time of the monotonic clock, and others have not. */
+  /** Starts the grace period. A result has arrived at this time of the monotonic clock, and others have not. */
   start(now: number): void {
     this.#cancel ??= this.deadlines.add(now + grace, () => {
       this.#cancel = undefined
@@ -47,7 +47,7 @@ export class Grace<A> {
     })
   }
 
-  /** The command has ended. */
+  /** Cancels the grace period, because the command has ended. */
   end(): void {
     this.#cancel?.()
   }

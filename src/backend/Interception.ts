@@ -1,7 +1,7 @@
 /**
  * A user's wrapper passes on nothing but a key, a value and a TTL. So while `FromService` calls a wrapper, it leaves an
- * interceptor in the fiber, and each service of this package that the wrapper reaches hands its command to that. No
- * other part of a back end travels outside its arguments.
+ * interceptor in the fiber, and each service of this package that the wrapper reaches hands its command to the
+ * interceptor. No other part of a back end travels outside its arguments.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -23,7 +23,7 @@ export const direct: Interceptor = {
   delete: (backend, key) => backend.delete([key])
 }
 
-// Forked fibers inherit it, since a wrapper may run commands concurrently or with a timeout.
+// Forked fibers inherit the interceptor, since a wrapper may run commands concurrently or with a timeout.
 const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
   `effect-ghostdb/${version}/Interceptor`,
   undefined

@@ -1,4 +1,7 @@
-/** Middleware turns one back end into another. This file has what several kinds share, and the kind that all have. */
+/**
+ * Middleware turns one back end into another. This file has the helpers that several kinds of middleware share, and
+ * `announcingWrites`, which every client has.
+ */
 import * as Effect from "effect/Effect"
 import type { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"

@@ -6,7 +6,7 @@ const id = Symbol.for("effect-ghostdb/Origin")
 
 /**
  * Gives an error the origin of its read. It makes a copy, because reads of several keys may have failed with the same
- * one.
+ * error.
  */
 export const withOrigin = (error: NoMoreServers, origin: Origin): NoMoreServers =>
   Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), [id]: { value: origin } })

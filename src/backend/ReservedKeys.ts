@@ -32,7 +32,7 @@ const kindOf = (key: string): string => {
   return /^\w+-generation$/.test(word) ? "generation" : word
 }
 
-/** A user's key that looks reserved gets this in front, once more each time. */
+/** A user's key that looks reserved is escaped with this prefix. If it has the prefix already, it gets it once more. */
 const escapes = /^(?:\u0001key:)*/
 
 /** Whether this package gives a key of that form a meaning of its own. */
@@ -40,8 +40,8 @@ export const isOwn = (key: string): boolean =>
   typeof key === "string" && key.charCodeAt(0) === 1 && kinds.has(kindOf(key.replace(escapes, "")))
 
 /**
- * The key under which a user's entry is stored. One that {@link isOwn} is escaped, so that it never meets the
- * package's.
+ * The key under which a user's entry is stored. A key for which {@link isOwn} holds is escaped, so that it never equals
+ * a key of this package.
  */
 export const ofUser = (key: string): string => (isOwn(key) ? `${mark}key:${key}` : key)
 
@@ -67,7 +67,7 @@ export const outOfNamespace = (whole: string): { readonly name?: string; readonl
   return { name: rest.slice(0, rest.indexOf(":")), text: afterKind(rest) }
 }
 
-/** The key of the numbers that a process reports; without a process, that of their list. */
+/** The key of the numbers that a process reports; with an empty `process`, the key of the list of processes. */
 export const report = (process: string): string => `${mark}report:${process}`
 
 /** The key of a declared table's mark, which says from what state of the database the table's entries were made. */
@@ -118,7 +118,7 @@ export const namesTagVersion = (key: string): boolean => isTagVersion(key.slice(
 
 const afterKind = (key: string): string => key.slice(key.indexOf(":") + 1)
 
-/** The tag whose version has this key, if it is one. */
+/** The tag whose version has this key, or undefined for any other key. */
 export const tagOf = (key: string): string | undefined => (kindOf(key) === "tag" ? afterKind(key) : undefined)
 
 /** The prefix of the store whose version has this key. */

@@ -7,7 +7,7 @@ import * as ClientContext from "./ClientContext.js"
 
 const interval = 60_000
 
-/** A client remembers this many messages. Some name a store, and a program may make one for each user. */
+/** A client remembers this many messages. Some messages name a store, and a program may make a store for each user. */
 const keptMessages = 2000
 
 interface LoggedWarning {
@@ -41,7 +41,7 @@ export const warn = (
 
 const logged = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, true>(keptMessages))
 
-/** Logs a warning about a store's options, once for a client. */
+/** Logs a warning once for a client, such as a warning about a store's options. */
 export const warnOnce = (
   context: ClientContext.ClientContext,
   message: string,

@@ -36,7 +36,7 @@ export interface Invalidations {
 }
 
 /**
- * A message that also says how long a near cache may answer without another one, in milliseconds of the monotonic
+ * A message that also says how long a near cache may answer without another message, in milliseconds of the monotonic
  * clock. After a process has stood still, its reads may come before its timers and sockets.
  */
 export type Timed = Invalidation & { readonly until?: number | undefined }

@@ -113,7 +113,7 @@ export interface NearCacheService {
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so the key is not held for twice
  *   the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
- * - Reads inside a load, locks, and the lookups of callers that wait for one bypass the near cache.
+ * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
  *
  * @example
@@ -185,7 +185,8 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     if (!isNotified) return
     if (read._tag === "Miss") {
       if (read.isOutage === true || read.isUnread === true) return
-      // A miss is held without its fence, which would be too old for a later load. That of a tag names its epoch.
+      // A miss is held without its fence, which would be too old for a later load. The miss of a tag's version keeps
+      // its fence, which names the node's epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
       else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)
       return
@@ -240,7 +241,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       misses += count
       ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
     },
-    /** A write has ended. Without a result, a node may still carry it out. */
+    /** Notes that a write has ended. Without a result, a node may still carry it out. */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key)
       if (result === undefined) entries.distrust(key, 2 * deadline)

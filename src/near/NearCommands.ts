@@ -10,7 +10,7 @@ import type { Ttl } from "../model/Ttl.js"
 import * as NearReads from "./NearReads.js"
 
 export interface Tier extends NearReads.Tier {
-  /** A write has ended. Without a result, a node may still carry it out. */
+  /** Notes that a write has ended. Without a result, a node may still carry it out. */
   readonly written: (key: string, result: string | undefined, ttl: Ttl | undefined) => void
   /** Tells other processes of written keys. */
   readonly publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
@@ -59,8 +59,9 @@ const drop = (
 }
 
 /**
- * Only a wrapper knows which entry a key stands for, and it may decide that for each caller. So a near cache above one
- * calls it for every read, and answers in the place of its client, under the keys that the servers see:
+ * Only a wrapper knows which entry a key stands for, and it may decide that for each caller. So a near cache above a
+ * wrapper calls the wrapper for every read, and answers in the place of the wrapper's client, under the keys that the
+ * servers see:
  *
  *     as the layers are built:   store -> near cache -> wrapper -> client
  *     as a command runs:         store -> wrapper -> near cache -> client
@@ -69,7 +70,8 @@ const drop = (
  */
 const onWrapper = (backend: Backend, tier: Tier): Commands => {
   /**
-   * The one client whose entries are held, since they are held by key alone: the one that is spread, or else the first.
+   * The only client whose entries are held, since entries are held by key alone. It is the client that the wrapper
+   * spreads, or else the first client that the wrapper calls.
    */
   let home = backend.wrapper?.spreads?.context
   const nears = new WeakMap<Backend, Backend>()

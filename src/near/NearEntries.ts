@@ -1,9 +1,12 @@
+/**
+ * Holds the entries of a near cache, and decides when each of them ends.
+ */
 import type { Read } from "../backend/Backend.js"
 import type { Json } from "../model/Json.js"
 import { Lru } from "../runtime/Lru.js"
 
 /**
- * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times in
+ * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times are in
  * milliseconds.
  */
 export interface NearEntries {
@@ -17,7 +20,7 @@ export interface NearEntries {
   readonly distrust: (key: string, lifetime: number) => void
   /** Sets the lifetime of an entry that has just been written: it is not held longer than that. */
   readonly willLive: (key: string, lifetime: number) => void
-  /** Finds nothing from that time on. */
+  /** Makes `find` give nothing from this time of the monotonic clock on. */
   readonly answerUntil: (time: number) => void
   readonly clear: () => void
   readonly size: number
@@ -90,7 +93,7 @@ export const make = (
       distrusted.set(key, now() + lifetime)
     },
     willLive: (key, livesFor) => {
-      // The entry lives longer than it may be held.
+      // If the entry lives longer than the near cache may hold it, its end need not be noted.
       if (livesFor >= lifetime) ends.delete(key)
       else ends.set(key, now() + livesFor)
     },

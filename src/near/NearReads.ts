@@ -36,8 +36,8 @@ export interface Tier {
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
 /**
- * The options of a read, which is fresh inside a load. A load would store a late value for all processes and for its
- * whole TTL.
+ * The options of a read, which is fresh inside a load. The load would otherwise store an outdated value from the near
+ * cache for all processes and for its whole TTL.
  */
 const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
   caller !== undefined && Enclosing.of(caller).length > 0 ? { ...options, fresh: true } : options

@@ -1,6 +1,6 @@
 /**
- * The requests of a near cache in flight: concurrent gets of a key share one. A request belongs to no single caller. It
- * continues while at least one caller waits for it, so that no caller waits longer than one command takes.
+ * The requests of a near cache in flight: concurrent gets of a key share one request. A request belongs to no single
+ * caller. It continues while at least one caller waits for it, so that no caller waits longer than one command takes.
  *
  * A write of the key detaches its requests: no caller joins them any more, and their results are not held.
  */
@@ -25,7 +25,7 @@ interface RequestBatch {
 /** A request for one key. */
 interface NearRequest {
   readonly key: string
-  /** Distinguishes requests for a key that must not be shared. One without a variant is shared with none. */
+  /** Distinguishes requests for a key that must not be shared. A request without a variant is never shared. */
   readonly variant: string | undefined
   readonly batch: RequestBatch
   /** Called with the request when it has its result. */
@@ -44,7 +44,7 @@ export interface NearQuery {
   readonly ask: (keys: ReadonlyArray<string>, onFound: (index: number, found: GetResult) => void) => Effect.Effect<void>
 }
 
-/** The client was closed. */
+/** The result of a request that was cut off because the client was closed. */
 const closed: GetResult = Exit.fail(new NoMoreServers({ failures: [] }))
 
 export class NearRequests {

@@ -12,25 +12,25 @@ export const trustTime = 950
 /** The least time between two requests: the writes to a busy node are told together. */
 const gap = 25
 
-/** When a node is asked again that is silent, or cannot tell. */
+/** The pause, in milliseconds, before a node is asked again that is silent or cannot report its writes. */
 const retryTime = 500
 
 /** What a source of writes says. */
 export type Report =
   | {
       readonly _tag: "Told"
-      /** `null` for all. */
+      /** The written keys, or `null` for all keys. */
       readonly keys: ReadonlyArray<string> | null
       /** How long near caches may answer without more news, in milliseconds of the monotonic clock. */
       readonly until: number
-      /** The nodes that do not know yet what was written in their place. */
+      /** The nodes that do not know yet what a fallback node has written in their place. */
       readonly owed: ReadonlyArray<string>
     }
   | { readonly _tag: "Silent" }
-  /** It answers, but has no command for this. */
+  /** The node answers, but has no command that reports its writes. */
   | { readonly _tag: "Unable" }
 
-/** Reports each reply of a node, and each failure. `check` lets the client find out whether it is dead. */
+/** Reports each reply of a node, and each failure. `check` lets the client find out whether the node is dead. */
 export const listen = (
   line: Line,
   node: string,
@@ -47,7 +47,7 @@ export const listen = (
     let until = 0
     for (;;) {
       const sentAt = Fibers.now(clock)
-      // At first by a ping: a raft server would write a command that it does not know to its log.
+      // The first request is a ping, because a raft server would write a command that it does not know to its log.
       const [command, body] = After === undefined ? ["ping", { Writes: null }] : ["writes", { After }]
       const reply = yield* Effect.option(line.post(node, command, JSON.stringify(body), sentAt + trustTime))
       const isAnswered = Option.isSome(reply) && reply.value.status === 200

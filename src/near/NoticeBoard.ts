@@ -16,19 +16,22 @@ import { type Report, trustTime } from "./NodeWrites.js"
 /** The mean time between two reads, in milliseconds. */
 const interval = 100
 
-/** How long a notice stays: whoever has not read for half of that drops everything. */
+/**
+ * How long a notice stays on the board, in milliseconds. A process that has not read the board for half of this time
+ * drops all its entries.
+ */
 const noticeTime = 2 * trustTime
 
-/** The most characters of all keys on the board. More count as a write of everything. */
+/** The most characters of all keys on the board. More keys count as a write of everything. */
 const maxCharacters = 64 * 1024
 
-/** `null` for all. */
+/** The keys of a notice, or `null` for all keys. */
 type Keys = ReadonlyArray<string> | null
 
 interface Notice {
   readonly keys: Keys
   readonly isOwn: boolean
-  /** Until when it belongs on the board. */
+  /** The notice belongs on the board until this time of the monotonic clock. */
   until: number
 }
 
@@ -52,7 +55,7 @@ export class NoticeBoard {
     private readonly report: (report: Report) => void
   ) {}
 
-  /** This process has written the keys. */
+  /** Notes keys that this process has written, for its next notice. */
   add(keys: Keys): void {
     this.#characters += sizeOf(keys)
     if (keys === null || this.#characters > maxCharacters) this.#waiting = null
@@ -61,7 +64,7 @@ export class NoticeBoard {
 
   /** Reads and writes the board from now on. */
   run(): Effect.Effect<never> {
-    // By chance, so that two processes do not overwrite each other every time.
+    // The pause is random, so that two processes do not overwrite each other every time.
     const pause = Effect.flatMap(Random.next, (chance) => Effect.sleep(interval * (0.5 + chance)))
     return Effect.forever(Effect.zipRight(this.#visit(), pause))
   }

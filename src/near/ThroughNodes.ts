@@ -1,4 +1,7 @@
-/** A channel for near caches that is made of the live nodes, and of a notice board while one of them cannot tell. */
+/**
+ * A channel for near caches that is made of the live nodes, and of a notice board while a node cannot report its
+ * writes.
+ */
 import * as DateTime from "effect/DateTime"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -20,7 +23,7 @@ class Sources {
   readonly nodes = new Map<string, Report | undefined>()
   board: Report | undefined
   readonly listeners = new Set<(invalidation: Invalidation) => void>()
-  /** Whether anything had to be dropped since this was last set. */
+  /** Whether anything had to be dropped since this flag was last reset. */
   hasDropped = false
   /** How long near caches may answer; undefined while they must hold nothing. */
   until: number | undefined
@@ -37,7 +40,8 @@ class Sources {
   /** Tells near caches of written keys, `null` for all, and of what the reports say now. */
   update(keys: ReadonlyArray<string> | null): void {
     const wasTold = this.until !== undefined
-    // A live node that is owed something has old values. Only reads make a client bring it up to date.
+    // A live node that a fallback node still owes a handoff has old values. Only reads make a client bring it up to
+    // date.
     const isBehind = (node: string) => this.nodes.get(node)?._tag === "Told"
     const ends = this.reports.flatMap((report) =>
       report?._tag === "Told" && !report.owed.some(isBehind) ? [report.until] : []
@@ -77,7 +81,7 @@ const streamOf = (sources: Sources): Stream.Stream<Invalidation> =>
     })
   )
 
-/** Changes whenever a key may be read from another node than before, even if that was for a moment only. */
+/** A text that changes whenever a key may be read from another node than before, even if that was for a moment only. */
 const routesOf = ({ live }: Topology): string =>
   live.map(({ node, since }) => `${node} ${DateTime.toEpochMillis(since)}`).join()
 

@@ -1,6 +1,6 @@
 /**
- * A schema as one that encodes JSON. A schema of Effect 3 says itself how it is encoded, so it stays as it is, and the
- * compiler refuses one that does not encode JSON. The edition for Effect 4 derives the encoding.
+ * Turns a schema into a schema that encodes JSON. A schema of Effect 3 says itself how it is encoded, so it stays as it
+ * is, and the compiler refuses a schema that does not encode JSON. The edition for Effect 4 derives the encoding.
  */
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"

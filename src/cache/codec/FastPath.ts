@@ -1,6 +1,6 @@
 /**
- * Tries the fast parser of a schema before Effect's. If the first does not finish a value, Effect's starts over and
- * takes nothing from it, so the result is always one that Effect's parser gives.
+ * Tries the fast parser of a schema before Effect's parser. If the fast parser does not finish a value, Effect's parser
+ * starts over with the original input, so the result is always what Effect's parser would give.
  */
 
 import type * as Effect from "effect/Effect"
@@ -10,8 +10,8 @@ import * as Parsers from "./Parsers.js"
 import * as SafeDecode from "./SafeDecode.js"
 
 /**
- * A function with the results of the one that `byEffect` makes of the schema, which either decodes JSON or encodes a
- * value and checks that the result is JSON. Its second argument is only passed on.
+ * Makes a faster function with the same results as `byEffect(schema)`. It either decodes JSON, or encodes a value and
+ * checks that the result is JSON. Its second argument is only passed on.
  */
 export const make = <A, I, R, In, With, Out, E>(
   schema: Schema.Schema<A, I, R>,

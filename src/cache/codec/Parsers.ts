@@ -1,7 +1,7 @@
 /**
  * Parsers for values that fit their schema, made of closures. Effect's parser allocates a result and a list of issues
- * for each part of a value; these return the part itself. They never say why a value does not fit, and they leave the
- * kinds of schema that they do not know to Effect's parser.
+ * for each part of a value; these parsers return the part itself. They never say why a value does not fit, and they
+ * leave the kinds of schema that they do not know to Effect's parser.
  *
  * They never write to their input, because Effect's parser may start over with it, and callers may share it.
  */
@@ -109,18 +109,22 @@ const isPassedOn = ({ _tag }: SchemaAST.AST): boolean =>
   _tag === "UnknownKeyword" || _tag === "AnyKeyword" || _tag === "ObjectKeyword"
 
 /**
- * Copies stored JSON before Effect's parser gets it. That passes some JSON on as it is, as for a struct without
+ * Copies stored JSON before Effect's parser gets it. That parser passes some JSON on as it is, as for a struct without
  * members, and may then write to it.
  */
 const ownCopy = (part: unknown, mode: Mode): unknown => (mode === "read" ? SafeDecode.copy(part) : part)
 
-/** Checks the JSON of a part that no parser here looks into. The others copy only the members that a schema names. */
+/**
+ * Checks the JSON of a part that no parser here looks into. The other parsers need no such check, since they copy only
+ * the members that a schema names.
+ */
 const opaque = (parse: (part: unknown) => unknown, mode: Mode): Parser => {
   if (mode === "read") return (part, depth) => (SafeDecode.isPlain(part, maxDepth - depth) ? parse(part) : giveUp())
   if (mode !== "write") return parse
   return (part, depth) => {
     const json = parse(part)
-    // A struct may have a member that is undefined, so what contains the part decides about that.
+    // A struct may have a member that is undefined, so the parser around this part decides whether undefined is
+    // allowed.
     return json === unfit || json === undefined || unstorable(json, depth) === undefined ? json : giveUp()
   }
 }
@@ -267,7 +271,10 @@ const transformation = (ast: SchemaAST.Transformation, mode: Mode): Parser => {
   }
 }
 
-/** Renames members and gives them defaults. It changes the struct in place, as Effect does: that is a copy already. */
+/**
+ * Renames members and gives them defaults. It changes the struct in place, as Effect does: the struct is a copy
+ * already.
+ */
 const ofMembers = (kind: SchemaAST.TypeLiteralTransformation, decodes: boolean): Parser => {
   const steps = kind.propertySignatureTransformations.map(({ decode, encode, from, to }) =>
     decodes ? { from, to, change: decode } : { from: to, to: from, change: encode }

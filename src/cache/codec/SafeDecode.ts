@@ -1,3 +1,7 @@
+/**
+ * Decodes untrusted JSON with Effect's parser. It drops `__proto__` members, refuses JSON that is nested too deeply,
+ * and keeps the value out of error messages.
+ */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"

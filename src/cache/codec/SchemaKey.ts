@@ -30,10 +30,16 @@ interface Shape {
   readonly references: ReadonlyArray<Reference>
 }
 
-/** Stands for what is not looked at in its place: the target of a reference, or an annotation that contains itself. */
+/**
+ * The shape that stands in for a part that is not hashed where it occurs: the target of a reference, or an annotation
+ * that contains itself.
+ */
 const elsewhere: Shape = { hash: 1, references: [] }
 
-/** Makes a function that finds shapes, of the members that count. It calls no function of the user's. */
+/**
+ * Makes a function that gives the shape of a part, from the members that `counts` accepts. It calls no function of the
+ * user's.
+ */
 const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unknown) => Shape) => {
   const known = new WeakMap<object, Shape>()
   const shapeOf = (part: unknown): Shape => {
@@ -73,8 +79,9 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
 const mostCopies = 8
 
 /**
- * A function of the user's may do the same, and only a limit tells that from a long chain of similar schemas. So the
- * references of a shape that was met before are followed this often: for one shape, and for all together.
+ * A function of the user's may also make each level of a recursive schema anew, and only a limit tells such a schema
+ * from a long chain of similar schemas. So the references of a shape that was met before are followed at most this
+ * often: `ofOne` times for one shape, and `ofAll` times for all shapes together.
  */
 const mostRepeats = { ofOne: 256, ofAll: 2048 }
 
@@ -124,7 +131,7 @@ const withFunctions = /* @__PURE__ */ shapes(() => true)
  */
 export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
 
-/** Annotations that hold values, which may be others in each process. */
+/** Annotations that hold values, which may differ from process to process. */
 const samples = /\b(examples|default)\b/i
 
 const withoutFunctions = /* @__PURE__ */ shapes((name, member) => typeof member !== "function" && !samples.test(name))

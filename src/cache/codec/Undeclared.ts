@@ -38,7 +38,7 @@ const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): u
         isContainer = true
         return fromPart(type, part, ancestors)
       })
-      // A plain row stands where an instance or a container belongs.
+      // The value is a plain row where an instance or a container belongs.
       if (mapped === undefined) return fromPart(shape.parameters[0], value, ancestors)
       const struct = Nodes.struct(ast)
       return isContainer || struct === undefined ? mapped : fromInstance(struct, value, ancestors)
@@ -76,7 +76,7 @@ const fromInstance = (struct: Struct, value: object, ancestors: Ancestors): obje
   }
 }
 
-/** The first member of a union that accepts an object, or else the one that it resembles most. */
+/** The first member of a union that accepts an object, or else the member that the object resembles most. */
 const nearestMember = (union: AST, value: object): AST | undefined => {
   const members = Nodes.members(union)
   const distances = members.map((member) => distanceTo(member, value))

@@ -1,12 +1,12 @@
 /**
- * The members of a union by their tags. Effect's parser tries the member whose tag a value has, and then those without
- * a tag. A member's tag is its first required property that is a literal.
+ * The members of a union by their tags. Effect's parser tries the member whose tag a value has, and then the members
+ * without a tag. A member's tag is its first required property that is a literal.
  */
 
 import * as SchemaAST from "effect/SchemaAST"
 
 export interface Members {
-  /** The property that holds the tag; undefined if no member has one. */
+  /** The property that holds the tag; undefined if no member has a tag. */
   readonly name: PropertyKey | undefined
   /** The members with a tag, by its text. */
   readonly tagged: ReadonlyMap<string, SchemaAST.AST>
@@ -48,8 +48,8 @@ const tagOf = (ast: SchemaAST.AST, isDecoding: boolean): Tag | undefined => {
 }
 
 /**
- * Sorts a union's members by their tags. It gives undefined if two have the same tag, or have their tags in different
- * properties.
+ * Sorts a union's members by their tags. It gives undefined if two members have the same tag, or have their tags in
+ * different properties.
  */
 export const sort = (types: ReadonlyArray<SchemaAST.AST>, isDecoding: boolean): Members | undefined => {
   let name: PropertyKey | undefined

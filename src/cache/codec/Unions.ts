@@ -15,7 +15,7 @@ const isText = (ast: AST): boolean => {
   return shape._tag === "Literal" && typeof shape.literal === "string"
 }
 
-/** Whether a node is a union whose members may be taken for each other. Discriminants rule that out. */
+/** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
 const overlaps = /* @__PURE__ */ Nodes.memoized((ast) => {
   const members = Nodes.members(ast).filter((member) => Nodes.shape(member)._tag !== "Literal")
   // A leaf may decode a literal beside it, as a number in a string takes "all" for NaN.
@@ -29,7 +29,10 @@ const overlaps = /* @__PURE__ */ Nodes.memoized((ast) => {
 
 const hasOverlap = /* @__PURE__ */ Nodes.memoized((ast) => SchemaMessages.nodesOf(ast, Nodes.parts).some(overlaps))
 
-/** Whether a schema has such a union. The values of other schemas need no comparison. */
+/**
+ * Whether a schema has a union whose members may be taken for each other. The values of other schemas need no
+ * comparison.
+ */
 export const mayChange = (ast: AST): boolean => {
   try {
     return hasOverlap(ast)
@@ -43,7 +46,10 @@ export const mayChange = (ast: AST): boolean => {
 export const changedPart = (ast: AST, value: unknown, copy: unknown): Path | undefined =>
   mayChange(ast) ? compare([ast], value, copy, false) : undefined
 
-/** Walks with all members at once, because trying one after the other takes exponential time in a recursive schema. */
+/**
+ * Compares a value with its copy. It follows all members of a union at once, because trying one after the other takes
+ * exponential time in a recursive schema.
+ */
 const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
   if (value === undefined || Object.is(value, copy)) return undefined
   if (!isInUnion && !types.some(hasOverlap)) return undefined

@@ -17,7 +17,7 @@ export interface Encoded<K> {
   readonly encoded: unknown
   /** The text of `encoded`. */
   readonly text: string
-  /** A copy of the key that shares nothing with it that could be changed. */
+  /** A copy of the key that shares no mutable part with the original. */
   readonly copy: K
   /** Whether another encoded form decodes to this key too. */
   readonly isDecodedFrom: (encoded: unknown) => boolean
@@ -36,7 +36,8 @@ const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(
 export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
   const schema = OptionalElements.orUndefined(AsJson.ofKey(given))
 
-  // Effect's parsers are asked for with each key, since a suspended schema may not be declared yet when a store is made.
+  // Effect's parsers are looked up again for each key, since a suspended schema may not be declared yet when a store is
+  // made.
   const encode = (id: K, onExcessProperty: OnExcess) =>
     Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty }), schema.ast))
 
@@ -59,7 +60,7 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
         return Exit.isSuccess(decoded) && Difference.find(id, decoded.value) === undefined
       }
       const withoutUndefined = () => {
-        // A decoded key belongs to nobody else, so its members can be removed, also those of instances and in Sets.
+        // A decoded key belongs to nobody else, so its members can be removed, also inside instances and Sets.
         const own = decode(encoded, onExcess)
         if (Exit.isFailure(own)) return encoded
         for (const [owner, name] of KeyContents.of(own.value).undefinedMembers) Reflect.deleteProperty(owner, name)
@@ -88,7 +89,7 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
   return (id) => {
     const lenient = roundTrip(id, "ignore")
     if (Exit.isSuccess(lenient) && lenient.value.lost === undefined) return lenient.value
-    // A union takes the first struct that fits, even if a later one has all members of the key.
+    // A union takes the first struct that fits, even if a later struct has all members of the key.
     const strict = roundTrip(id, "error")
     if (Exit.isSuccess(strict) && strict.value.lost === undefined) return strict.value
     // Without `exactOptionalPropertyTypes`, the compiler lets `undefined` pass for any optional member.

@@ -1,8 +1,8 @@
 /**
  * Sorts the lists of an encoded key that stand for Sets and Maps, so that equal keys have one text.
  *
- * An encoded key does not say which of its lists those are, and a schema of the user's does not either. So a list is
- * sorted on trial, and stays sorted if the key still decodes to what it was.
+ * An encoded key does not say which of its lists stand for Sets or Maps, and a schema of the user's does not either. So
+ * a list is sorted on trial, and stays sorted if the key still decodes to what it was.
  */
 
 import * as Order from "effect/Order"
@@ -39,8 +39,8 @@ const fill = (list: List, items: List): void => {
 }
 
 /**
- * Gives the encoded key with its Sets and Maps sorted. `sizes` are those of the key's Sets and Maps, and `isSameKey`
- * tells whether an encoded form decodes to the key.
+ * Gives the encoded key with its Sets and Maps sorted. `sizes` are the sizes of the key's Sets and Maps, and
+ * `isSameKey` tells whether an encoded form decodes to the key.
  */
 export const sorted = (
   given: unknown,
@@ -50,7 +50,7 @@ export const sorted = (
   if (sizes.size === 0) return given
   // A schema may pass the caller's own lists through, which must not be sorted.
   const encoded = KeyCopy.plain(given)
-  // Each attempt decodes the whole key, so lists are tried together, and in halves if one of them has an order.
+  // Each attempt decodes the whole key, so lists are tried together, and in halves if the order of one of them matters.
   const attempt = (trials: ReadonlyArray<Trial>): void => {
     for (const { list, sorted } of trials) fill(list, sorted)
     if (trials.length === 0 || isSameKey(encoded)) return

@@ -17,7 +17,7 @@ export const json = (part: unknown): string => {
   if (part === null || ["number", "boolean", "bigint", "undefined"].includes(typeof part)) return String(part)
   if (Array.isArray(part)) return `[${Array.from(part, json).join(",")}]`
   if (typeof part !== "object" || !Difference.isPlainObject(part)) {
-    // All Maps, for instance, would be one key.
+    // Other objects are refused, since they would share a text: all Maps, for instance, would be one key.
     const kind = Object.prototype.toString.call(part)
     throw illegal(`the schema of a key must encode it as JSON, not as ${kind}`)
   }

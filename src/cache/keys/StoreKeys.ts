@@ -11,21 +11,27 @@ import * as OptionalElements from "./OptionalElements.js"
 
 /** A key as it was at one moment. */
 export interface Fixed<K> {
-  /** Its text in the cluster. */
+  /** The key's text in the cluster. */
   readonly key: string
-  /** A copy of it for loads and options, which run later: by then the caller may have changed the original. */
+  /** A copy of the key for loads and options, which run later: by then the caller may have changed the original. */
   readonly id: K
 }
 
-/** Makes keys that are the user's strings behind the prefix. Any other is left unchanged, so that the client rejects it. */
+/**
+ * Makes keys that are the user's strings behind the prefix. A key that is not a string is left unchanged, so that the
+ * client rejects it.
+ */
 export const asGiven =
   <K>(prefix: string) =>
   (id: K): Fixed<K> => ({ key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string), id })
 
-/** A string that a server would refuse is written as JSON behind this mark, and so is one that begins with the mark. */
+/**
+ * A string that a server would refuse is written as JSON behind this mark, and so is a string that begins with the
+ * mark.
+ */
 const quoted = "\u0002"
 
-/** Makes the keys of {@link asGiven}, of which no server refuses any. */
+/** Makes keys as {@link asGiven} does, but quotes the strings that a server would refuse. */
 export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
   const start = prefix.toWellFormed()
   const textOf = (id: string) =>
@@ -38,8 +44,8 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
 
 /**
  * Makes the keys of a store that has a `key` schema. No server refuses them. A string or a number stands for itself,
- * and need not pass the schema's filters. Any other key is encoded. It throws if that fails, or loses something of the
- * key: another key would then get this one's value.
+ * and need not pass the schema's filters. Any other key is encoded. It throws if the encoding fails, or loses something
+ * of the key: another key would then get this key's value.
  */
 export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K) => Fixed<K>) => {
   const encode = KeyEncoding.make(schema)

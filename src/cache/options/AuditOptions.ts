@@ -27,15 +27,18 @@ export interface AuditOptions<A> {
 export interface AuditSettings<A> {
   readonly share: number
   readonly equivalence: Equivalence.Equivalence<A> | undefined
-  /** This is in milliseconds. */
+  /** The option `grace`, in milliseconds. */
   readonly grace: number
   /** True if the store is meant to lag until its TTL, so that not even a test audits it. */
   readonly mayLag: boolean
-  /** Stores of other copies of the package may lack this. */
+  /** True with `tables: false`. Stores of other copies of the package may lack this member. */
   readonly skipsTables?: boolean | undefined
 }
 
-/** An invalidation that succeeds takes at most a client's deadline, which is five seconds by default. */
+/**
+ * The default of `grace`, in milliseconds. An invalidation that succeeds takes at most a client's deadline, which is
+ * five seconds by default.
+ */
 const defaultGrace = 6000
 
 /** Throws on an invalid option. */

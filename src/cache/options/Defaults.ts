@@ -1,7 +1,12 @@
-/** The defaults of `GhostDB.store`. Those of `GhostDB.forSchema` are where each option is resolved. */
+/**
+ * The defaults of `GhostDB.store`. The defaults of `GhostDB.forSchema` are set where each option is resolved.
+ */
 import { illegal, shown } from "../../model/shown.js"
 
-/** A colon is escaped, or the key "post:7" of the store "user" would be the key "7" of the store "user:post". */
+/**
+ * The key prefix for a store's name. A colon in the name is escaped, or the key "post:7" of the store "user" would be
+ * the key "7" of the store "user:post".
+ */
 export const prefixOfName = (name: string): string => `${name.replaceAll("%", "%25").replaceAll(":", "%3A")}:`
 
 /** Gives all options of a store with this name. It throws if untyped code has left out what has no default. */

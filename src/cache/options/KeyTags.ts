@@ -1,7 +1,7 @@
 /**
  * The tags of a key that has no value: it is not read yet, its row is absent, or its load has failed or is not over. A
- * function of the user's gives tags for a value and its key, so it is called with a placeholder, and the tags made of
- * that are left out.
+ * function of the user's gives tags for a value and its key, so the function is called with a placeholder for the
+ * value, and the tags that are made of the placeholder are left out.
  */
 
 /** The members of a store's settings that give tags. */
@@ -24,7 +24,7 @@ export const of = <A>(settings: Settings<A>, id: unknown): KeyTags => {
   return { tags: all, needsValue: tags.every((tag) => ofAnyKey.has(tag)) }
 }
 
-/** The tags of a value, or those of its key if the user's function throws. */
+/** The tags of a value, or the tags of its key if the user's function throws. */
 export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): ReadonlyArray<string> => {
   try {
     return settings.tagsOf(value, id)
@@ -34,8 +34,8 @@ export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): Read
 }
 
 /**
- * The tags that a function makes of a key, for `entry/ExpectedTags.ts`. Some may be wrong, since the placeholder does not
- * notice every use.
+ * The tags that a function makes of a key, for `entry/ExpectedTags.ts`. Some tags may be wrong, since the placeholder
+ * does not notice every use.
  */
 export const ofFunction = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
   withoutValue({ tagsOf }, id).tags
@@ -43,7 +43,7 @@ export const ofFunction = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): Reado
 const withoutValue = <A>({ tagsOf }: Pick<Settings<A>, "tagsOf">, id: unknown) => {
   uses = 0
   try {
-    // The placeholder answers whatever a value is asked.
+    // The cast is safe, because the placeholder allows any use that a value does.
     const all = tagsOf(placeholder as A, id)
     const tags = all.filter((tag) => typeof tag === "string" && !isMadeOfPlaceholder(tag, uses > 0))
     return { tags, isWhole: uses === 0 && tags.length === all.length }
@@ -69,7 +69,10 @@ const use = <B>(result: B): B => {
   return result
 }
 
-/** A value whose members and results are that value again, and which has no items. As a number it is `NaN`. */
+/**
+ * The stand-in for a value. Each of its members and each call of it gives the placeholder again, and it has no items.
+ * As a number it is `NaN`.
+ */
 const placeholder: unknown = /* @__PURE__ */ new Proxy(() => {}, {
   apply: () => use(placeholder),
   has: () => use(false),

@@ -1,3 +1,6 @@
+/**
+ * The error of a load that outlasts `timeout.hard`.
+ */
 import * as Schema from "effect/Schema"
 import { shown } from "../../model/shown.js"
 

@@ -1,7 +1,7 @@
 /**
  * The numbers of stores, left in the cache for operators. Each process has an entry of its own. No server lists its
- * keys, so one more entry lists the processes. Whoever misses itself there writes the list anew, without those that
- * have ended; if two do so at once, the loser tries again with its next report.
+ * keys, so one more entry lists the processes. A process that is missing from the list writes it anew, without the
+ * processes that have ended. If two do so at once, the loser tries again with its next report.
  */
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
@@ -35,7 +35,10 @@ export interface ReportedStore extends StoreStats.StoreStats, StoreStats.AuditSt
 /** The numbers of one process, since its start. */
 export interface Report {
   readonly process: string
-  /** When the process counts as ended, in milliseconds since the epoch: published servers keep what is being read. */
+  /**
+   * When the process counts as ended, in milliseconds since the epoch. The TTL is not enough, because GhostDB's own
+   * servers keep an entry that is being read.
+   */
   readonly until: number
   readonly stores: ReadonlyArray<ReportedStore>
 }
@@ -112,7 +115,9 @@ const write = (db: GhostDBService, process: string, lifetime: number): Effect.Ef
     yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
   })
 
-/** The reporter of each client. All who report a client's numbers do so under one name, or they would count twice. */
+/**
+ * The reporter of each client. All writers report a client's numbers under one name, or the numbers would count twice.
+ */
 const reporters = /* @__PURE__ */ perOwner("reporters/1", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()

@@ -50,7 +50,7 @@ export const make = <Self, A, I, E, R, K>(
   return methods({ tag, given, settings, views, operations, reported: new Set() })
 }
 
-/** The methods of a store without their types. The compiler thus checks that none of `StoreOf` is missing. */
+/** The methods of a store without their types. The compiler checks that no method of `StoreOf` is missing. */
 type Methods = Readonly<Record<keyof StoreOf<never, never>, unknown>>
 
 const methods = <Self, A, E, R, K>(parts: Parts<Self, A, E, R, K>): Methods => {
