@@ -1,4 +1,6 @@
-/** The environment of commands with a `readTimeout`: their requests pass a breaker, which `backend/Silence.ts` explains. */
+/**
+ * The environment of commands with a `readTimeout`: their requests pass a breaker, which `backend/Silence.ts` explains.
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Silence from "../backend/Silence.js"

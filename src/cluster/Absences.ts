@@ -21,7 +21,9 @@ export interface Absence {
   diedAt?: number | undefined
   /** Since when it refuses connections; undefined while it is live or silent. */
   downAt?: number | undefined
-  /** Whether a fallback node has named a new term since the death, so that the reason of the death may be out of date. */
+  /**
+   * Whether a fallback node has named a new term since the death, so that the reason of the death may be out of date.
+   */
   mayBeBack?: boolean
   /** The terms that requests name. */
   readonly terms: Terms
@@ -39,7 +41,9 @@ export interface Absences {
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
   readonly answered: (node: string, startedAt: number) => void
-  /** A fallback node has named a new term. Returns whether the owner may be back, so that the client must look for it. */
+  /**
+   * A fallback node has named a new term. Returns whether the owner may be back, so that the client must look for it.
+   */
   readonly newTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
   /** The protocol for a key on a node that may be its fallback node; without a key, for all keys of dead nodes. */
   readonly protocolFor: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol

@@ -228,7 +228,9 @@ export const died = (self: ClusterState, node: string, { detail, reason }: Fault
     : updateReset(self, state, { ...state, consecutiveFailures: 0, death: { node, reason, detail }, since: now })
 }
 
-/** An attempt to use a dead node again has failed. The failure is kept if it changes whether the node {@link isDown}. */
+/**
+ * An attempt to use a dead node again has failed. The failure is kept if it changes whether the node {@link isDown}.
+ */
 export const stillDead = (self: ClusterState, node: string, { detail, reason }: Fault): ClusterState => {
   const state = self.nodes.get(node)
   if (state?.death === undefined) return self

@@ -1,6 +1,7 @@
 /**
  * The delays between attempts on a node, which end early if the node dies.
  */
+
 /** The delays between attempts on a node. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

@@ -175,7 +175,8 @@ export const make = (
     const timeout = isBehind ? Math.min(attemptTime, commandTime / 2) : attemptTime
     const tryVisit = (peer: ClusterState.NodeState) => {
       if (!hasTimedOut(peer)) return visit(peer, owner, timeout, terms)
-      // A silent peer would hold up the others. But if it fell silent after the owner, this client may have been cut off.
+      // A silent peer would hold up the others. But if it fell silent after the owner, this client may have been cut
+      // off.
       const hasOutlived = unreached(peer.node).since > (absence.diedAt ?? Infinity)
       return hasOutlived ? visit(peer, owner, timeout / 4, terms) : Effect.succeed(unreached(peer.node))
     }

@@ -1,6 +1,7 @@
 /**
  * Parses and checks the head of an HTTP/1.x reply.
  */
+
 /** A reply's head. If `body` is "length", it also stands for all heads that differ only in the length. */
 export interface Head {
   /** The head up to the digits of its Content-Length, or all of it if the length does not matter. */

@@ -1,4 +1,6 @@
-/** The loop that empties the outbox. One query polls all lanes, and each lane that has notes gets a fiber of its own. */
+/**
+ * The loop that empties the outbox. One query polls all lanes, and each lane that has notes gets a fiber of its own.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
@@ -12,7 +14,9 @@ import type { Found, Lane, Lanes } from "./Lanes.js"
  */
 const retryDelay = 200
 
-/** The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll. */
+/**
+ * The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll.
+ */
 const shortestPause = 20
 
 /**

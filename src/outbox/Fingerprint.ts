@@ -10,8 +10,8 @@ import { literal } from "./Quote.js"
 const isOfUser = (column: string) => `${column} >= 16384`
 
 /**
- * A sum over some rows of a catalog. A row's `xmin` is the transaction that last wrote it, so the sum also shows a change
- * that was undone, and an `UPDATE` of the catalog itself.
+ * A sum over some rows of a catalog. A row's `xmin` is the transaction that last wrote it, so the sum also shows a
+ * change that was undone, and an `UPDATE` of the catalog itself.
  */
 const sum = (rows: string, text = "xmin::text") => `(select sum(hashtextextended(${text}, 0)) from ${rows})`
 

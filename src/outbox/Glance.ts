@@ -24,8 +24,9 @@ export interface Seen {
  * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
  *
  * A bare query has no settings that forbid a scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged,
- * the planner expects each to fill half of the index, and prefers to scan the table and sort. The series has one row, but
- * the planner expects a thousand, of which the limit takes few. So it chooses the plan whose first row comes soonest.
+ * the planner expects each to fill half of the index, and prefers to scan the table and sort. The series has one row,
+ * but the planner expects a thousand, of which the limit takes few. So it chooses the plan whose first row comes
+ * soonest.
  */
 export const byId = (notes: string, low: string, high: string, condition: string): string =>
   `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`

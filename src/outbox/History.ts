@@ -2,8 +2,8 @@
  * Tells when the database may have lost commits, or is a different database. The rows that the cache was made of may
  * then be gone without a note.
  *
- * A clean restart counts too, because nothing tells it from the start of an old copy of the data directory: the copy has
- * the same system identifier and timeline, and later writes take its log position past any that was seen before.
+ * A clean restart counts too, because nothing tells it from the start of an old copy of the data directory: the copy
+ * has the same system identifier and timeline, and later writes take its log position past any that was seen before.
  */
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"

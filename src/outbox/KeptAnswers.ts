@@ -13,9 +13,10 @@ const mostAnswers = 1000
 const isUserObject = "oid >= 16384"
 
 /**
- * A query for a text that changes with all that decides which tables a statement locks: relations, views, policies, roles
- * and the `search_path`. It has no row if the statements `$1`, a view or a policy may call a function that reads a table,
- * since rows and parameters then decide too. Only the source of a function in SQL or PL/pgSQL can show that it reads none.
+ * A query for a text that changes with all that decides which tables a statement locks: relations, views, policies,
+ * roles and the `search_path`. It has no row if the statements `$1`, a view or a policy may call a function that reads
+ * a table, since rows and parameters then decide too. Only the source of a function in SQL or PL/pgSQL can show that it
+ * reads none.
  */
 const fingerprintQuery = `with recursive
   functions as (select oid, lower(proname) as name, lower(prosrc) as source, prolang from pg_proc

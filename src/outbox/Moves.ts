@@ -1,6 +1,6 @@
 /**
- * The conditions of the triggers that note a row which `MERGE` moves to another partition. PostgreSQL leaves that row out
- * of the transition tables of the `UPDATE` trigger, and fires only the row triggers of `DELETE` and `INSERT`.
+ * The conditions of the triggers that note a row which `MERGE` moves to another partition. PostgreSQL leaves that row
+ * out of the transition tables of the `UPDATE` trigger, and fires only the row triggers of `DELETE` and `INSERT`.
  *
  * A note for each deleted or inserted row would make bulk writes slow. So these triggers fire only for a deletion in a
  * client's statement that also updates the table, and for the insertions after such a deletion. The conditions pass
@@ -27,7 +27,9 @@ export const arePossible = needed.map((name) => `has_function_privilege('public'
 
 const now = "extract(epoch from statement_timestamp())::text"
 
-/** The condition that the client's statement is one `UPDATE` of the table, whose transition tables have all its rows. */
+/**
+ * The condition that the client's statement is one `UPDATE` of the table, whose transition tables have all its rows.
+ */
 const isPlainUpdate = ({ table }: Rule) =>
   /^\w+$/.test(table)
     ? `pg_trigger_depth() = 0 and current_query() ~* ${literal(`^\\s*update\\s+("?\\w+"?\\.)?"?${table}"?\\s[^;]*;?\\s*$`)}`

@@ -41,7 +41,9 @@ export interface Connection {
   readonly atOnce?:
     | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
     | undefined
-  /** Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end. */
+  /**
+   * Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end.
+   */
   readonly abandon: () => "leave" | "interrupt"
 }
 
@@ -49,8 +51,8 @@ export interface Connection {
 export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
 
 /**
- * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped driver,
- * the hook ignores them, so that the outbox does not wait for itself.
+ * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped
+ * driver, the hook ignores them, so that the outbox does not wait for itself.
  */
 export const signature = "\n/* ghostdb outbox */"
 

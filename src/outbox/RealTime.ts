@@ -1,6 +1,6 @@
 /**
- * Waits for the database, in real time. A test clock stands still while its test waits for the outbox, and it may skip an
- * hour while a query runs.
+ * Waits for the database, in real time. A test clock stands still while its test waits for the outbox, and it may skip
+ * an hour while a query runs.
  */
 import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"

@@ -19,7 +19,10 @@ export interface Cursors {
   /** The cursor of a glance. Its places are the transactions that wrote the notes, even for postponed notes. */
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
-  /** Whether `ofAll` may be far behind, so that a poll begins with a survey. A glance would read other programs' backlogs. */
+  /**
+   * Whether `ofAll` may be far behind, so that a poll begins with a survey. A glance would read other programs'
+   * backlogs.
+   */
   readonly isBehind: boolean
 }
 

@@ -5,7 +5,9 @@
  */
 import * as Sha256 from "../cache/keys/Sha256.js"
 
-/** A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values. */
+/**
+ * A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values.
+ */
 export const notedName = (column: string, kind: string | undefined): string =>
   kind === "secret" ? `sha256(${column})` : column
 
@@ -21,7 +23,10 @@ const asUuid = (text: string) =>
     .replace(/[{}-]/g, "")
     .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
 
-/** The hashes that a trigger may give for a reader's value. The column may be a `uuid`, which has one text for all spellings. */
+/**
+ * The hashes that a trigger may give for a reader's value. The column may be a `uuid`, which has one text for all
+ * spellings.
+ */
 export const hashesOf = (text: string): ReadonlyArray<string> =>
   [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
 

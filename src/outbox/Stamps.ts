@@ -1,4 +1,7 @@
-/** Expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They need no rights. */
+/**
+ * Expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They need no
+ * rights.
+ */
 import * as Names from "./Names.js"
 import { array, identifier, literal } from "./Quote.js"
 

@@ -45,7 +45,9 @@ const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyA
   return [...(/advisory/i.test(text) ? [] : [`explain (analyze, timing off) ${text}`]), `explain ${text}`]
 }
 
-/** The codes of bad data, raised exceptions and syntax errors. Their messages may quote a value, which may be a secret. */
+/**
+ * The codes of bad data, raised exceptions and syntax errors. Their messages may quote a value, which may be a secret.
+ */
 const quotesValues = /^(?:22|P0|42601)/
 
 /** The message of the driver's own error. */

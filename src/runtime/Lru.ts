@@ -1,6 +1,7 @@
 /**
  * A map of limited size that evicts its least recently used entries.
  */
+
 /** An entry, with its neighbours in the order of use. */
 interface Link<K, V> {
   readonly key: K

@@ -173,7 +173,9 @@ export interface Connections {
   readonly replyCount?: ((node: string) => number) | undefined
   /** @internal */
   readonly names?: Names | undefined
-  /** @internal True while all nodes answer without any delay, as those in this process do, so that reads need no timer. */
+  /**
+   * @internal True while all nodes answer without any delay, as those in this process do, so that reads need no timer.
+   */
   readonly answersAtOnce?: (() => boolean) | undefined
   /**
    * Ends every request in flight to a node with `Reset`, at once, and closes its connections; for a node that has been

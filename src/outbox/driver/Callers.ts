@@ -12,8 +12,8 @@ import * as NodeInternals from "../../runtime/NodeInternals.js"
 import type { Step } from "./Steps.js"
 
 /**
- * The kinds of asynchronous resource that inherit their creator's loads. So does a library's own `AsyncResource`, as Prisma
- * has one for each query. Sockets do not, because later callers reuse them.
+ * The kinds of asynchronous resource that inherit their creator's loads. So does a library's own `AsyncResource`, as
+ * Prisma has one for each query. Sockets do not, because later callers reuse them.
  */
 const continuations = ["PROMISE", "Microtask", "TickObject", "Immediate", "Timeout"]
 

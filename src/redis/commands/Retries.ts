@@ -36,7 +36,8 @@ export class Retries {
     const { deadlines, servers, settings } = this.env
     const time = this.now()
     const took = time - this.countedUntil
-    // Only a timeout takes long by itself. Any other failure comes right after the pause, unless the process is blocked.
+    // Only a timeout takes long by itself. Any other failure comes right after the pause, unless the process is
+    // blocked.
     const counted = fault.reason.endsWith("Timeout")
       ? took
       : took - blockedFor(took - this.pause, settings.attemptTimeout)
