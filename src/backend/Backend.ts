@@ -126,7 +126,9 @@ export interface ReadOptions extends Options {
 }
 
 export interface ReadManyOptions extends ReadOptions {
-  /** A back end may call this with results that arrive before the others, so that a slow node holds up only its keys. */
+  /**
+   * A back end may call this with results that arrive before the others, so that a slow node holds up only its keys.
+   */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
   /**
    * The caller can do without the keys for which this function returns true, so a back end may leave them unread.
@@ -145,8 +147,8 @@ export interface WriteOptions extends Options {
 }
 
 /**
- * A `"load"` stores what a read has missed. A `"replace"` is a write of the user's, such as `refresh`: it can be refused
- * as a load can, and if it is stored it breaks the fences of other loads.
+ * A `"load"` stores what a read has missed. A `"replace"` is a write of the user's, such as `refresh`: it can be
+ * refused as a load can, and if it is stored it breaks the fences of other loads.
  */
 export type FillKind = "load" | "replace"
 

@@ -1,6 +1,6 @@
 /**
- * A read of many keys may include guesses: keys that its caller will probably need. A wrong guess must not make the read
- * depend on another server, so the read does not wait long for the guesses alone.
+ * A read of many keys may include guesses: keys that its caller will probably need. A wrong guess must not make the
+ * read depend on another server, so the read does not wait long for the guesses alone.
  */
 import * as Either from "effect/Either"
 import { Miss } from "../model/Answer.js"

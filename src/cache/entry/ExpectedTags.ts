@@ -1,6 +1,7 @@
 /**
- * The tags that a key's entry is expected to have, before it is read or loaded. Their versions are read together with the
- * entry, which saves a hit its second round trip. Only the tags that the entry really has decide whether it is valid.
+ * The tags that a key's entry is expected to have, before it is read or loaded. Their versions are read together with
+ * the entry, which saves a hit its second round trip. Only the tags that the entry really has decide whether it is
+ * valid.
  *
  * | an expected tag | comes from                                                 | if its version has not come with the lookup |
  * | --------------- | ---------------------------------------------------------- | ------------------------------------------- |
@@ -34,7 +35,9 @@ const nothing: Expected = { named: none, guessed: none }
 /** A key is remembered with at most this many tags. For an entry with more tags, a second round trip matters little. */
 const mostTags = 200
 
-/** What a client has learned. It keeps the patterns of 500 stores, and the tags of 10,000 keys in 2 million characters. */
+/**
+ * What a client has learned. It keeps the patterns of 500 stores, and the tags of 10,000 keys in 2 million characters.
+ */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
   /**

@@ -11,7 +11,9 @@ const firstPrimes = (count: number): ReadonlyArray<number> => {
   return primes
 }
 
-/** The first 32 bits of the fraction of a root. Only integers are used, because platforms round `Math.cbrt` differently. */
+/**
+ * The first 32 bits of the fraction of a root. Only integers are used, because platforms round `Math.cbrt` differently.
+ */
 const fractionOfRoot = (prime: number, degree: bigint): number => {
   let root = 0n
   for (let bit = 1n << 35n; bit > 0n; bit >>= 1n) {

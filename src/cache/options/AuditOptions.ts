@@ -10,7 +10,9 @@ import { type DurationLike, durationMillis, type ShortText } from "../../model/T
  * @since 0.4.0
  */
 export interface AuditOptions<A> {
-  /** The share of hits, from 0 to 1, whose load runs again in the background. Default 0, which leaves only `auditAll`. */
+  /**
+   * The share of hits, from 0 to 1, whose load runs again in the background. Default 0, which leaves only `auditAll`.
+   */
   readonly share?: number | undefined
   /** Values for which this holds do not count as different. Default: their encoded forms are compared. */
   readonly equivalence?: Equivalence.Equivalence<A> | undefined

@@ -12,7 +12,9 @@ interface Settings<A> {
 
 export interface KeyTags {
   readonly tags: ReadonlyArray<string>
-  /** True if the function names the row by its value alone, so that none of these tags is known to stand for the row. */
+  /**
+   * True if the function names the row by its value alone, so that none of these tags is known to stand for the row.
+   */
   readonly needsValue: boolean
 }
 

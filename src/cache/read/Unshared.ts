@@ -1,7 +1,8 @@
 /**
- * Reads whose loads are neither stored nor shared: in a transaction, whose rows may never be committed, in an audit, and
- * wherever the cache cannot be used. They join no other load, which may be waiting for the transaction's connection.
- * Nothing of them runs in the background, where it would keep that connection after it has returned to the pool.
+ * Reads whose loads are neither stored nor shared: in a transaction, whose rows may never be committed, in an audit,
+ * and wherever the cache cannot be used. They join no other load, which may be waiting for the transaction's
+ * connection. Nothing of them runs in the background, where it would keep that connection after it has returned to the
+ * pool.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,4 +1,7 @@
-/** The removals that follow a write to the database. The write may have committed, so its caller gets no error from them. */
+/**
+ * The removals that follow a write to the database. The write may have committed, so its caller gets no error from
+ * them.
+ */
 
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -77,7 +80,9 @@ export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
 /** The second removal follows the first after this many milliseconds, or after fewer if the client closes. */
 const delay = { open: 5000, closing: 1000 }
 
-/** Waits until the second removal is due. A script that ends with the failure must give its statements some time too. */
+/**
+ * Waits until the second removal is due. A script that ends with the failure must give its statements some time too.
+ */
 const due = (context: ClientContext.ClientContext, clock: Clock.Clock, failedAt: number) =>
   Effect.flatMap(
     Effect.raceFirst(RetryQueue.of(context).awaitClosing, Fibers.sleepUntil(clock, failedAt + delay.open)),
@@ -164,8 +169,8 @@ const hasTimedOut = (exit: Exit.Exit<unknown, unknown>): boolean =>
  * Runs a write to the database, and then its invalidation, however the write ends.
  *
  * An interruption cannot stop a statement that is on its way, and an invalidation that overtook it would let a reader
- * cache the old row again. So the write is uninterruptible. It stays in its caller's fiber, which may own its connection,
- * its locks and its batch of requests.
+ * cache the old row again. So the write is uninterruptible. It stays in its caller's fiber, which may own its
+ * connection, its locks and its batch of requests.
  *
  * `afterWrite` sends the removal that follows the write, or leaves it to the caller's transaction.
  */

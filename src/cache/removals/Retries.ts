@@ -1,4 +1,6 @@
-/** What one fiber sends in the background: first the keys that have failed, and then the removals that came after them. */
+/**
+ * What one fiber sends in the background: first the keys that have failed, and then the removals that came after them.
+ */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
@@ -58,7 +60,9 @@ export class Retries {
     return [...new Set([...this.#backlogs.values(), this.repeats].flatMap((part) => part.clear()))]
   }
 
-  /** Sends one batch of each back end and kind, and then the next repeat that is due. It says whether anything is stuck. */
+  /**
+   * Sends one batch of each back end and kind, and then the next repeat that is due. It says whether anything is stuck.
+   */
   round(exclusion: Exclusion): Effect.Effect<boolean> {
     return Effect.gen(this, function* () {
       let isStuck = false

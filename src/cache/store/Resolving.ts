@@ -1,6 +1,6 @@
 /**
- * The read of a cached resolver. It is a batch like that of `getOrElseMany`, except that each request has a result of its
- * own, that hits are answered before the misses are loaded, and that no other caller shares the load.
+ * The read of a cached resolver. It is a batch like that of `getOrElseMany`, except that each request has a result of
+ * its own, that hits are answered before the misses are loaded, and that no other caller shares the load.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

@@ -213,7 +213,8 @@ export interface StoreOf<
    */
   readonly invalidatingMany: (keys: Iterable<K>) => Invalidating<Self>
   /**
-   * {@link StoreOf.invalidating} for the entries that have one of the tags, in all stores, as `GhostDB.invalidatingTags`.
+   * {@link StoreOf.invalidating} for the entries that have one of the tags, in all stores, as
+   * `GhostDB.invalidatingTags`.
    *
    * @example
    * import { Effect, Schema } from "effect"

@@ -1,4 +1,6 @@
-/** What a load knows of its tags before it begins: which ones are expected, and the versions that its lookups have read. */
+/**
+ * What a load knows of its tags before it begins: which ones are expected, and the versions that its lookups have read.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Backend } from "../../backend/Backend.js"

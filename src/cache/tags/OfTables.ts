@@ -1,4 +1,7 @@
-/** The tags of declared tables. Their writers invalidate nothing by hand, so a store that drops such a tag stays outdated. */
+/**
+ * The tags of declared tables. Their writers invalidate nothing by hand, so a store that drops such a tag stays
+ * outdated.
+ */
 import type * as Effect from "effect/Effect"
 import type { ClientContext } from "../../backend/ClientContext.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"

@@ -12,7 +12,10 @@ import * as TagVersions from "./TagVersions.js"
 
 /** What an entry records of its tags. */
 export interface Seen {
-  /** This is the load's start, raised above the times of the versions that were there before it. An entry without one has `-Infinity`. */
+  /**
+   * This is the load's start, raised above the times of the versions that were there before it. An entry without one
+   * has `-Infinity`.
+   */
   readonly loadedAt: number
   /** Each text is a `TagState.recordOf`, in the order of the tags. */
   readonly seen: ReadonlyArray<string | undefined>

@@ -1,6 +1,7 @@
 /**
- * Learns how the tags of a store's entries follow from their keys. A **pattern** is the key of a tag's version with gaps
- * for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag raise its score.
+ * Learns how the tags of a store's entries follow from their keys. A **pattern** is the key of a tag's version with
+ * gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag raise its
+ * score.
  */
 import * as Redacted from "effect/Redacted"
 import * as Owners from "../context/Owners.js"

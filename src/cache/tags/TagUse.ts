@@ -21,7 +21,10 @@ export type Use = "used" | "unused" | "unknown"
 export const promisesNothing = (state: TagState.TagState): boolean =>
   state._tag === "Version" && state.until <= state.at
 
-/** Gives the use of each version before its expiry. A tag is expired even if it seems unused, since a load may be running. */
+/**
+ * Gives the use of each version before its expiry. A tag is expired even if it seems unused, since a load may be
+ * running.
+ */
 export const expire = (
   backend: Backend,
   keys: ReadonlyArray<string>
