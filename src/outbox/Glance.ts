@@ -8,16 +8,17 @@ import * as Names from "./Names.js"
 /** A glance sees this many notes at most. If there are more, it tells nothing about them. */
 export const most = 200
 
-/** A note that a glance has seen. `age` is the seconds since it was written, and `Table.ts` explains the rest. */
+/** A note that a glance has seen. `Table.ts` explains the columns. */
 export interface Seen {
   readonly rule: string
   readonly xid: number
   readonly size: number
   readonly postponed: number | null
   readonly replicas: string | null
-  readonly age: number
-  /** What is needed to apply and delete the note; null if the glance has not fetched it. */
-  readonly content: Readonly<Record<"id" | "noted" | "data", string>> | null
+  /** The seconds since the note was written. Only polls fetch this member. */
+  readonly age?: number
+  /** What is needed to apply and delete the note. Only writers fetch this member, for the notes that they may take. */
+  readonly content?: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
 /**
@@ -57,9 +58,14 @@ export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
 /** An expression for a note's `content`. */
 export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
 
-/** An expression for the JSON of a {@link Seen}. The argument is an expression for its member `content`. */
-export const json = (content: string): string => `json_build_object('rule', rule, 'xid', xid, 'size', size,
-      'postponed', postponed, 'replicas', replicas, 'age', date_part('epoch', clock_timestamp() - noted), 'content', ${content})`
+/** An expression for a note's `age`. */
+export const age = "date_part('epoch', clock_timestamp() - noted)"
+
+/** An expression for the JSON of a {@link Seen}, with expressions for the optional members that it is to have. */
+export const json = (more: { readonly age?: string; readonly content?: string }): string => {
+  const members = { rule: "rule", xid: "xid", size: "size", postponed: "postponed", replicas: "replicas", ...more }
+  return `json_build_object(${Object.entries(members).map(([name, value]) => `'${name}', ${value}`)})`
+}
 
 export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
 
@@ -69,11 +75,19 @@ export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => 
  * ids are from the sequence: no cursor moves past such ids, so only the limit keeps a glance from reading any number of
  * them each time.
  */
-export const query = (notes: string, columns: string, condition: string): string => {
+export const query = (notes: string, { open }: Cursor.Cursor, columns: string, condition: string): string => {
   const first = Names.firstId("place")
-  const [low, high] = [`coalesce(low, ${first} - ${Names.idSpan})`, `coalesce(high, ${first})`]
+  // A writer's cursor seldom has single places, and planning is most of this query's cost.
+  const [low, high, hasEnded] =
+    open.length === 0
+      ? ["low", "high", "true"]
+      : [
+          `coalesce(low, ${first} - ${Names.idSpan})`,
+          `coalesce(high, ${first})`,
+          "txid_visible_in_snapshot(coalesce(place, 0), txid_current_snapshot())"
+        ]
   return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
-      select ${columns} ${byId(notes, low, high, `error is null and (id > 0 or ${isOwn})`)} limit ${most + 1}
+      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${most + 1}
     ) as found
-    where ${condition} and txid_visible_in_snapshot(coalesce(place, 0), txid_current_snapshot()) limit ${most + 1}`
+    where ${condition} and ${hasEnded} limit ${most + 1}`
 }

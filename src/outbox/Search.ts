@@ -56,7 +56,7 @@ const headsAmong =
   (lane) =>
     seen
       .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
-      .map(({ age, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
+      .map(({ age = 0, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
 
 /** Asks each lane for its first notes. This also works on the table of 0.2.0. */
 export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
@@ -76,8 +76,10 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
     const advanced = (lane: Notes.Queue) =>
       Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
     const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
-    // The place of a postponed note does not tell which transaction wrote it.
-    const isBehind = lanes.some((lane) => lane.isPostponed && headsOf(lane).length > 0)
+    // A postponed note's place does not tell which transaction wrote it. A note from the future is of another server's dump.
+    const isBehind = lanes.some((lane) =>
+      headsOf(lane).some(({ xid }) => lane.isPostponed || xid >= moment.snapshot.next)
+    )
     const ofAll = isBehind ? cursors.ofAll : Cursor.union([...next.values()])
     return { ...result, cursors: { ofAll, ofLane: (lane) => next.get(lane) ?? Cursor.start, isBehind } }
   })

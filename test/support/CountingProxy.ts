@@ -1,4 +1,4 @@
-/** A proxy on loopback that counts round trips: a client's data that follows an answer begins a new one. */
+/** A proxy on loopback that counts what clients send: its bytes, and its round trips. Data that follows an answer begins a new one. */
 import * as Net from "node:net"
 import { Effect } from "effect"
 import { listening } from "./listening.js"
@@ -6,12 +6,13 @@ import { listening } from "./listening.js"
 export const before = (direct: { readonly port: number; readonly url: string }) =>
   Effect.gen(function* () {
     const sockets = new Set<Net.Socket>()
-    let trips = 0
+    const counts = { trips: 0, bytes: 0 }
     const proxy = Net.createServer({ noDelay: true }, (near) => {
       const far = Net.connect({ host: "127.0.0.1", port: direct.port, noDelay: true })
       let isAnswered = true
-      near.on("data", () => {
-        if (isAnswered) trips++
+      near.on("data", ({ length }) => {
+        counts.bytes += length
+        if (isAnswered) counts.trips++
         isAnswered = false
       })
       far.on("data", () => {
@@ -31,11 +32,14 @@ export const before = (direct: { readonly port: number; readonly url: string }) 
     const port = yield* listening(proxy, "127.0.0.1", () => {
       for (const socket of sockets) socket.destroy()
     })
-    /** The round trips on all connections while an effect runs. */
-    const tripsOf = <E, R>(effect: Effect.Effect<unknown, E, R>) =>
-      Effect.suspend(() => {
-        const first = trips
-        return Effect.map(effect, () => trips - first)
-      })
-    return { server: { port, url: direct.url.replace(`:${direct.port}`, `:${port}`) }, tripsOf }
+    /** A count on all connections while an effect runs. */
+    const during =
+      (name: keyof typeof counts) =>
+      <E, R>(effect: Effect.Effect<unknown, E, R>) =>
+        Effect.suspend(() => {
+          const first = counts[name]
+          return Effect.map(effect, () => counts[name] - first)
+        })
+    const server = { port, url: direct.url.replace(`:${direct.port}`, `:${port}`) }
+    return { server, tripsOf: during("trips"), bytesOf: during("bytes") }
   })

@@ -224,11 +224,14 @@ export const migrate = (driver) =>
   })
 
 /** Starts a layer that does nothing by itself once it has polled. So only a writer's wait applies notes. */
-export const startIdle = (options: Outbox.DriverOptions | Outbox.LayerOptions) =>
+export const startIdle = (
+  options: Outbox.DriverOptions | Outbox.LayerOptions,
+  rules: ReadonlyArray<Outbox.Rule> = [items, owners]
+) =>
   Effect.gen(function* () {
     const polled = yield* Effect.makeLatch()
     const clock = yield* withoutPeriods((millis) => (millis === 3_600_000 ? polled.open : Effect.void))
-    yield* Effect.withClock(Layer.build(Outbox.layer([items, owners], { ...noPolls, ...options })), clock)
+    yield* Effect.withClock(Layer.build(Outbox.layer(rules, { ...noPolls, ...options })), clock)
     yield* Effect.zipRight(polled.await, isStarted)
   })
 
