@@ -1,10 +1,12 @@
 /**
- * The loop that empties the outbox. One query polls all lanes, and each lane that has notes gets a fiber of its own.
+ * The loop that empties the outbox. One query polls all lanes. A few notes in several lanes are taken at once, as by a
+ * writer who waits. Otherwise each lane that has notes gets a fiber of its own, so that none holds up the others.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../runtime/Fibers.js"
+import * as Cursor from "./Cursor.js"
 import type { Health } from "./Health.js"
 import type { Found, Lane, Lanes } from "./Lanes.js"
 
@@ -46,6 +48,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
     const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
     const busy = new Set<Lane>()
+    let isTakingAll = false
     let hasMore = false
     let nextSweep = -Infinity
 
@@ -82,15 +85,30 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
         })
       )
 
+    /**
+     * Settles the few notes of all lanes. If a cache hangs meanwhile, the next poll gives each lane a fiber, which takes
+     * these notes when their leases have ended.
+     */
+    const takeAll = lanes.look({ since: 0, before: Cursor.last, awaitsReplicas: true }).pipe(
+      Effect.catchAllCause((cause) => health.failed("notes cannot be drained", cause)),
+      Effect.map(() => {
+        isTakingAll = false
+      })
+    )
+
     const poll = Effect.gen(function* () {
-      const { found } = yield* lanes.look()
-      const ages = new Map<string, number>()
-      for (const one of found) {
-        ages.set(one.lane.rule, Math.max(one.age, ages.get(one.lane.rule) ?? 0))
-        if (busy.has(one.lane)) continue
-        busy.add(one.lane)
-        workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+      const { found, needsWork } = yield* lanes.look()
+      if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
+        isTakingAll = true
+        yield* Fibers.forkScoped(takeAll)
+      } else {
+        for (const one of found.filter(({ lane }) => !busy.has(lane))) {
+          busy.add(one.lane)
+          workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+        }
       }
+      const ages = new Map<string, number>()
+      for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
       yield* health.polled(ages)
       if (found.length > 0) yield* isWaiting.open
     })

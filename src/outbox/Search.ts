@@ -41,7 +41,7 @@ export interface Settings {
 export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   /** The first notes of a lane, among those that were not taken. */
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
-  /** False if the notes of `headsOf` only wait for the process that has taken them. */
+  /** False if the notes of `headsOf` are few and new, so that a glance can take the free ones by itself. */
   readonly needsWork: boolean
   /** Whether the search has met the notes of several transactions. */
   readonly isBusy: boolean

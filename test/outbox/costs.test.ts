@@ -3,6 +3,7 @@ import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Duration, Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Clocks from "../support/Clocks.js"
 import * as CountingProxy from "../support/CountingProxy.js"
 import * as Postgres from "../support/postgres.js"
 import { pgClient, pgPool, promised, startIdle as startOnDriver } from "./drivers/support.js"
@@ -10,6 +11,7 @@ import {
   drained,
   inTransaction,
   isolated,
+  isStarted,
   notes,
   run,
   Server,
@@ -92,39 +94,40 @@ const pagesSoFar = (send: (text: string) => Effect.Effect<unknown, unknown>) =>
     return { table: Number(yield* pagesOf("heap")), indexes: Number(yield* pagesOf("idx")) }
   })
 
-/** Starts a layer that polls all the time, and checks the catalog when it is told to. It gives the statements that it sends. */
+/** Starts a layer that polls and checks the catalog only when it is told to, and gives the statements that it sends meanwhile. */
 const observed = (rules: ReadonlyArray<Outbox.Rule>) =>
   Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
     const sent: Array<string> = []
     const reserve = Effect.map(sql.reserve, (connection) => ({
-      executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) =>
-        Effect.tap(connection.executeUnprepared(text, parameters, undefined), () => sent.push(text + parameters.join()))
+      executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
+        sent.push(text + parameters.join())
+        return connection.executeUnprepared(text, parameters, undefined)
+      }
     }))
-    const [isResting, mayCheck, idle] = [yield* Effect.makeLatch(), yield* Effect.makeLatch(), yield* withoutPeriods()]
-    const clock = Object.assign(Object.create(idle), {
-      sleep: (time: Duration.Duration) =>
-        Duration.toMillis(time) === 5000
-          ? Effect.all([isResting.open, mayCheck.await, mayCheck.close])
-          : idle.sleep(time)
+    /** A loop's pause, and the effect that lets it take one turn. */
+    const paused = Effect.map(Effect.all([Effect.makeLatch(), Effect.makeLatch()]), ([isResting, mayGo]) => ({
+      pause: Effect.all([isResting.open, mayGo.await, mayGo.close]),
+      turn: Effect.all([isResting.await, isResting.close, mayGo.open, isResting.await])
+    }))
+    const [polls, checks, idle] = [yield* paused, yield* paused, yield* withoutPeriods()]
+    const clock = Clocks.make({
+      wall: Date.now,
+      monotonic: () => idle.unsafeCurrentTimeNanos(),
+      sleep: (time) =>
+        Effect.asVoid({ 200: polls.pause, 5000: checks.pause }[Duration.toMillis(time)] ?? idle.sleep(time))
     })
-    yield* Layer.build(Outbox.layer(rules, { pollInterval: "5 millis" })).pipe(
+    yield* Layer.build(Outbox.layer(rules)).pipe(
       Effect.provideService(SqlClient.SqlClient, { ...sql, reserve } as never),
       Effect.withClock(clock)
     )
-    const isPoll = (text: string) => text.includes("as snapshot")
+    yield* Effect.zipRight(isStarted, polls.turn)
     const during = <E, R>(effect: Effect.Effect<unknown, E, R>) =>
-      Effect.map(
-        Effect.zipRight(
-          Effect.sync(() => sent.splice(0)),
-          effect
-        ),
-        () => sent.splice(0)
-      )
-    const polls = during(until(Effect.sync(() => sent.filter(isPoll).length >= 3)))
-    const check = during(Effect.all([isResting.await, isResting.close, mayCheck.open, isResting.await]))
-    yield* polls
-    return { polls, check: Effect.map(check, (all) => all.filter((text) => !isPoll(text))), isPoll }
+      Effect.suspend(() => {
+        sent.length = 0
+        return Effect.map(effect, () => [...sent])
+      })
+    return { during, poll: polls.turn, check: checks.turn }
   })
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
@@ -173,18 +176,28 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
+    it.effect("for another program's transaction on many tables is a poll and two statements", () =>
+      Effect.gen(function* () {
+        yield* create(tables)
+        const { during, poll } = yield* observed(tables)
+        const sent = yield* during(Effect.all([run(`truncate ${tables.map(({ table }) => table)}`), poll, drained]))
+        assert.lengthOf(sent, 3)
+      }).pipe(isolated())
+    )
+
     it.effect("for an idle layer is one short statement a poll, and one query a check", () =>
       Effect.gen(function* () {
         yield* Effect.zipRight(create(tables), openTransactions)
-        const { check, isPoll, polls } = yield* observed(tables)
-        const sent = yield* polls
-        assert.isEmpty(sent.filter((text) => !isPoll(text) || text.length > 1600 + 20 * (tables.length + open)))
+        const { check, during, poll } = yield* observed(tables)
+        const polled = yield* during(poll)
+        assert.lengthOf(polled, 1)
+        assert.isBelow(polled.join().length, 1800 + 20 * (tables.length + open))
         // The query has a transaction with settings.
-        const checked = yield* check
+        const checked = yield* during(check)
         assert.lengthOf(checked, 4)
         assert.isBelow(checked.join().length, 3500 + 250 * tables.length)
-        yield* run("alter table t1 add other int")
-        const inspected = yield* check
+        yield* Effect.zipRight(run("alter table t1 add other int"), poll)
+        const inspected = yield* during(check)
         assert.lengthOf(inspected, 8)
         assert.isBelow(inspected.join().length, 14_000 + 1000 * tables.length)
       }).pipe(isolated())
