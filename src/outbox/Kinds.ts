@@ -3,8 +3,8 @@
  * reader and the trigger make the same tag. That is not so for `numeric`, `citext` or `char(n)`.
  */
 import * as Redacted from "effect/Redacted"
+import { hashesOf } from "../cache/tags/OfTables.js"
 import { literal } from "./Quote.js"
-import * as Secrets from "./Secrets.js"
 
 /**
  * The values that `where` takes for each kind of column. `"integer"` is for `smallint`, `integer` and `bigint`, and
@@ -63,7 +63,7 @@ export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null
   if (value === null) return [null]
   if (kind === "secret") {
     const plain = Redacted.isRedacted(value) ? Redacted.value(value) : value
-    return typeof plain === "string" ? Secrets.hashesOf(plain) : undefined
+    return typeof plain === "string" ? hashesOf(plain) : undefined
   }
   const text = textOf(kind, value)
   return text === undefined ? undefined : [text]

@@ -3,7 +3,6 @@
  * holds no secret, and a process that does not know the kind applies the note as if it came from a text column with
  * another name.
  */
-import * as Sha256 from "../cache/keys/Sha256.js"
 
 /**
  * A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values.
@@ -13,22 +12,6 @@ export const notedName = (column: string, kind: string | undefined): string =>
 
 /** An expression for the hash of a text, which is the same in every encoding of the database. */
 export const hashed = (text: string): string => `encode(sha256(convert_to(${text}, 'UTF8')), 'hex')`
-
-/** The spellings that PostgreSQL takes for a uuid. */
-const anyUuid = /^\{?(?:[\da-f]{4}-?){8}\}?$/i
-
-const asUuid = (text: string) =>
-  text
-    .toLowerCase()
-    .replace(/[{}-]/g, "")
-    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
-
-/**
- * The hashes that a trigger may give for a reader's value. The column may be a `uuid`, which has one text for all
- * spellings.
- */
-export const hashesOf = (text: string): ReadonlyArray<string> =>
-  [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
 
 /** Matches the last word of a column's name that only describes a secret, as in `token_type`. */
 const aboutSecret = /^(?:id|uuid|type|kind|name|label|status|state|scope|version|count|at)$/

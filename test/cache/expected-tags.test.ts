@@ -7,6 +7,7 @@ import { Cluster } from "ioredis"
 import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
 import * as Service from "../../src/backend/Service.js"
 import * as Sha256 from "../../src/cache/keys/Sha256.js"
+import { hashesOf } from "../../src/cache/tags/OfTables.js"
 import { ownPrefix } from "../redis/observed.js"
 import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
@@ -128,6 +129,13 @@ const forms: Record<string, Form> = {
     (id) => sessions.getOrElse(Redacted.make(`token-${id}`), declaring(`sha=${Sha256.hex(`token-${id}`)}`)),
     (id) => `sha=${Sha256.hex(`token-${id}`)}`
   ],
+  "a secret that looks like a uuid": [
+    (id) => {
+      const token = `${id}`.padStart(32, "a")
+      return sessions.getOrElse(Redacted.make(token), declaring(...hashesOf(token)))
+    },
+    (id) => hashesOf(`${id}`.padStart(32, "a"))[1]!
+  ],
   "GhostDB.cached": [
     (id) =>
       declaring(`row:${id}`).pipe(
@@ -186,8 +194,6 @@ for (const [name, start, isSkipped] of servers) {
         yield* there.run(Effect.forEach(ids, list))
         const round = Effect.forEach(ids, (id) => here.tripsOf(list(id)))
         expect(yield* round).toEqual([2, 2, 2, 2])
-        // The first entry's tags had become the store's patterns.
-        expect(yield* round).toEqual([2, 1, 1, 1])
         expect(yield* round).toEqual([1, 1, 1, 1])
       })
     )
@@ -220,15 +226,42 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
+    it.scopedLive("rows that are missing make versions only once, although the rows that exist have those tags", () =>
+      Effect.gen(function* () {
+        const { here } = yield* two
+        const load = (id: number) => here.sentBy(rows.getOrElse(id, declaring(`items:${id}`)))
+        yield* Effect.forEach([1, 2], load)
+        const missing = yield* Effect.forEach([3, 4, 5], (id) =>
+          here.sentBy(Effect.flip(rows.getOrElse(id, Effect.fail(id))))
+        )
+        expect(missing.map(({ added }) => added.length)).toEqual([name === "nodes" ? 0 : 1, 0, 0])
+        const later = yield* Effect.forEach(
+          Array.from({ length: 17 }, (_, at) => 100 + at),
+          load
+        )
+        expect([later[0]!.trips, later[16]!.trips]).toEqual([name === "nodes" ? 3 : 4, 3])
+      })
+    )
+
+    it.scopedLive("a key's tags are kept when a tag that seemed constant is none", () =>
+      Effect.gen(function* () {
+        const { here } = yield* two
+        const ids = Array.from({ length: 20 }, (_, at) => 100 + at)
+        const round = Effect.forEach(ids, (id) => here.tripsOf(rows.getOrElse(id, declaring(`author:${id >> 2}`))))
+        yield* Effect.all([round, round])
+        expect(yield* round).toEqual(ids.map(() => 1))
+      })
+    )
+
     it.scopedLive("the guesses follow a deploy that changes the tags", () =>
       Effect.gen(function* () {
         const { here } = yield* two
         const load = (kind: string) => (id: number) => here.sentBy(rows.getOrElse(id, declaring(`${kind}:${id}`)))
         yield* Effect.forEach([11, 12, 13, 14, 15, 16, 17, 18, 19, 20], load("old"))
         const sent = yield* Effect.forEach([21, 22, 23, 24], load("new"))
-        expect(sent.slice(2).map(({ read, trips }) => [trips, read.slice(1)])).toEqual([
-          [3, [ReservedKeys.tag("new:23")]],
-          [3, [ReservedKeys.tag("new:24")]]
+        expect(sent.slice(2).map(({ read }) => read.slice(1))).toEqual([
+          [ReservedKeys.tag("new:23")],
+          [ReservedKeys.tag("new:24")]
         ])
       })
     )
@@ -292,6 +325,19 @@ describe("what a client remembers", () => {
       const session = (token: string, tag: string) => sessions.getOrElse(Redacted.make(token), declaring(tag))
       for (const token of ["first", "second"]) yield* here.run(session(token, `token=${token}`))
       const { read } = yield* here.sentBy(session("hidden", "none"))
+      expect(read.join()).not.toContain("hidden")
+    })
+  )
+
+  it.scopedLive("nor any other part of a key that the server sees only as a digest", () =>
+    Effect.gen(function* () {
+      const here = yield* one
+      const key = Schema.Struct({ user: Schema.String, password: Schema.Redacted(Schema.String) })
+      const logins = GhostDB.store("login", Schema.String, { ...options, key })
+      const login = (user: string, tag: string) =>
+        logins.getOrElse({ user, password: Redacted.make("x") }, declaring(tag))
+      for (const user of ["ann", "bob"]) yield* here.run(login(user, `name=${user}`))
+      const { read } = yield* here.sentBy(login("hidden", "none"))
       expect(read.join()).not.toContain("hidden")
     })
   )

@@ -13,9 +13,11 @@
 import type { Backend } from "../../backend/Backend.js"
 import * as ClientContext from "../../backend/ClientContext.js"
 import { Lru } from "../../runtime/Lru.js"
+import * as KeyText from "../keys/KeyText.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import type { Expected } from "../tags/Beforehand.js"
+import type { Subject } from "../tags/KeyParts.js"
 import { TagPatterns } from "../tags/TagPatterns.js"
 import type { Entries } from "./Entries.js"
 
@@ -40,11 +42,8 @@ const mostTags = 200
  */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
-  /**
-   * The tags of single keys. It has only the keys for which the patterns are wrong, as they are for the tags of joined
-   * rows.
-   */
-  readonly exceptions = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
+  /** The tags of single keys, for stores whose patterns do not explain all tags, such as those of joined rows. */
+  readonly byKey = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
     tagKeys.reduce((sum, { length }) => sum + length, key.length)
   )
 }
@@ -79,12 +78,21 @@ export const of = <A, R>(use: Use<A, R>, key: string): Expected => {
   return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
 }
 
+const patternsOf = <A, R>(use: Use<A, R>, key: string): TagPatterns | undefined => {
+  const { patterns } = learnedBy(use.backend.context)
+  return patterns.size === 0 ? undefined : patterns.use(familyOf(use, key))
+}
+
+const subjectOf = <A, R>({ asked, entries }: Use<A, R>, key: string): Subject => ({
+  id: asked.idOf(key),
+  owner: entries.owner,
+  isSecret: KeyText.hasDigest(key)
+})
+
 const guess = <A, R>(use: Use<A, R>, key: string): ReadonlyArray<string> => {
-  const { asked, backend, entries } = use
-  if (!mayGuess(use)) return none
-  const { exceptions, patterns } = learnedBy(backend.context)
-  const ofStore = patterns.size === 0 ? undefined : patterns.use(familyOf(use, key))
-  return ofStore === undefined ? none : (exceptions.use(key) ?? ofStore.guess(asked.idOf(key), entries.owner))
+  const ofStore = mayGuess(use) ? patternsOf(use, key) : undefined
+  if (ofStore === undefined) return none
+  return learnedBy(use.backend.context).byKey.use(key) ?? ofStore.guess(subjectOf(use, key))
 }
 
 /** What the keys of a batch expect together. */
@@ -107,23 +115,31 @@ export const learn = <A, R>(
 ): void => {
   const wasRight = isExactly(expected, actual)
   if ((wasRight && expected.guessed.length === 0) || !mayGuess(use)) return
-  const { asked, backend, entries } = use
-  const { exceptions, patterns } = learnedBy(backend.context)
+  const { byKey, patterns } = learnedBy(use.backend.context)
   const family = familyOf(use, key)
   const known = patterns.get(family)
-  if (wasRight && exceptions.get(key) === undefined) known?.confirm()
-  if (wasRight) return
+  if (wasRight) {
+    if (known === undefined || byKey.get(key) !== undefined) return
+    known.confirm()
+    if (known.isIrregular) byKey.set(key, expected.guessed)
+    return
+  }
   const ofOptions = new Set(expected.named)
   const others = actual.filter((one) => !ofOptions.has(one))
   if (known === undefined && others.length === 0) return
   const ofStore = known ?? new TagPatterns()
   if (known === undefined) patterns.set(family, ofStore)
-  const id = asked.idOf(key)
-  ofStore.learn(id, entries.owner, others)
-  const fits = isExactly({ named: none, guessed: ofStore.guess(id, entries.owner) }, others)
-  if (fits || others.length > mostTags) exceptions.delete(key)
-  else exceptions.set(key, others)
+  ofStore.learn(subjectOf(use, key), others)
+  if (others.length > mostTags) byKey.delete(key)
+  else byKey.set(key, others)
 }
+
+/** Whether a load of the key may make the missing versions of guessed tags before it knows that it needs them. */
+export const isReliable = <A, R>(use: Use<A, R>, key: string): boolean => patternsOf(use, key)?.isReliable === true
+
+/** Learns from a load whose lookup has found guessed versions missing. `wasRight` says that it has needed them all. */
+export const noteLoad = <A, R>(use: Use<A, R>, key: string, wasRight: boolean): void =>
+  patternsOf(use, key)?.noteLoad(wasRight)
 
 /** Whether the keys are the expected ones. Both lists keep the order of the entry, so no set is needed. */
 const isExactly = ({ guessed, named }: Expected, actual: ReadonlyArray<string>): boolean => {

@@ -34,3 +34,6 @@ export const json = (part: unknown): string => {
  * with a brace is quoted. The prefix is hashed too, so that two stores do not show that they hold the same secret.
  */
 export const digest = (prefix: string, text: string): string => `{sha256:${Sha256.hex(`${prefix}${text}`)}}`
+
+/** Whether a key in the cluster ends with a {@link digest}. */
+export const hasDigest = (key: string): boolean => key.startsWith("{sha256:", key.length - 73)

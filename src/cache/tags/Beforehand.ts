@@ -39,22 +39,28 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
   return states ?? noStates
 }
 
+/** The keys of the versions that are only guessed for a target, and that its lookup has found missing. */
+export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<string> => {
+  const isCertain = (key: string) => expected.named.includes(key) || compared?.entry?.tagKeys.includes(key) === true
+  return expected.guessed.filter((key) => compared?.states.get(key)?._tag === "Missing" && !isCertain(key))
+}
+
 /**
- * Makes the missing versions while `load` takes its claims, so that both share a round trip. `load` gets the effect
- * that waits for the new states. The versions are provisional, so a version for a wrong guess is shortened when the
- * load ends.
+ * Makes the missing versions, except the `doubtful` ones, while `load` takes its claims, so that both share a round trip.
+ * `load` gets the effect that waits for the new states. The versions are provisional, so a version for a wrong guess is
+ * shortened when the load ends.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,
   states: States,
-  entryLifetime: number,
+  { doubtful, entryLifetime }: { readonly doubtful: ReadonlySet<string>; readonly entryLifetime: number },
   load: (made: Effect.Effect<States>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
-  if (states.size === 0 || ![...states.values()].some(({ _tag }) => _tag === "Missing"))
-    return load(Fibers.succeed(states))
+  const missing = new Map([...states].filter(([key, { _tag }]) => _tag === "Missing" && !doubtful.has(key)))
+  if (missing.size === 0) return load(Fibers.succeed(states))
   return Effect.acquireUseRelease(
-    Fibers.forkNow(lifetimes.makeMissing(states, { entryLifetime, mayShorten: true })),
-    (fiber) => load(Fibers.stay(Fiber.join(fiber))),
+    Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),
+    (fiber) => load(Effect.map(Fibers.stay(Fiber.join(fiber)), (made) => new Map([...states, ...made]))),
     (fiber) => Fiber.interrupt(fiber)
   )
 }

@@ -7,6 +7,7 @@ import type { ClientContext } from "../../backend/ClientContext.js"
 import * as ReservedKeys from "../../backend/ReservedKeys.js"
 import { warnOnce } from "../../backend/WarningLog.js"
 import { shown } from "../../model/shown.js"
+import * as Sha256 from "../keys/Sha256.js"
 
 /**
  * Each tag of a declared table begins with this prefix, which no user is likely to choose. `outbox/TableTags.ts` has
@@ -22,6 +23,22 @@ export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
   tag.startsWith(prefix) && !tag.includes("/") ? [tag, `${tag}/`] : [tag]
 
 export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
+
+/** The spellings that PostgreSQL takes for a uuid. */
+const anyUuid = /^\{?(?:[\da-f]{4}-?){8}\}?$/i
+
+const asUuid = (text: string) =>
+  text
+    .toLowerCase()
+    .replace(/[{}-]/g, "")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
+
+/**
+ * The hashes that a trigger may give for a reader's value of a secret column. The column may be a `uuid`, which has one text for all
+ * spellings.
+ */
+export const hashesOf = (text: string): ReadonlyArray<string> =>
+  [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
 
 export const warnOfDropped = (context: ClientContext, store: string): Effect.Effect<void> =>
   warnOnce(

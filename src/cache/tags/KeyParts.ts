@@ -1,0 +1,76 @@
+/** The parts of an entry's key that may appear in its tags, such as the `7` of `{ org: 7 }` or of `"user:7"`. */
+import * as Redacted from "effect/Redacted"
+import * as Owners from "../context/Owners.js"
+import { hashesOf } from "./OfTables.js"
+
+/** An entry's key as the user gave it, and whose the entry is. */
+export interface Subject {
+  readonly id: unknown
+  readonly owner: Owners.Owner
+  /** True if the key holds a `Redacted`, so that the server sees only its digest. No tag may then show a part of it. */
+  readonly isSecret: boolean
+}
+
+/** A part is the tenant's name, or a place in the key. */
+export type KeyPart = "tenant" | Place
+
+interface Place {
+  /** The names of the members that lead from the key to a text or a number. */
+  readonly path: ReadonlyArray<string>
+  /** If this is set, the part is the piece of the text at this position. */
+  readonly piece?: number | undefined
+  /** If this is set, the part is hashed as for a secret column, and is the hash at this position. */
+  readonly hash?: number | undefined
+}
+
+/** These limits bound the work of learning from one entry. */
+const most = { places: 32, depth: 3 }
+
+/** The characters at which a key such as `user:7` is split into pieces. */
+const separators = /[:/|,;=\s]/
+
+const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === "object" && value !== null && !Redacted.isRedacted(value)
+
+const plainText = (value: unknown): string | undefined =>
+  typeof value === "string" ? value : typeof value === "number" || typeof value === "bigint" ? `${value}` : undefined
+
+/** The text of a part, or undefined if the key has no such part, or must not show it. */
+export const textOf = (part: KeyPart, { id, isSecret, owner }: Subject): string | undefined => {
+  if (part === "tenant") return Owners.isTenant(owner) ? owner : undefined
+  const { hash, path, piece } = part
+  if (isSecret && hash === undefined) return undefined
+  let value = id
+  for (const name of path) value = isObject(value) ? value[name] : undefined
+  const whole = plainText(hash !== undefined && Redacted.isRedacted(value) ? Redacted.value(value) : value)
+  const text = piece === undefined ? whole : whole?.split(separators, piece + 1)[piece]
+  return hash === undefined || text === undefined ? text : hashesOf(text)[hash]
+}
+
+const placesIn = (value: unknown, path: ReadonlyArray<string>, places: Array<Place>): ReadonlyArray<Place> => {
+  if (isObject(value)) {
+    for (const name of path.length < most.depth ? Object.keys(value) : [])
+      if (places.length < most.places) placesIn(value[name], [...path, name], places)
+    return places
+  }
+  places.push({ path })
+  const count = plainText(value)?.split(separators, most.places).length ?? 0
+  for (let piece = 0; count > 1 && piece < count; piece++) places.push({ path, piece })
+  return places
+}
+
+/** A part, with its text for one key. */
+export interface Found {
+  readonly part: KeyPart
+  readonly text: string
+}
+
+/** The parts that a key has, the longest text first. Hashes take time, and so are only made on request. */
+export const of = (subject: Subject, withHashes: boolean): ReadonlyArray<Found> => {
+  const places = placesIn(subject.id, [], [])
+  const hashed = withHashes ? places.flatMap((place) => [0, 1].map((hash) => ({ ...place, hash }))) : []
+  return (["tenant", ...places, ...hashed] as const)
+    .map((part) => ({ part, text: textOf(part, subject) ?? "" }))
+    .filter(({ text }) => text !== "")
+    .sort((one, other) => other.text.length - one.text.length)
+}
