@@ -13,6 +13,14 @@ import * as FlightState from "./FlightState.js"
 /** A flight reads an entry, loads a value that is missing, loads one that replaces an old one, or makes one stale. */
 export type Kind = "lookup" | "load" | "refresh" | "expiry"
 
+/**
+ * A `"takeover"` is a background load in the place of one that was interrupted or hangs. It is `"abandoned"` once the
+ * caller that started it has been interrupted. Any other flight is a `"first"` one.
+ */
+export type Role = "first" | "takeover" | "abandoned"
+
+type Wake = "hung" | "value"
+
 /** A caller, as far as sharing is concerned. */
 export interface Asker {
   /** The back ends of one client may answer differently, so only callers of the same one share a flight. */
@@ -43,14 +51,9 @@ export interface Flight extends Framed {
   readonly reason: MissReason
   /** These callers have joined a load after it began, and so may know of a write that it has missed. None has left it. */
   readonly lateCallers: ReadonlySet<Asker> | undefined
-  /** True for a background load that has taken the place of an interrupted or a hung one. */
-  readonly isHeir: boolean
-  /** True once the caller that started a background load was interrupted. */
-  readonly isOrphan: boolean
-  /** True if the waiting callers were sent away before the end, because the load hangs or the key has a value. */
-  readonly hasWoken: boolean
-  /** True if they were sent away because the key has a value. */
-  readonly isFound: boolean
+  readonly role: Role
+  /** Why the waiting callers were woken before the end: the load counts as `"hung"`, or the key has a `"value"`. */
+  readonly wokenBy: Wake | undefined
   /** True if a load of the key has stored its value during this lookup, which may have come too early to see it. */
   readonly isOvertaken: boolean
   /** This is set when the effect of a load begins. */
@@ -71,14 +74,12 @@ export class OwnedFlight implements Flight {
    * The callers that wait. The first of them creates it, since most flights have none, and it costs as much as all the
    * rest.
    */
-  audience: Audience | undefined = undefined
+  waitList: WaitList | undefined = undefined
   reason: MissReason = "absent"
   lateCallers: Set<Asker> | undefined = undefined
-  isHeir = false
-  isOrphan = false
-  hasWoken = false
-  isFound = false
-  /** These times are those of the leader's monotonic clock. `Patience.ts` explains them. */
+  role: Role = "first"
+  wokenBy: Wake | undefined = undefined
+  /** These times are those of the leader's monotonic clock. {@link setPatience} explains them. */
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
@@ -107,13 +108,13 @@ export class OwnedFlight implements Flight {
 export type Versions = Iterable<readonly [string, unknown]>
 
 /** The callers that wait for a flight. */
-export interface Audience {
+export interface WaitList {
   /** The callers wait for this. It is replaced if they are woken before the end. */
   ended: Deferred.Deferred<void>
   /** This fiber wakes them when the load counts as hung. */
   alarm: { fiber: Fiber.RuntimeFiber<void> | undefined } | undefined
-  /** So many of the waiting callers were there when the work began. */
-  founders: number
+  /** The number of waiting callers that had joined before the work began. */
+  early: number
   readonly waiters: Set<Waiter>
   /** A background flight's fiber is interrupted when the last caller leaves, unless the flight is kept. */
   fiber: Fiber.Fiber<unknown> | undefined
@@ -139,32 +140,46 @@ export const isOpen = (flight: Flight): boolean => flight.state._tag !== "ended"
 /** Gives access to a flight's private members. The cast is safe because only `SingleFlight.ts` makes flights. */
 export const owned = (flight: Flight): OwnedFlight => flight as OwnedFlight
 
-export const audienceOf = (flight: Flight): Audience => {
+export const waitListOf = (flight: Flight): WaitList => {
   const own = owned(flight)
-  own.audience ??= {
+  own.waitList ??= {
     ended: Deferred.unsafeMake(FiberId.none),
     alarm: undefined,
-    founders: 0,
+    early: 0,
     waiters: new Set(),
     fiber: undefined,
     isKept: false
   }
-  return own.audience
+  return own.waitList
+}
+
+/**
+ * Sets how long callers rely on a load that does not end. Nothing tells a hung load from a slow load, so neither is
+ * interrupted, and either may still store its value. `hung` counts the key's earlier loads that hang.
+ *
+ * - A new caller asks the cache before it joins a **slow** load, since another process may have stored the value. While
+ *   an earlier load hangs, a new load is slow at once, because the hung load may still store.
+ * - The callers of a **hung** load start another. Each further load gets more time, so that loads do not pile up on a
+ *   source that answers none.
+ */
+export const setPatience = (flight: OwnedFlight, { caller, patience }: Asker, hung: number): void => {
+  const now = Fibers.now(caller.clock)
+  flight.slowAt = now + (hung === 0 ? 5000 : 0)
+  flight.hungAt = now + patience * (hung + 1)
 }
 
 /** Whether a load's effect is still running at this time of its leader's clock. */
 export const isPast = ({ asker, state }: OwnedFlight, time: number): boolean =>
   time !== Infinity && asker !== undefined && FlightState.isRunning(state) && Fibers.now(asker.caller.clock) >= time
 
-/** Ends the waits for a flight that goes on. It tells whether there were any. */
-export const wake = (flight: OwnedFlight): boolean => {
-  const { audience } = flight
-  if (audience === undefined || audience.waiters.size === 0) return false
-  flight.hasWoken = true
-  const { ended } = audience
-  audience.ended = Deferred.unsafeMake(FiberId.none)
+/** Ends the waits for a flight that goes on. */
+export const wake = (flight: OwnedFlight, reason: Wake): void => {
+  const { waitList } = flight
+  if (waitList === undefined || waitList.waiters.size === 0) return
+  if (flight.wokenBy !== "value") flight.wokenBy = reason
+  const { ended } = waitList
+  waitList.ended = Deferred.unsafeMake(FiberId.none)
   Deferred.unsafeDone(ended, Exit.void)
-  return true
 }
 
 /** Whether a caller who has joined a load late still waits for it. */
