@@ -52,13 +52,13 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     const { fresh, isGuess, readTimeout, strict } = options
     // Guesses only go along with a request that is needed.
     if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
-    const isAlone = fresh === true || (isGuess !== undefined && keys.some(isGuess))
+    const hasGuesses = isGuess !== undefined
     const sentAt = tier.now()
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
-      // A fresh read must not share an older request, and nobody may rely on a guess. Other reads share only a request
-      // that fails as theirs would.
-      variant: isAlone ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout}`,
+      // A fresh read must not share an older request. Other reads share only a request that fails as theirs would, and
+      // only a read with guesses can do with a tag that is left unread.
+      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))

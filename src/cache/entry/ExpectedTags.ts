@@ -42,7 +42,7 @@ const mostTags = 200
  */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
-  /** The tags of single keys, for stores whose patterns do not explain all tags, such as those of joined rows. */
+  /** The last tags of the keys that were guessed wrongly, and of all keys of an irregular store. */
   readonly byKey = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
     tagKeys.reduce((sum, { length }) => sum + length, key.length)
   )

@@ -46,17 +46,17 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
 }
 
 /**
- * Makes the missing versions, except the `doubtful` ones, while `load` takes its claims, so that both share a round trip.
+ * Makes the missing versions, except the `skipped` ones, while `load` takes its claims, so that both share a round trip.
  * `load` gets the effect that waits for the new states. The versions are provisional, so a version for a wrong guess is
  * shortened when the load ends.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,
   states: States,
-  { doubtful, entryLifetime }: { readonly doubtful: ReadonlySet<string>; readonly entryLifetime: number },
+  { skipped, entryLifetime }: { readonly skipped: ReadonlySet<string>; readonly entryLifetime: number },
   load: (made: Effect.Effect<States>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
-  const missing = new Map([...states].filter(([key, { _tag }]) => _tag === "Missing" && !doubtful.has(key)))
+  const missing = new Map([...states].filter(([key, { _tag }]) => _tag === "Missing" && !skipped.has(key)))
   if (missing.size === 0) return load(Fibers.succeed(states))
   return Effect.acquireUseRelease(
     Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),

@@ -26,7 +26,7 @@ const most = { patterns: 48, tagLength: 400 }
 const loadsToRecover = 16
 
 export class TagPatterns {
-  /** True once the patterns have not explained an entry after the first. They may then forget a tag that a key has. */
+  /** True once an entry has differed from the guess. The patterns then keep changing, so keys need tags of their own. */
   isIrregular = false
   /** The patterns that fitted the last entry come first, in the order of its tags. */
   #all: ReadonlyArray<Pattern> = []
