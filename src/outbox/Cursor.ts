@@ -39,10 +39,10 @@ export const only = ({ next, running }: Snapshot, found: ReadonlyArray<number>):
   open: [...new Set([...found, ...running])].filter((place) => place < next)
 })
 
-/** A cursor that covers the places of all the given cursors. */
-export const union = (cursors: ReadonlyArray<Cursor>): Cursor =>
+/** A cursor that covers the places of all the given cursors, which may be none, and all places after a snapshot. */
+export const union = ({ next }: Snapshot, cursors: ReadonlyArray<Cursor>): Cursor =>
   only(
-    { next: Math.min(...cursors.map(({ from }) => from)), running: [] },
+    { next: Math.min(next, ...cursors.map(({ from }) => from)), running: [] },
     cursors.flatMap(({ open }) => open)
   )
 

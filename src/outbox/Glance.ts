@@ -71,9 +71,9 @@ export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => 
 
 /**
  * A query for some columns of the notes that a cursor has left, with one row too many if they are more than
- * {@link most}. A transaction that is still open costs no lookup. The notes of other rules are left out, unless their
- * ids are from the sequence: no cursor moves past such ids, so only the limit keeps a glance from reading any number of
- * them each time.
+ * {@link most}. A transaction that is still open costs no lookup. The notes of other programs are left out, except those
+ * with ids from the sequence. No cursor moves past such ids, so they count towards the limit, or each glance would scan
+ * them all.
  */
 export const query = (notes: string, { open }: Cursor.Cursor, columns: string, condition: string): string => {
   const first = Names.firstId("place")

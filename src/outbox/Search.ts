@@ -20,8 +20,8 @@ export interface Cursors {
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
   /**
-   * Whether `ofAll` may be far behind, so that a poll begins with a survey. A glance would read other programs'
-   * backlogs.
+   * True if `ofAll` may be far behind. A poll then begins with a survey, because a glance from there would step over all
+   * the notes of other programs.
    */
   readonly isBehind: boolean
 }
@@ -32,7 +32,7 @@ export interface Settings {
   readonly notes: Notes.Notes
   readonly lanes: ReadonlyArray<Notes.Queue>
   readonly cursors: Cursors
-  /** Undefined for a poll, which takes no notes. */
+  /** Undefined for a look that only finds the lanes with notes. */
   readonly window: Window | undefined
   /** Whether the notes that a writer takes get a lease. */
   readonly isLeased: boolean
@@ -43,7 +43,7 @@ export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
   /** False if the notes of `headsOf` are few and new, so that a glance can take the free ones by itself. */
   readonly needsWork: boolean
-  /** Whether the search has met the notes of several transactions. */
+  /** Whether the search has met the notes of several transactions. A survey always counts as busy. */
   readonly isBusy: boolean
   /** The cursors for the next search. They stay as they were if this search has left a part of the notes out. */
   readonly cursors: Cursors
@@ -76,11 +76,12 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
     const advanced = (lane: Notes.Queue) =>
       Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
     const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
-    // A postponed note's place does not tell which transaction wrote it. A note from the future is of another server's dump.
+    // `ofAll` cannot pass a postponed note, whose place is not its writer's id. Nor can it pass a restored note whose
+    // transaction id this server has not reached.
     const isBehind = lanes.some((lane) =>
       headsOf(lane).some(({ xid }) => lane.isPostponed || xid >= moment.snapshot.next)
     )
-    const ofAll = isBehind ? cursors.ofAll : Cursor.union([...next.values()])
+    const ofAll = isBehind ? cursors.ofAll : Cursor.union(moment.snapshot, [...next.values()])
     return { ...result, cursors: { ofAll, ofLane: (lane) => next.get(lane) ?? Cursor.start, isBehind } }
   })
 }

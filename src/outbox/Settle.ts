@@ -26,7 +26,7 @@ export interface Settled {
   readonly hasProgressed: boolean
   /** Whether any note stays to be applied again. */
   readonly hasPostponed: boolean
-  /** Whether another process has also taken a note that had no lease. That process may not have applied it yet. */
+  /** Whether a note without a lease could not be deleted, because another process has leased, locked or deleted it. */
   readonly isContested: boolean
   readonly outage: NoMoreServers | undefined
 }

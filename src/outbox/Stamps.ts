@@ -20,8 +20,8 @@ export const exact = (option: string | undefined, rules: ReadonlyArray<string>):
 
 /**
  * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
- * It names no rule and has one subquery, so it is cheap enough for each look at the notes. One range of the index has
- * both kinds of functions.
+ * It names no rule and has one subquery, so it is cheap enough for each look at the notes. The names of the rules'
+ * functions and of the outbox's own lie in one range of the index on `pg_proc`.
  */
 export const rough = (option: string | undefined): string => {
   const namespace = (home: string) => `to_regnamespace(${literal(identifier(home))})`
