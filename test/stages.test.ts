@@ -1,6 +1,7 @@
 /** Each test belongs to a stage, and `.ci/run` has each stage. */
 import { readdirSync, readFileSync } from "node:fs"
 import { expect, it } from "vitest"
+import { laboratories } from "./lab/laboratories.js"
 import { beyondShare } from "./quick/shares.js"
 import { filesOf, listed, stages } from "./stages.js"
 
@@ -40,6 +41,27 @@ it("every stage runs for each change or at night, and CONTRIBUTING has a row for
   expect(scheduled.toSorted()).toEqual(defined.toSorted())
   expect(scheduled).toEqual(expect.arrayContaining(Object.keys(stages)))
   expect(scheduled.filter((stage) => !text(".github/CONTRIBUTING.md").includes(`\n| \`${stage}\``))).toEqual([])
+})
+
+it("the table of laboratories names the stages that start each, and only three have neither a stage nor a figure", () => {
+  const bodies = [...script.matchAll(/^stage_([\w-]+)\(\) [{(]$(.*?)^[})]$/gms)]
+  const startersOf = (name: string) => {
+    const command = new RegExp(`npm run (lab -- )?${name}( |$)`, "m")
+    return bodies.flatMap(([, stage, body = ""]) => (command.test(body) ? `\`${stage}\`` : [])).join(" ")
+  }
+  const [, section = ""] = text("test/README.md").split("\n## The laboratories\n")
+  const rows = Array.from(
+    section.matchAll(/^\| `(.+?)` +\|(.*)\|(.*)\|$/gm),
+    ([, name, started = "", figure = ""]) => ({
+      name,
+      started: started.match(/`.+?`/g)?.join(" ") ?? "",
+ hasTests: started.includes(".test.ts)"),
+      hasFigure: /\]\(\.\.\/(README\.md|examples\/guide\/)/.test(figure)
+    })
+  )
+  expect(rows).toMatchObject(laboratories.map(({ name }) => ({ name, started: startersOf(name) })))
+  const tools = rows.filter(({ hasFigure, hasTests, started }) => started === "" && !hasTests && !hasFigure)
+  expect(tools.map(({ name }) => name)).toEqual(["plants", "mutate", "real"])
 })
 
 it("a quick file that grows beyond its share is reported", () => {

@@ -1,4 +1,4 @@
-/** Several processes read one hot key over HTTP; `npm run lab -- stampede` does the same with twenty real ones. */
+/** Several processes read one hot key over HTTP. */
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Layer, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"

@@ -7,10 +7,9 @@
  * `--fresh`: worlds of clients that read and change the same values in every way, instead of all commands.
  *
  * `--plant`: plants bugs, one at a time, and prints how many seeds it takes to find each. `--scale`: a thousand clients and two
- * hundred nodes. `--balance`: how evenly rings spread keys.
+ * hundred nodes.
  */
 import { parseArgs } from "node:util"
-import * as Balance from "./balance.js"
 import * as Freshness from "./freshness.js"
 import { violations } from "./invariants.js"
 import { plant } from "./plant.js"
@@ -31,8 +30,7 @@ const { values } = parseArgs({
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
     plant: { type: "boolean", default: false },
-    scale: { type: "boolean", default: false },
-    balance: { type: "boolean", default: false }
+    scale: { type: "boolean", default: false }
   }
 })
 
@@ -79,10 +77,6 @@ const run = (): boolean => {
   if (values.plant) return plant(Number(values.seeds), values.fresh)
   if (values.scale) {
     console.log(Scale.table({ clients: 1000, nodes: 200, rate: 0.5 }))
-    return true
-  }
-  if (values.balance) {
-    console.log(Balance.table())
     return true
   }
   return values.seed === undefined ? many(Number(values.from), Number(values.seeds)) : one(Number(values.seed))

@@ -1,35 +1,42 @@
 /**
- * Mixed commands at full speed over five nodes that are stopped and started at random; `npm run lab -- soak`. Fails
- * when a wrong value is read, a command is lost, or the heap grows. An overload of a node follows, for a third of that
- * time.
+ * Does the heap stay level over a long run? `npm run lab -- soak` sends mixed commands, and reads a store with tags
+ * through a near cache, on five nodes. In each round one node dies and comes back. The run fails if the heap grows, or
+ * if a read gets another key's value. Rounds are counted in commands, so a slow machine only takes longer.
  *
- *   --seconds N   how long, default 60, at least 10: nodes have to die and come back meanwhile
- *   --tls         over TLS
+ *   --rounds N   how many rounds of 5,000 commands, default 12, at least 9
+ *   --tls        over TLS
  */
-import { type ChildProcess, fork } from "node:child_process"
+import { fork } from "node:child_process"
 import { once } from "node:events"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
+import { getHeapSpaceStatistics } from "node:v8"
 import { NodeRuntime } from "@effect/platform-node"
-import { Clock, Console, Duration, Effect, Fiber, Logger, LogLevel, Option, Random, Schedule, Stream } from "effect"
-import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
+import { Array as Arr, Console, Effect, Layer, Logger, LogLevel, Option, Random, Schedule, Schema } from "effect"
+import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
+import { topologyNow } from "../../support/clients.js"
 import { overTls } from "../../support/tls.js"
-import { overload } from "./overload.js"
 
 const { values: args } = parseArgs({
-  options: { seconds: { type: "string", default: "60" }, tls: { type: "boolean", default: false } }
+  options: { rounds: { type: "string", default: "12" }, tls: { type: "boolean", default: false } }
 })
-const seconds = Number(args.seconds)
-if (!(seconds >= 10)) throw new Error(`--seconds must be 10 or more, not ${args.seconds}`)
-const warmUp = Math.min(10, seconds / 6)
-const fibers = 64
-const keyCount = 5000
+const rounds = Number(args.rounds)
+if (!(Number.isInteger(rounds) && rounds >= 9)) throw new Error(`--rounds must be 9 or more, not ${args.rounds}`)
+
+const [fibers, batchesPerRound, commandsPerBatch, keyCount] = [32, 20, 250, 500]
+
+/** The growth that counts as a leak, in bytes for each command. The smallest object and a reference to it take 32. */
+const maxGrowth = 16
 
 const collect = globalThis.gc
 if (collect === undefined) throw new Error("run by node --expose-gc")
+
+/** The bytes of the live heap, without compiled code, which grows for as long as V8 optimizes. */
 const heap = Effect.sync(() => {
   collect()
-  return process.memoryUsage().heapUsed
+  return getHeapSpaceStatistics()
+    .filter(({ space_name }) => !/code|trusted/.test(space_name))
+    .reduce((sum, { space_used_size }) => sum + space_used_size, 0)
 })
 
 const nodes = Effect.acquireRelease(
@@ -45,141 +52,72 @@ const nodes = Effect.acquireRelease(
     })
 )
 
-const counts = { started: 0, values: 0, failures: 0, wrong: 0, hits: 0, deaths: 0, revivals: 0 }
-/** The last version that was sent for each key: a read must not find a later one. */
-const versions = new Uint32Array(keyCount)
+const counts = { commands: 0, failures: 0, values: 0, wrong: 0 }
 
-const isRight = (index: number, value: unknown): boolean =>
-  typeof value === "object" &&
-  value !== null &&
-  "key" in value &&
-  "version" in value &&
-  value.key === index &&
-  Number(value.version) <= (versions[index] ?? 0)
+const texts = GhostDB.store("text", Schema.String, { key: Schema.Number, ttl: "1 hour" })
 
-/** If adds and puts of a key overlap, any of them may win, but a read must never find another key's value. */
-const command = (index: number, dice: number) => {
-  const key = `soak:${index}`
-  const value = () => {
-    const version = (versions[index] ?? 0) + 1
-    versions[index] = version
-    return { key: index, version, text: "x".repeat(index % 500) }
-  }
-  if (dice < 60) {
-    return Effect.map(
-      GhostDB.get(key),
-      Option.match({
-        onNone: () => {},
-        onSome: (found) => {
-          counts.hits++
-          if (!isRight(index, found)) counts.wrong++
-        }
-      })
-    )
-  }
-  if (dice < 85) return GhostDB.put(key, value(), 3600)
-  if (dice < 95) return GhostDB.add(key, value(), 3600)
-  return GhostDB.delete(key)
+const command = (index: number, dice: number): Effect.Effect<unknown, unknown, GhostDB> => {
+  const [key, tag, text] = [`soak:${index}`, `tag:${index % 100}`, `${index}:`.padEnd(index, "x")]
+  const check = (found: unknown) => counts[found === text ? "values" : "wrong"]++
+  if (dice < 35) return Effect.map(GhostDB.get(key), Option.map(check))
+  if (dice < 50) return GhostDB.put(key, text, 3600)
+  if (dice < 55) return GhostDB.add(key, text, 3600)
+  if (dice < 60) return GhostDB.delete(key)
+  if (dice < 96) return Effect.map(texts.getOrElse(index, Effect.succeed(text), { tags: [tag] }), check)
+  return Effect.void.pipe(dice < 99 ? texts.invalidating(index) : GhostDB.invalidatingTags([tag]))
 }
 
-const load = (end: number) =>
-  Effect.gen(function* () {
-    while ((yield* Clock.currentTimeMillis) < end) {
-      for (let i = 0; i < 50; i++) {
-        const index = yield* Random.nextIntBetween(0, keyCount)
-        counts.started++
-        yield* Effect.matchEffect(command(index, yield* Random.nextIntBetween(0, 100)), {
-          onSuccess: () => Effect.sync(() => counts.values++),
-          onFailure: () => Effect.sync(() => counts.failures++)
-        })
-      }
-    }
-  })
+const batch = Effect.gen(function* () {
+  counts.commands++
+  const chosen = command(yield* Random.nextIntBetween(0, keyCount), yield* Random.nextIntBetween(0, 100))
+  yield* Effect.catchAll(chosen, () => Effect.sync(() => counts.failures++))
+}).pipe(Effect.replicateEffect(commandsPerBatch, { concurrency: fibers, discard: true }))
 
-/** About twice a second, stops a running node or starts a stopped one. At most two are stopped at once. */
-const trouble = (child: ChildProcess) => {
-  const stopped = new Set<number>()
-  return Effect.gen(function* () {
-    const index = yield* Random.nextIntBetween(0, 5)
-    if (stopped.delete(index)) child.send(["start", index])
-    else if (stopped.size < 2) {
-      stopped.add(index)
-      child.send(["stop", index])
-    }
-  }).pipe(Effect.repeat(Schedule.spaced("500 millis").pipe(Schedule.jittered)))
-}
-
-const mebibytes = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`
-
-const fail = (problems: ReadonlyArray<string>) =>
-  Effect.suspend(() => {
-    process.exitCode = 1
-    return Console.error(`FAILED: ${problems.join(", ")}`)
-  })
-
-const soak = Effect.gen(function* () {
-  const { addresses, child } = yield* nodes
-  yield* Console.log(`${seconds} s, ${fibers} fibers, 5 nodes${args.tls ? ", over TLS" : ""}`)
-  const started = yield* Clock.currentTimeMillis
-  yield* Effect.gen(function* () {
-    yield* Effect.forkScoped(trouble(child))
-    yield* GhostDB.topology.pipe(
-      Stream.map(({ dead }) => dead.length),
-      Stream.zipWithPrevious,
-      Stream.runForEach(([before, now]) =>
-        Effect.sync(() => {
-          const change = now - Option.getOrElse(before, () => 0)
-          if (change > 0) counts.deaths += change
-          else counts.revivals -= change
-        })
-      ),
-      Effect.forkScoped
-    )
-    const early = yield* Effect.fork(Effect.delay(heap, Duration.seconds(warmUp)))
-    const end = started + seconds * 1000
-    yield* Effect.all(
-      Array.from({ length: fibers }, () => load(end)),
-      { concurrency: "unbounded", discard: true }
-    )
-    const after = yield* heap
-    const before = yield* Fiber.join(early)
-    const total = counts.values + counts.failures
-    const growth = (after - before) / before
-    yield* Console.log(
-      [
-        `commands   ${total} (${Math.round(total / seconds)} a second), ${counts.hits} hits, ${counts.failures} typed failures`,
-        `nodes      died ${counts.deaths} times, came back ${counts.revivals} times`,
-        `wrong      ${counts.wrong} values`,
-        `lost       ${counts.started - total} commands`,
-        `heap       ${mebibytes(before)} after ${warmUp} s, ${mebibytes(after)} at the end (${(growth * 100).toFixed(1)} %)`
-      ].join("\n")
-    )
-    const problems = [
-      ...(counts.wrong > 0 ? ["wrong values"] : []),
-      ...(counts.started === total ? [] : ["lost commands"]),
-      ...(growth > 0.1 ? ["the heap has grown"] : []),
-      ...(counts.deaths === 0 || counts.revivals === 0 ? ["no node has died and come back"] : [])
-    ]
-    if (problems.length > 0) yield* fail(problems)
-  }).pipe(
-    Effect.provide(
-      Client.layer({
-        nodes: addresses,
-        replicas: 40,
-        revive: Schedule.spaced("300 millis"),
-        ...(args.tls ? overTls : {})
-      })
-    ),
-    Effect.provide(SocketTransport.layer),
-    Logger.withMinimumLogLevel(LogLevel.Error)
+/** Sends batches until the client counts a node as dead, or none. The limit only catches a hang. */
+const untilDead = (isDead: boolean) =>
+  Effect.zipRight(batch, topologyNow).pipe(
+    Effect.repeat({ until: ({ dead }) => dead.length > 0 === isDead }),
+    Effect.timeoutFail({ duration: "5 minutes", onTimeout: () => `no node has ${isDead ? "died" : "come back"}` })
   )
-  // The scope ends the nodes' process here, so that it does not disturb the overload test.
-}).pipe(Effect.scoped)
 
 const program = Effect.gen(function* () {
-  yield* soak
-  const problems = yield* overload(Math.max(8, seconds / 3), args.tls, heap)
-  if (problems.length > 0) yield* fail(problems)
+  const { addresses, child } = yield* nodes
+  const round = Effect.fnUntraced(function* (number: number) {
+    const end = counts.commands + batchesPerRound * commandsPerBatch
+    child.send(["stop", number % addresses.length])
+    yield* untilDead(true)
+    child.send(["start", number % addresses.length])
+    yield* untilDead(false)
+    while (counts.commands < end) yield* batch
+    const bytes = yield* heap
+    yield* Console.log(`round ${number}: ${counts.commands} commands, ${(bytes / 2 ** 20).toFixed(2)} MiB`)
+    return { bytes, commands: counts.commands }
+  })
+  const revive = Schedule.spaced("300 millis")
+  const cache = NearCache.layer({ capacity: 200, ttl: "1 hour", invalidations: Invalidations.throughNodes }).pipe(
+    Layer.provide(Client.layer({ nodes: addresses, replicas: 40, revive, ...(args.tls ? overTls : {}) })),
+    Layer.provide(SocketTransport.layer)
+  )
+  const samples = yield* Effect.provide(Effect.forEach(Arr.range(1, rounds), round), cache)
+
+  // The first third warms up. Buffers and tables grow and shrink, so the median of all slopes counts.
+  const warm = samples.slice(Math.floor(rounds / 3))
+  const slopes = warm.flatMap((from, at) =>
+    warm.slice(at + 1).map((to) => (to.bytes - from.bytes) / (to.commands - from.commands))
+  )
+  const growth = slopes.sort((one, other) => one - other)[slopes.length >> 1] ?? 0
+  yield* Console.log(
+    `${counts.values} right and ${counts.wrong} wrong values, ${counts.failures} typed failures; ` +
+      `the heap grew by ${growth.toFixed(1)} bytes a command`
+  )
+  const problems = [
+    ...(counts.values === 0 ? ["no value was read"] : []),
+    ...(counts.wrong > 0 ? ["wrong values"] : []),
+    ...(growth > maxGrowth ? ["the heap grows"] : [])
+  ]
+  if (problems.length === 0) return
+  process.exitCode = 1
+  yield* Console.error(`FAILED: ${problems.join(", ")}`)
 })
 
-program.pipe(NodeRuntime.runMain)
+program.pipe(Effect.scoped, Logger.withMinimumLogLevel(LogLevel.Error), NodeRuntime.runMain)
