@@ -55,7 +55,7 @@ it("the table of laboratories names the stages that start each, and only three h
     ([, name, started = "", figure = ""]) => ({
       name,
       started: started.match(/`.+?`/g)?.join(" ") ?? "",
- hasTests: started.includes(".test.ts)"),
+      hasTests: started.includes(".test.ts)"),
       hasFigure: /\]\(\.\.\/(README\.md|examples\/guide\/)/.test(figure)
     })
   )

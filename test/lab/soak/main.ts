@@ -10,7 +10,7 @@ import { fork } from "node:child_process"
 import { once } from "node:events"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
-import { getHeapSpaceStatistics } from "node:v8"
+import { getHeapCodeStatistics } from "node:v8"
 import { NodeRuntime } from "@effect/platform-node"
 import { Array as Arr, Console, Effect, Layer, Logger, LogLevel, Option, Random, Schedule, Schema } from "effect"
 import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
@@ -31,12 +31,11 @@ const maxGrowth = 16
 const collect = globalThis.gc
 if (collect === undefined) throw new Error("run by node --expose-gc")
 
-/** The bytes of the live heap, without compiled code, which grows for as long as V8 optimizes. */
+/** The bytes of the live heap, without compiled code and its metadata, which grow for as long as V8 optimizes. */
 const heap = Effect.sync(() => {
   collect()
-  return getHeapSpaceStatistics()
-    .filter(({ space_name }) => !/code|trusted/.test(space_name))
-    .reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+  const { bytecode_and_metadata_size, code_and_metadata_size } = getHeapCodeStatistics()
+  return process.memoryUsage().heapUsed - code_and_metadata_size - bytecode_and_metadata_size
 })
 
 const nodes = Effect.acquireRelease(
