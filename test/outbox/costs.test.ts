@@ -155,7 +155,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
       it.effect(`for ${way} is a few pages after a backlog, whatever ANALYZE has met`, () =>
         Effect.gen(function* () {
-          yield* create(few)
+          // The migration's pages would otherwise be reported at any later time.
+          const other = yield* session()
+          yield* Effect.zipRight(
+            other(create(few)),
+            pagesSoFar((text) => other(run(text)))
+          )
           const { send, write } = yield* connect(yield* Server, few)
           for (const backlog of [1500, 20_000]) {
             // The ids count down, as those of the triggers do, which leaves the index half empty.
