@@ -28,6 +28,9 @@ export const since = ({ from, open }: Cursor, place: number): Cursor => ({
   open: open.filter((other) => other >= place)
 })
 
+export const equals = (one: Cursor, other: Cursor): boolean =>
+  one.from === other.from && one.open.join() === other.open.join()
+
 export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: number, high: number]> => [
   ...open.map((place) => [place, place] as const),
   [from, last]

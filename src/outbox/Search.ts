@@ -24,6 +24,11 @@ export interface Cursors {
    * the notes of other programs.
    */
   readonly isBehind: boolean
+  /**
+   * The last glance, if it saw no note and no transaction had ended since the search before. Until a transaction ends,
+   * neither the notes nor the catalog can change, so a poll first asks only for a snapshot.
+   */
+  readonly still?: Notes.Moment | undefined
 }
 
 export const start: Cursors = { ofAll: Cursor.start, ofLane: () => Cursor.start, isBehind: true }
@@ -91,6 +96,10 @@ export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
     const { cursors, isLeased, lanes, notes, window } = settings
     if (window === undefined && cursors.isBehind) return yield* survey(settings)
+    const still = window === undefined ? cursors.still : undefined
+    if (still !== undefined && Cursor.equals(Cursor.only(yield* notes.snapshot(), []), cursors.ofAll)) {
+      return { ...still, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
+    }
     const { awaitsReplicas = true, before, since = 0 } = window ?? {}
     const rules = [...new Set(lanes.map(({ rule }) => rule))]
     const cursor = Cursor.since(cursors.ofAll, since)
@@ -101,8 +110,10 @@ export const search = (settings: Settings): Query<Result> =>
     const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
     const isTaken = ({ xid }: Seen) => taken.some((note) => Number(note.xid) === xid)
     const writers = seen.map(({ xid }) => xid)
+    const ofAll = Cursor.only(snapshot, writers)
     const next: Cursors = {
-      ofAll: Cursor.only(snapshot, writers),
+      ofAll,
+      still: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? glanced : undefined,
       ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(seen)(lane))),
       isBehind: false
     }

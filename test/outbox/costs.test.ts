@@ -186,7 +186,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* create(tables)
         const { during, poll } = yield* observed(tables)
         const sent = yield* during(Effect.all([run(`truncate ${tables.map(({ table }) => table)}`), poll, drained]))
-        assert.lengthOf(sent, 3)
+        assert.lengthOf(
+          sent.filter((text) => text.includes(" from ")),
+          3
+        )
       }).pipe(isolated())
     )
 
@@ -194,9 +197,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.zipRight(create(tables), openTransactions)
         const { check, during, poll } = yield* observed(tables)
-        const polled = yield* during(poll)
-        assert.lengthOf(polled, 1)
-        assert.isBelow(polled.join().length, 1800 + 20 * (tables.length + open))
+        const polled = yield* during(Effect.zipRight(run("select txid_current()::text"), poll))
+        assert.isAtMost(polled.length, 2)
+        assert.isBelow(polled.join().length, 2000 + 20 * (tables.length + open))
+        // While no transaction ends, a poll reads no table.
+        yield* until(Effect.map(during(poll), (sent) => sent.length === 1 && !sent.join().includes(" from ")))
         // The query has a transaction with settings.
         const checked = yield* during(check)
         assert.lengthOf(checked, 4)
