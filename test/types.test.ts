@@ -150,9 +150,9 @@ describe("declarations", () => {
 
 /** Optional members that users read, or get as arguments of their own functions. */
 const notOptions = new Set([
-  "src/discovery/Lines.d.ts line",
-  "src/discovery/Lines.d.ts text",
-  "src/transport/Transport.d.ts urgent"
+  "src/client/discovery/Lines.d.ts line",
+  "src/client/discovery/Lines.d.ts text",
+  "src/client/transport/Transport.d.ts urgent"
 ])
 
 /** The optional members in a file of declarations, and whether their types say that they may be undefined. */

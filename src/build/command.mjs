@@ -13,7 +13,7 @@ const outdir = process.argv[2] ?? join(root, "dist", "cli")
 
 const { metafile } = await build({
   absWorkingDir: root,
-  entryPoints: ["src/cli/main.ts", "src/cli/nodeProgram.ts"],
+  entryPoints: ["src/cli/main.ts", "src/cli/commands/serve/nodeProgram.ts"],
   outdir,
   bundle: true,
   splitting: true,

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import { run } from "./Cli.js"
-import { exitCodes } from "./exit.js"
+import { exitCodes } from "./terminal/exit.js"
 import * as outputErrors from "./terminal/outputErrors.js"
 
 outputErrors.endProcess()

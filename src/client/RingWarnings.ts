@@ -1,9 +1,9 @@
 /** What a client's log says when the client places keys differently from others. */
 import * as Effect from "effect/Effect"
-import * as Namesakes from "../cluster/Namesakes.js"
-import * as NodeList from "../model/NodeList.js"
-import { perOwner } from "../model/perProcess.js"
-import * as RingId from "../model/RingId.js"
+import * as NodeList from "../core/model/NodeList.js"
+import { perOwner } from "../core/model/perProcess.js"
+import * as RingId from "../core/model/RingId.js"
+import * as SharedHostName from "./cluster/SharedHostName.js"
 
 /** The latest warnings, by clock: a process has one clock, and each test with a test clock has its own. */
 const loggedBy = /* @__PURE__ */ perOwner("ringWarnings", (): Array<string> => [])
@@ -39,5 +39,5 @@ export const ofOthers = (node: string, own: string, others: string): Effect.Effe
 export const ofNamesakes = (node: string, mistake: string): Effect.Effect<void> =>
   once(
     `${node} ${mistake}`,
-    Effect.annotateLogs(Effect.logWarning(`GhostDB: the name ${node} ${mistake}. ${Namesakes.advice}`), { node })
+    Effect.annotateLogs(Effect.logWarning(`GhostDB: the name ${node} ${mistake}. ${SharedHostName.advice}`), { node })
   )

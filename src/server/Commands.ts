@@ -1,15 +1,14 @@
 /** What each command does to a node's entries, and what it answers. */
-import type { Dialect } from "../model/Dialect.js"
-import { encodeRedirect, type Redirect } from "../model/Fallback.js"
-import { isForWrite, stillHolds } from "../model/Fence.js"
-import type { DataCommands } from "../model/GhostDBService.js"
-import type { JsonText } from "../model/Wire.js"
+import type { Dialect } from "../core/model/Dialect.js"
+import { encodeRedirect, type Redirect } from "../core/model/Fallback.js"
+import { isForWrite, stillHolds } from "../core/model/Fence.js"
+import type { DataCommands } from "../core/model/GhostDBService.js"
+import type { JsonText } from "../core/model/Wire.js"
 import type { Handoff } from "./handoff/Handoff.js"
 import { fallbackPrefix, type Place } from "./handoff/Terms.js"
-import { count, countRequestOf, malformedCount } from "./node/Count.js"
 import * as Keyspace from "./node/Keyspace.js"
-import { NamesakeReport } from "./node/NamesakeReport.js"
 import type { NodeMetrics } from "./node/NodeMetrics.js"
+import { count, countRequestOf, malformedCount } from "./node/RateLimitCommand.js"
 import type { RecentWrites } from "./node/RecentWrites.js"
 import { membersOf, messageOf, refusal, replyWith } from "./node/Requests.js"
 import type { RingInUse } from "./node/RingInUse.js"
@@ -25,6 +24,7 @@ import {
   type ServerDialect,
   withTimeLeft
 } from "./node/ServerDialect.js"
+import { NamesakeReport } from "./node/SharedHostNameReport.js"
 import { isForPut, isOfTag, isTagVersion, madeAt, nextVersion } from "./node/TagVersions.js"
 import type { Membership } from "./RaftGroup.js"
 

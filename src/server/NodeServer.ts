@@ -8,10 +8,10 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as SynchronizedRef from "effect/SynchronizedRef"
-import { format } from "../model/NodeAddress.js"
-import type { JsonText } from "../model/Wire.js"
+import { format } from "../core/model/NodeAddress.js"
+import type { JsonText } from "../core/model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
-import * as Drops from "./node/Drops.js"
+import * as DroppedEntries from "./node/DroppedEntries.js"
 import type { Listener } from "./production/Listener.js"
 import * as RaftGroup from "./RaftGroup.js"
 
@@ -128,7 +128,7 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
   Effect.gen(function* () {
     const { host = defaultHost, port: wantedPort = 0, tls } = options
     let address = format(host, wantedPort)
-    const drops = yield* Drops.make(() => address)
+    const drops = yield* DroppedEntries.make(() => address)
     const node = yield* Effect.acquireRelease(
       CacheNode.make({ ...options, raftHost: options.raftHost ?? host, onDrop: drops.report }),
       ({ leave }) => leave

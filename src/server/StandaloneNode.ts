@@ -7,24 +7,24 @@ import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Dialect } from "../model/Dialect.js"
-import { format } from "../model/NodeAddress.js"
-import type { JsonText } from "../model/Wire.js"
-import * as Fibers from "../runtime/Fibers.js"
+import type { Dialect } from "../core/model/Dialect.js"
+import { format } from "../core/model/NodeAddress.js"
+import type { JsonText } from "../core/model/Wire.js"
+import * as Fibers from "../core/runtime/Fibers.js"
 import * as CacheNode from "./CacheNode.js"
-import * as Past from "./handoff/Past.js"
+import * as StartState from "./handoff/StartState.js"
 import { ServeError } from "./NodeServer.js"
-import * as Drops from "./node/Drops.js"
+import * as DroppedEntries from "./node/DroppedEntries.js"
 import { memoryUsage } from "./node/NodeMetrics.js"
 import { type Answer, FoundReply } from "./node/ServerDialect.js"
-import * as Access from "./production/Access.js"
 import * as Certificates from "./production/Certificates.js"
-import * as Garbage from "./production/Garbage.js"
+import * as GarbageCollection from "./production/GarbageCollection.js"
 import { type Listener, listen } from "./production/Listener.js"
 import * as NodeSnapshot from "./production/NodeSnapshot.js"
 import { bucketsAtOnce, OffHeapKeyspace } from "./production/OffHeapKeyspace.js"
 import { type Figures, pages } from "./production/OperatorPages.js"
-import * as Pauses from "./production/Pauses.js"
+import * as ProcessPauses from "./production/ProcessPauses.js"
+import * as TokenAuth from "./production/TokenAuth.js"
 
 /** How a node knows its clients, and they know it. Both can change while it runs. */
 export interface Credentials {
@@ -143,7 +143,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
     const startedAt = clock.unsafeCurrentTimeMillis()
     const entries = new OffHeapKeyspace({ keyspaceSize: options.entries, maxMemory: entryBytes })
     let address = format(host, port)
-    const drops = yield* Drops.make(() => address)
+    const drops = yield* DroppedEntries.make(() => address)
     const snapshot =
       options.snapshot === undefined
         ? undefined
@@ -159,15 +159,15 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       dialect,
       metricsInterval,
       makeEntries: () => entries,
-      past: snapshot?.past ?? Past.none(startedAt),
+      past: snapshot?.past ?? StartState.none(startedAt),
       log: snapshot?.log,
       onDrop: drops.report
     })
     let credentials: Credentials = options
-    let access = Access.bearer(credentials.tokens)
+    let access = TokenAuth.bearer(credentials.tokens)
     const server = `effect-ghostdb/${version} (${dialect})`
-    const moved = Garbage.keepWithin(entryBytes + unfinishedBytes + usualBytes)
-    const lookForPause = yield* Pauses.watch((millis) => {
+    const moved = GarbageCollection.keepWithin(entryBytes + unfinishedBytes + usualBytes)
+    const lookForPause = yield* ProcessPauses.watch((millis) => {
       const now = clock.unsafeCurrentTimeMillis()
       // The pause is measured by the system's clock, which need not be the node's.
       node.unsafePaused(Math.max(now - millis, startedAt), now)
@@ -222,7 +222,7 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
           try: () => {
             listener.renew(next.tls)
             credentials = next
-            access = Access.bearer(next.tokens)
+            access = TokenAuth.bearer(next.tokens)
           },
           catch: (cause) => cause
         })

@@ -1,9 +1,9 @@
 /** Random series of removals through `Order` and `Repeats`, short and so long that they are merged. */
 import { expect, it } from "vitest"
-import type { Backend } from "../../src/backend/Backend.js"
 import * as Order from "../../src/cache/removals/Order.js"
 import type { Removal } from "../../src/cache/removals/Removals.js"
 import { Repeats } from "../../src/cache/removals/Repeats.js"
+import type { Backend } from "../../src/core/backend/Backend.js"
 import * as Random from "../lab/simulation/Random.js"
 import { seeds } from "../support/seeds.js"
 

@@ -17,7 +17,7 @@ import {
   TestClock
 } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, KeyError, NodeServer, NoMoreServers } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
 import * as Clocks from "../support/Clocks.js"
 import { all, counter, settle } from "../support/cache.js"

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema, type Scope, TestClock } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { all, counter, settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 import { ofTenant, passingOn } from "../support/wrappers.js"

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/backend/ReservedKeys.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { inProcess } from "../support/clusters.js"
 
 const hour = 3_600_000

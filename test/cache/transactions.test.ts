@@ -1,4 +1,4 @@
-/** The rule for transactions, without a database. `test/database` has it with PostgreSQL. */
+/** The rule for transactions, without a database. `test/cache/database` has it with PostgreSQL. */
 import { describe, expect, it } from "@effect/vitest"
 import {
   Context,

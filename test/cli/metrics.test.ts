@@ -73,7 +73,7 @@ describe("metrics --prometheus", () => {
   })
 
   it("has every metric that the packaged dashboard queries", () => {
-    const dashboard = readFileSync(new URL("../../src/cli/grafana-dashboard.json", import.meta.url), "utf8")
+    const dashboard = readFileSync(new URL("../../src/cli/reports/grafana-dashboard.json", import.meta.url), "utf8")
     const nodes = exposition([{ node: "a", rows: { snitch: [snitch], watchdog: [watchdog], entries: 3 } }])
     const store = {
       store: 'a"\n',

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
-import * as NodeProcess from "../../src/cli/nodeProcess.js"
+import * as NodeProcess from "../../src/cli/commands/serve/nodeProcess.js"
 import { recorder } from "../support/recorder.js"
 import { isLinux } from "../support/tools.js"
 

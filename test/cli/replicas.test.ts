@@ -4,7 +4,7 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { GhostDB, GhostDBLive, NodesFile, Ring } from "effect-ghostdb"
-import { listen } from "../discovery/listen.js"
+import { listen } from "../client/discovery/listen.js"
 import { recorder } from "../support/recorder.js"
 import { runHere, startHere, until } from "./support.js"
 

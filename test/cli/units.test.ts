@@ -1,13 +1,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Duration, Either, FastCheck, Option, Schema } from "effect"
 import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, WatchdogMetrics } from "effect-ghostdb"
-import { inOrderOf, totalEntries } from "../../src/cli/connection.js"
-import { commands } from "../../src/cli/definitions.js"
-import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/exit.js"
+import { commands } from "../../src/cli/commands/definitions.js"
+import { inOrderOf, totalEntries } from "../../src/cli/connect/nodeClient.js"
 import { read } from "../../src/cli/line/arguments.js"
 import * as values from "../../src/cli/line/values.js"
+import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.js"
 import * as output from "../../src/cli/terminal/output.js"
-import { hitRate, rates, requests } from "../../src/operator/Rates.js"
+import { hitRate, rates, requests } from "../../src/client/operator/Rates.js"
 
 describe("the command line", () => {
   const args = (...words: ReadonlyArray<string>): unknown => {

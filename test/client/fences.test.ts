@@ -1,10 +1,10 @@
 import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Either, type Layer, Option } from "effect"
 import { type Dialect, GhostDB, Ring, TestCluster } from "effect-ghostdb"
-import { backendOf } from "../../src/backend/Service.js"
-import type { Read } from "../../src/model/Answer.js"
-import * as Fence from "../../src/model/Fence.js"
-import { Ttl } from "../../src/model/Ttl.js"
+import { backendOf } from "../../src/core/backend/Service.js"
+import type { Read } from "../../src/core/model/Answer.js"
+import * as Fence from "../../src/core/model/Fence.js"
+import { Ttl } from "../../src/core/model/Ttl.js"
 import { embeddedLayer } from "../support/clients.js"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)

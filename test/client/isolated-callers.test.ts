@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises"
 import { describe, expect, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Layer, ManagedRuntime, Option, Schedule, Schema, TestClock } from "effect"
 import { Client, type ClientOptions, FetchTransport, GhostDB, Ring, type Transport } from "effect-ghostdb"
-import * as Delays from "../../src/cluster/Delays.js"
+import * as RetryDelays from "../../src/client/cluster/RetryDelays.js"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 
@@ -117,7 +117,7 @@ describe("isolated callers", () => {
   it.scoped("a delay before a retry is not cut short by another caller's discovery", () =>
     Effect.gen(function* () {
       const connections = { post: () => refused, interrupt: () => Effect.void, release: () => Effect.void, ...shared }
-      const delays = yield* Delays.make(connections)
+      const delays = yield* RetryDelays.make(connections)
       const waiting = yield* Effect.fork(delays.delay("a", 1000))
       yield* Effect.yieldNow()
       yield* delays.connections.interrupt("a")

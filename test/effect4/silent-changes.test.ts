@@ -2,9 +2,9 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option, Stream } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Interception from "../src/backend/Interception.js"
-import * as Fibers from "../src/runtime/Fibers.js"
-import * as Lacking from "../src/runtime/Lacking.js"
+import * as Interception from "../src/core/backend/Interception.js"
+import * as Fibers from "../src/core/runtime/Fibers.js"
+import * as Lacking from "../src/core/runtime/Lacking.js"
 import * as Clocks from "./support/Clocks.js"
 
 describe("metrics", () => {

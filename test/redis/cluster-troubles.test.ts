@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Command } from "ioredis"
-import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
 import { isInstalled } from "./programs.js"
 import {
   call,

@@ -1,11 +1,11 @@
 /** The keys that a server may have lost the last writes of. */
 import { expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
+import * as Deadlines from "../../src/core/runtime/Deadlines.js"
+import * as Fibers from "../../src/core/runtime/Fibers.js"
 import type { OnReply } from "../../src/redis/connection/Connection.js"
-import { contentOf, LastWrites, nothing } from "../../src/redis/consistency/LastWrites.js"
 import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.js"
-import * as Deadlines from "../../src/runtime/Deadlines.js"
-import * as Fibers from "../../src/runtime/Fibers.js"
+import { contentOf, LastWrites, nothing } from "../../src/redis/servers/LastWrites.js"
 
 it("knows what each key that was written should hold, whatever its letters and length", () => {
   const keys = ["", "a", "é", "日本", "😀", "line\nline", "\u0000", "x".repeat(100_000)]

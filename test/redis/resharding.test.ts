@@ -1,7 +1,7 @@
 /** Slots move to a new shard. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
 import { isInstalled } from "./programs.js"
 import { call, idOf, kill, masters, meet, poll, type Server } from "./servers.js"
 import { nearProcessOf, processOf } from "./troubles.js"

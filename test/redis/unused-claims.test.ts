@@ -6,7 +6,7 @@ import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTran
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
-import { backendOf } from "../../src/backend/Service.js"
+import { backendOf } from "../../src/core/backend/Service.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
 import { freePort, start } from "./servers.js"

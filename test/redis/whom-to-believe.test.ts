@@ -2,7 +2,7 @@
 import * as Net from "node:net"
 import { beforeAll, describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Option, Redacted } from "effect"
-import { slotOf } from "../../src/redis/connection/ClusterRoute.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
 import { listening } from "../support/listening.js"
 import { isLinux } from "../support/tools.js"
 import { type Copy, loadBoth } from "./copies.js"

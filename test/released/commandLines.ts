@@ -1,6 +1,6 @@
 /** Command lines that releases accepted: every command, option and word. They are parsed, and not run. */
 import { Effect, Either } from "effect"
-import { commands } from "../../src/cli/definitions.js"
+import { commands } from "../../src/cli/commands/definitions.js"
 import { read } from "../../src/cli/line/arguments.js"
 import { valuesOf } from "../../src/cli/line/parameters.js"
 import type { Missing } from "./check.js"

@@ -1,7 +1,7 @@
 /** The line with `replicas` in a nodes file, and the comparison of rings, beside earlier releases. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { replicasLine } from "../../src/model/NodeList.js"
+import { replicasLine } from "../../src/core/model/NodeList.js"
 import { host } from "../support/host.js"
 import { recorder } from "../support/recorder.js"
 import { isSince, load, releases, sources } from "./releases.js"

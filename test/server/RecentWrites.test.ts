@@ -2,8 +2,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { vi } from "vitest"
 import { RecentWrites } from "../../src/server/node/RecentWrites.js"
-import { bearer } from "../../src/server/production/Access.js"
 import { listen } from "../../src/server/production/Listener.js"
+import { bearer } from "../../src/server/production/TokenAuth.js"
 
 const ask = (writes: RecentWrites, After?: unknown) => JSON.parse(writes.handle(JSON.stringify({ After }), 0, []).body)
 

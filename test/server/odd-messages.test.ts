@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule } from "effect"
 import { CacheNode, Client, Gateway, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Handoff from "../../src/model/Handoff.js"
+import * as HandoffMessages from "../../src/core/model/HandoffMessages.js"
 import { listen } from "../../src/server/production/Listener.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { recorder } from "../support/recorder.js"
@@ -17,7 +17,7 @@ const peers = [
   { node: "b", isReached: false, age: 7 }
 ]
 
-const messages: ReadonlyArray<Handoff.Message> = [
+const messages: ReadonlyArray<HandoffMessages.Message> = [
   { _tag: "Status", away: 1 },
   { _tag: "Collect", owner: "a", isBack: true },
   { _tag: "Invalidate", keys: ["a"] },
@@ -37,7 +37,7 @@ const spoiled = (document: object): ReadonlyArray<string> =>
   )
 
 const malformed = [
-  ...messages.flatMap((message) => spoiled(Handoff.encode(message))),
+  ...messages.flatMap((message) => spoiled(HandoffMessages.encode(message))),
   ...["", "[]", "null", "{", '{"Told":"a"}', "[".repeat(1_000_000)]
 ]
 
@@ -51,7 +51,7 @@ const put = (value: string) => `{"Gobj":{"Key":"k","Value":${value},"TTL":-1}}`
 
 it("each message of the handoff is decoded as it was encoded", () => {
   for (const message of messages) {
-    expect(Handoff.decode(JSON.parse(JSON.stringify(Handoff.encode(message))))).toEqual(message)
+    expect(HandoffMessages.decode(JSON.parse(JSON.stringify(HandoffMessages.encode(message))))).toEqual(message)
   }
 })
 

@@ -3,7 +3,7 @@ import { Reactivity } from "@effect/experimental"
 import { SqlClient, Statement } from "@effect/sql"
 import { Effect, Layer, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as InternalsCheck from "../../src/runtime/InternalsCheck.js"
+import * as InternalsCheck from "../../src/core/runtime/InternalsCheck.js"
 import { recorder } from "./recorder.js"
 
 const noRows = () => Effect.succeed([])

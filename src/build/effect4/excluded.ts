@@ -19,9 +19,9 @@ export const files: Readonly<Record<string, string>> = {
   "src/cache/codec/UnionTags.ts": "part of the fast parser",
   "test/cache/fast-parser.test.ts": "tests the fast parser",
   "test/cache/traversals.test.ts": "Effect 4 has no batched traversals: its resolvers collect requests by themselves",
-  "test/outbox/drivers/without-sql.test.ts": "Effect 4 has the SQL client itself",
-  "test/outbox/page.test.ts": "the main line's documents",
-  "test/outbox/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",
+  "test/cache/outbox/drivers/without-sql.test.ts": "Effect 4 has the SQL client itself",
+  "test/cache/outbox/page.test.ts": "the main line's documents",
+  "test/cache/outbox/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",
   "test/lab/effect4/": "tests this program",
   "test/cli/": "the command is the main line's",
   "test/server/sizing.test.ts": "reads the flags of the command, which is the main line's",
@@ -45,7 +45,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/quick/": "the main line's `npm test`",
   "test/stages.test.ts": "the main line's stages",
   "test/setup.ts": "restores what `layer` of @effect/vitest changes; the functions here change nothing",
-  "test/telemetry/open-telemetry.test.ts": "what @effect/opentelemetry exports, which is of Effect 3",
+  "test/core/telemetry/open-telemetry.test.ts": "what @effect/opentelemetry exports, which is of Effect 3",
   "test/architecture.test.ts": "the folders are those of the main line's sources"
 }
 

@@ -3,10 +3,10 @@
  * own, and a test need not have that server's client in its context. So they find each other here.
  */
 import * as Effect from "effect/Effect"
-import type { ClientContext } from "../../backend/ClientContext.js"
-import { perProcess } from "../../model/perProcess.js"
-import { Lru } from "../../runtime/Lru.js"
-import * as Withheld from "../../telemetry/Withheld.js"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import { perProcess } from "../../core/model/perProcess.js"
+import { Lru } from "../../core/runtime/Lru.js"
+import * as Redaction from "../../core/telemetry/Redaction.js"
 import type { Auditing } from "../context/Auditing.js"
 
 /** One run of `auditAll`. */
@@ -109,7 +109,7 @@ export const report = (
   const tests = concerned(client, auditing)
   for (const { findings } of tests) findings.push(...found)
   if (tests.length > 0) return Effect.void
-  return Effect.forEach(found, ({ message }) => Withheld.fromSpans(Effect.logError(message)), { discard: true })
+  return Effect.forEach(found, ({ message }) => Redaction.fromSpans(Effect.logError(message)), { discard: true })
 }
 
 /** A fiber outside all tests has got a hit from a client that is not audited. */

@@ -4,10 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import * as ClientContext from "../../backend/ClientContext.js"
-import * as Fibers from "../../runtime/Fibers.js"
-import { Lru } from "../../runtime/Lru.js"
-import * as Withheld from "../../telemetry/Withheld.js"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { Lru } from "../../core/runtime/Lru.js"
+import * as Redaction from "../../core/telemetry/Redaction.js"
 import { backgroundLimit } from "../load/Load.js"
 import * as StoreStats from "../stats/StoreStats.js"
 import * as Alarm from "./Alarm.js"
@@ -147,7 +147,8 @@ class Audit<A, E, R> {
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
       if (!isLast) return left
-      for (const report of yield* Alarm.raise(subject, left, true)) yield* Withheld.fromSpans(Effect.logWarning(report))
+      for (const report of yield* Alarm.raise(subject, left, true))
+        yield* Redaction.fromSpans(Effect.logWarning(report))
       return []
     })
   }

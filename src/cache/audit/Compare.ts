@@ -1,5 +1,5 @@
 /** Finds the parts in which an entry differs from fresh loads that agree with each other. It is pure. */
-import * as JsonValue from "../../model/JsonValue.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
 import * as KeyText from "../keys/KeyText.js"
 
 export type Path = ReadonlyArray<string | number>

@@ -10,15 +10,15 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Runtime from "effect/Runtime"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import * as AsyncContext from "../../runtime/AsyncContext.js"
-import * as Clocks from "../../runtime/Clocks.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Clocks from "../../core/runtime/Clocks.js"
 import * as Owners from "../context/Owners.js"
 import type { Wanted } from "../load/Source.js"
-import * as OfTables from "../tags/OfTables.js"
+import * as TableTagPrefix from "../tags/TableTagPrefix.js"
 import * as Alarm from "./Alarm.js"
-import * as AtOnce from "./AtOnce.js"
 import * as Audited from "./Audited.js"
+import * as InTests from "./InTests.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
@@ -75,7 +75,7 @@ const isLeftToTables = <A, E, R>(
   const tags = Owners.given(found.compared?.entry?.tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key) ?? [])
   return (
     tags.length > 0 &&
-    tags.every((tag) => tag.startsWith(OfTables.prefix)) &&
+    tags.every((tag) => tag.startsWith(TableTagPrefix.prefix)) &&
     !written.has(entries.name.text) &&
     settings.audit.skipsTables !== true
   )
@@ -95,7 +95,7 @@ const outdated = <A, E, R>(
     if (entries.length === 0) return findings
     const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
       isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
-    const check = AtOnce.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
+    const check = InTests.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
     if ((yield* within(limits.loads, Effect.as(check, true))) === undefined) yield* Alarm.failed(subject, undefined)
     return findings
   })
@@ -112,7 +112,7 @@ const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
 
 const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, entries: ReadonlyArray<Suspect>) =>
   Effect.gen(function* () {
-    const differing = (yield* within(limits.lookup, AtOnce.differing(subject, entries))) ?? entries
+    const differing = (yield* within(limits.lookup, InTests.differing(subject, entries))) ?? entries
     return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
   })
 

@@ -4,8 +4,8 @@
  */
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import type { ToJson } from "../../model/Json.js"
-import * as SchemaParts from "../../telemetry/SchemaParts.js"
+import type { ToJson } from "../../core/model/Json.js"
+import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
 
 /** The encoded types that a store accepts. */
 export type Accepted<I> = ToJson<I>

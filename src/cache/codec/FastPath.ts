@@ -5,7 +5,7 @@
 
 import type * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
-import * as Fibers from "../../runtime/Fibers.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Parsers from "./Parsers.js"
 import * as SafeDecode from "./SafeDecode.js"
 

@@ -8,9 +8,9 @@ import * as Option from "effect/Option"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import { maxDepth } from "../../model/Losses.js"
-import * as Fibers from "../../runtime/Fibers.js"
-import * as Withheld from "../../telemetry/Withheld.js"
+import { maxDepth } from "../../core/model/JsonLosses.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Redaction from "../../core/telemetry/Redaction.js"
 
 /** Whether JSON has at most `depth` levels, and no member `__proto__`. */
 export const isPlain = (json: unknown, depth: number): boolean => {
@@ -43,11 +43,11 @@ export const withoutValue = <A, R>(
   const immediate = Fibers.resultOf(result)
   if (immediate === undefined) {
     return Effect.mapError(
-      Effect.catchAllDefect(result, (defect) => Effect.die(Withheld.thrownBySchema(defect))),
-      (error) => Withheld.withoutValue(error, ast)
+      Effect.catchAllDefect(result, (defect) => Effect.die(Redaction.thrownBySchema(defect))),
+      (error) => Redaction.withoutValue(error, ast)
     )
   }
-  return Either.isLeft(immediate) ? Fibers.fail(Withheld.withoutValue(immediate.left, ast)) : result
+  return Either.isLeft(immediate) ? Fibers.fail(Redaction.withoutValue(immediate.left, ast)) : result
 }
 
 /**
@@ -69,7 +69,7 @@ export const decoder = <A, I, R>(
       const plain = copy(json)
       return isPlain(plain, maxDepth) ? withoutValue(decode(plain), schema.ast) : Fibers.fail(tooDeep(json))
     } catch (defect) {
-      return Effect.die(Withheld.thrownBySchema(defect))
+      return Effect.die(Redaction.thrownBySchema(defect))
     }
   }
 }

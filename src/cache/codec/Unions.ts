@@ -5,29 +5,32 @@
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import type { AST } from "effect/SchemaAST"
-import * as SchemaMessages from "../../telemetry/SchemaMessages.js"
-import * as Nodes from "./Nodes.js"
+import * as SchemaMessages from "../../core/telemetry/SchemaMessages.js"
+import * as SchemaNodes from "./SchemaNodes.js"
 
 type Path = ReadonlyArray<PropertyKey>
 
 const isText = (ast: AST): boolean => {
-  const shape = Nodes.shape(ast)
+  const shape = SchemaNodes.shape(ast)
   return shape._tag === "Literal" && typeof shape.literal === "string"
 }
 
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
-const overlaps = /* @__PURE__ */ Nodes.memoized((ast) => {
-  const members = Nodes.members(ast).filter((member) => Nodes.shape(member)._tag !== "Literal")
+const overlaps = /* @__PURE__ */ SchemaNodes.memoized((ast) => {
+  const members = SchemaNodes.members(ast).filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
   // A leaf may decode a literal beside it, as a number in a string takes "all" for NaN.
-  const isBesideLiteral = (member: AST) => Nodes.shape(member)._tag === "Leaf" && Nodes.members(ast).some(isText)
+  const isBesideLiteral = (member: AST) =>
+    SchemaNodes.shape(member)._tag === "Leaf" && SchemaNodes.members(ast).some(isText)
   if (members.length < 2) return members.some(isBesideLiteral)
-  const all = members.map(Nodes.struct).map((struct) => struct && Nodes.discriminants(struct))
+  const all = members.map(SchemaNodes.struct).map((struct) => struct && SchemaNodes.discriminants(struct))
   const tellsApart = (name: PropertyKey) =>
     all.every((own) => own?.has(name)) && new Set(all.map((own) => own?.get(name))).size === all.length
   return ![...(all[0]?.keys() ?? [])].some(tellsApart)
 })
 
-const hasOverlap = /* @__PURE__ */ Nodes.memoized((ast) => SchemaMessages.nodesOf(ast, Nodes.parts).some(overlaps))
+const hasOverlap = /* @__PURE__ */ SchemaNodes.memoized((ast) =>
+  SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(overlaps)
+)
 
 /**
  * Whether a schema has a union whose members may be taken for each other. The values of other schemas need no
@@ -54,13 +57,15 @@ const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInU
   if (value === undefined || Object.is(value, copy)) return undefined
   if (!isInUnion && !types.some(hasOverlap)) return undefined
   const isDoubtful = isInUnion || types.some(overlaps)
-  const members = [...new Set(types.flatMap(Nodes.members))]
+  const members = [...new Set(types.flatMap(SchemaNodes.members))]
   const isAlike =
-    Nodes.isObject(value) && Nodes.isObject(copy) && Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
+    SchemaNodes.isObject(value) &&
+    SchemaNodes.isObject(copy) &&
+    Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
   const acceptsOnlyValue = (member: AST) =>
-    Nodes.accepts(member, value) && (copy === undefined || !Nodes.accepts(member, copy))
+    SchemaNodes.accepts(member, value) && (copy === undefined || !SchemaNodes.accepts(member, copy))
   if (isDoubtful && !isAlike && members.some(acceptsOnlyValue)) return []
-  if (!Nodes.isObject(value) || !Nodes.isObject(copy)) return undefined
+  if (!SchemaNodes.isObject(value) || !SchemaNodes.isObject(copy)) return undefined
 
   const ofCopy = partsOf(members, copy)
   for (const [name, { part, types }] of partsOf(members, value)) {
@@ -78,9 +83,9 @@ const partsOf = (members: ReadonlyArray<AST>, value: object) => {
     return part
   }
   for (const member of members) {
-    const [shape, struct] = [Nodes.shape(member), Nodes.struct(member)]
+    const [shape, struct] = [SchemaNodes.shape(member), SchemaNodes.struct(member)]
     if (shape._tag === "List" && Array.isArray(value)) {
-      for (const [at, item] of value.entries()) add(at, item, Nodes.typeOfItem(shape, at, value.length))
+      for (const [at, item] of value.entries()) add(at, item, SchemaNodes.typeOfItem(shape, at, value.length))
     }
     let count = 0
     if (shape._tag === "Declared" && shape.parameters.length > 0) {
@@ -88,8 +93,8 @@ const partsOf = (members: ReadonlyArray<AST>, value: object) => {
       if (HashSet.isHashSet(value) || HashMap.isHashMap(value)) continue
       if (shape.map(value, (type, part) => add(count++, part, type)) === undefined) continue
     }
-    if (count > 0 || struct === undefined || Nodes.distance(struct, value) > 0) continue
-    for (const [name, type] of Nodes.properties(struct, value)) add(name, Reflect.get(value, name), type)
+    if (count > 0 || struct === undefined || SchemaNodes.distance(struct, value) > 0) continue
+    for (const [name, type] of SchemaNodes.properties(struct, value)) add(name, Reflect.get(value, name), type)
   }
   return parts
 }

@@ -2,7 +2,7 @@
  * What a fiber has to do with audits. The user's code stands between `auditAll` and the hits inside it, and between an
  * audit and the reads of its load, so they find each other through the fiber.
  */
-import * as Fibers from "../../runtime/Fibers.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 
 export interface Auditing {
   /** The fiber runs inside `auditAll`, which collects the reports of outdated entries here. */

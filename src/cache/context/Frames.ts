@@ -3,11 +3,11 @@
  * reads inside it, so they find each other through the fiber.
  */
 import type * as Effect from "effect/Effect"
-import { version } from "../../backend/Backend.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import { version } from "../../core/backend/Backend.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 
 export interface Frame {
-  /** The loads whose effect runs in this frame. `tags/Enclosing.ts` has their type. */
+  /** The loads whose effect runs in this frame. `tags/EnclosingLoads.ts` has their type. */
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
   /**

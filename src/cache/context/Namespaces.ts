@@ -1,13 +1,13 @@
 /** Runs effects in a namespace, and tells a store for whom its caller works. */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as Fibers from "../../runtime/Fibers.js"
-import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./Entered.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./CurrentNamespace.js"
 import * as Frames from "./Frames.js"
 import * as Owners from "./Owners.js"
 import * as Traversals from "./Traversals.js"
 
-export type { Namespace } from "./Entered.js"
+export type { Namespace } from "./CurrentNamespace.js"
 
 /** The namespace in which a fiber reads. */
 export const ofReader = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace => {

@@ -10,14 +10,14 @@
  *
  * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
  */
-import type { Backend } from "../../backend/Backend.js"
-import * as ClientContext from "../../backend/ClientContext.js"
-import { Lru } from "../../runtime/Lru.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import { Lru } from "../../core/runtime/Lru.js"
 import * as KeyText from "../keys/KeyText.js"
 import type { Settings } from "../options/Settings.js"
 import * as StoreStats from "../stats/StoreStats.js"
-import type { Expected } from "../tags/Beforehand.js"
 import type { Subject } from "../tags/KeyParts.js"
+import type { Expected } from "../tags/Prefetched.js"
 import { TagPatterns } from "../tags/TagPatterns.js"
 import type { Entries } from "./Entries.js"
 

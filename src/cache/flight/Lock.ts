@@ -16,12 +16,12 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import type { Backend, Read } from "../../backend/Backend.js"
-import * as Batch from "../../backend/Batch.js"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
-import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../../model/Ttl.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import type { Backend, Read } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
+import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 
 /**
  * How processes take turns on a key.

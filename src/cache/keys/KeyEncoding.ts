@@ -3,8 +3,8 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
-import { illegal, shown } from "../../model/shown.js"
-import * as Withheld from "../../telemetry/Withheld.js"
+import { illegal, shown } from "../../core/model/shown.js"
+import * as Redaction from "../../core/telemetry/Redaction.js"
 import * as AsJson from "../codec/AsJson.js"
 import * as SafeDecode from "../codec/SafeDecode.js"
 import * as Difference from "./Difference.js"
@@ -98,7 +98,7 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
       const again = roundTrip(defined, onExcess)
       if (Exit.isSuccess(again) && again.value.lost === undefined) return again.value
     }
-    if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Withheld.pretty(lenient.cause)}`)
+    if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Redaction.pretty(lenient.cause)}`)
     const { lost = [] } = lenient.value
     const part = lost.length === 0 ? "a key" : `the part ${shown(lost.join("."))} of a key`
     throw illegal(

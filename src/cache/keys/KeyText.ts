@@ -1,6 +1,6 @@
 /** The text of an encoded key. Processes of all releases must find the same text for a key. */
 
-import { illegal } from "../../model/shown.js"
+import { illegal } from "../../core/model/shown.js"
 import * as Difference from "./Difference.js"
 import * as Sha256 from "./Sha256.js"
 

@@ -1,8 +1,8 @@
 /** The keys of a store, as texts in the cluster. Equal keys have one text, and different keys never do. */
 
 import * as Schema from "effect/Schema"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import { illegal, kindOf } from "../../model/shown.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { illegal, kindOf } from "../../core/model/shown.js"
 import * as KeyContents from "./KeyContents.js"
 import * as KeyEncoding from "./KeyEncoding.js"
 import * as KeyOrder from "./KeyOrder.js"

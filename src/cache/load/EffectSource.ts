@@ -1,11 +1,11 @@
 /** The argument of `getOrElse` as a source: an effect, or a function that makes one from the previous value. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as misuse from "../../model/misuse.js"
+import * as misuse from "../../core/model/misuse.js"
 import * as ValueCodec from "../codec/ValueCodec.js"
 import * as Entries from "../entry/Entries.js"
 import type { Settings } from "../options/Settings.js"
-import * as Enclosing from "../tags/Enclosing.js"
+import * as EnclosingLoads from "../tags/EnclosingLoads.js"
 import type { Source, Wanted } from "./Source.js"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
@@ -42,7 +42,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
       const loaded = applied(effect, id, previous, () => {
         isRead = true
       })
-      return Effect.zipWith(loaded, Enclosing.current, (value, loads) => {
+      return Effect.zipWith(loaded, EnclosingLoads.current, (value, loads) => {
         if (!isRead || Option.isNone(previous)) return value
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []

@@ -3,8 +3,8 @@
  * Only reads in a transaction do any work for this.
  */
 import * as Effect from "effect/Effect"
-import * as Fibers from "../../runtime/Fibers.js"
-import { Lru } from "../../runtime/Lru.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { Lru } from "../../core/runtime/Lru.js"
 import type { Call } from "../lookup/Call.js"
 import { statsOf } from "../stats/ReadCounts.js"
 import * as StoreStats from "../stats/StoreStats.js"

@@ -1,7 +1,7 @@
 /** Lets a client that closes wait for its invalidations, for a limited time. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as Fibers from "../../runtime/Fibers.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 
 /** Something that a closing client waits for. */
 export interface Hold {

@@ -5,7 +5,7 @@
  * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips
  * become too many.
  */
-import type { Backend } from "../../backend/Backend.js"
+import type { Backend } from "../../core/backend/Backend.js"
 import type { Removal } from "./Removals.js"
 
 /**

@@ -4,10 +4,10 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { Backend } from "../../backend/Backend.js"
-import * as Outage from "../../backend/Outage.js"
-import * as Fibers from "../../runtime/Fibers.js"
-import * as Withheld from "../../telemetry/Withheld.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as Outage from "../../core/backend/Outage.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Redaction from "../../core/telemetry/Redaction.js"
 import * as TagVersions from "../tags/TagVersions.js"
 
 /** An entry is deleted. A tag, or a clearable store, gets a new version. */
@@ -54,7 +54,7 @@ const sendBatch = ({ backend, kind }: Removal, keys: ReadonlyArray<string>) =>
   }).pipe(
     // A service that a user has written may throw, and that must not look like a failure of the commit.
     Effect.catchAllDefect((defect) => {
-      const reason = { message: Withheld.pretty(Cause.die(defect)) }
+      const reason = { message: Redaction.pretty(Cause.die(defect)) }
       return Effect.succeed(keys.map(() => reason))
     })
   )

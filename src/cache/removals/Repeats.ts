@@ -3,7 +3,7 @@
  * retry, a reader may build their entries again from the old entry that it has left. So they are sent once more when it
  * is confirmed, one after the other.
  */
-import type { Backend } from "../../backend/Backend.js"
+import type { Backend } from "../../core/backend/Backend.js"
 import * as Order from "./Order.js"
 import { capacity, type Removal } from "./Removals.js"
 

@@ -2,10 +2,10 @@
  * What one fiber sends in the background: first the keys that have failed, and then the removals that came after them.
  */
 import * as Effect from "effect/Effect"
-import type { Backend } from "../../backend/Backend.js"
-import * as ClientContext from "../../backend/ClientContext.js"
-import * as Fibers from "../../runtime/Fibers.js"
-import * as Unsent from "../flight/Unsent.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as PendingRemovals from "../flight/PendingRemovals.js"
 import { attempt, batchSize, capacity, type Kind, type Removal } from "./Removals.js"
 import { Repeats } from "./Repeats.js"
 
@@ -96,20 +96,20 @@ export class Retries {
 type Keys = Map<string, number>
 
 /** The keys of one back end that no server has confirmed, and that wait for a retry. There is no order among them. */
-class Backlog implements Unsent.Sender {
+class Backlog implements PendingRemovals.Sender {
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /**
    * The keys that are being sent. A batch leaves `waiting` before it is sent, so that a later failure of one of its
    * keys is not forgotten with it.
    */
   private inFlight: Keys = new Map()
-  private readonly unsent: Unsent.Unsent
+  private readonly unsent: PendingRemovals.Unsent
 
   constructor(
     readonly backend: Backend,
     readonly place: string
   ) {
-    this.unsent = Unsent.of(backend.context)
+    this.unsent = PendingRemovals.of(backend.context)
   }
 
   get size(): number {

@@ -4,13 +4,13 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
-import * as Batch from "../../backend/Batch.js"
-import type { ClientContext } from "../../backend/ClientContext.js"
-import * as misuse from "../../model/misuse.js"
-import { illegal, kindOf } from "../../model/shown.js"
-import * as SharedBatch from "../../runtime/SharedBatch.js"
+import * as Batch from "../../core/backend/Batch.js"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import * as misuse from "../../core/model/misuse.js"
+import { illegal, kindOf } from "../../core/model/shown.js"
+import * as SharedBatch from "../../core/runtime/SharedBatch.js"
 import type { Alone, Source } from "../load/Source.js"
-import * as Enclosing from "../tags/Enclosing.js"
+import * as EnclosingLoads from "../tags/EnclosingLoads.js"
 import * as Warnings from "../Warnings.js"
 import type { Loader } from "./StoreOf.js"
 
@@ -46,7 +46,7 @@ export const sourceOf = <K, A, E, R>(
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
     for (const load of loads) load.isOfBatch = loads.length > 1
-    return Effect.map(Enclosing.within(loads, load(keys), flights), (values) => {
+    return Effect.map(EnclosingLoads.within(loads, load(keys), flights), (values) => {
       for (const key of keys) answer(key, Exit.succeed(values))
     })
   }, Exit.succeed(new Map()))

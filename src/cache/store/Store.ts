@@ -3,11 +3,11 @@
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
-import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import * as SchemaKey from "../codec/SchemaKey.js"
 import * as Entries from "../entry/Entries.js"
 import * as EntryFormat from "../entry/EntryFormat.js"
-import * as Versions from "../entry/Versions.js"
+import * as SchemaVersions from "../entry/SchemaVersions.js"
 import * as StoreKeys from "../keys/StoreKeys.js"
 import { checkOptions } from "../options/checkOptions.js"
 import * as Settings from "../options/Settings.js"
@@ -38,7 +38,7 @@ export const make = <Self, A, I, E, R, K>(
   const format =
     version === undefined
       ? unversioned
-      : Versions.format(() => (version === "auto" ? SchemaKey.version(schema.ast) : String(version)))
+      : SchemaVersions.format(() => (version === "auto" ? SchemaKey.version(schema.ast) : String(version)))
   const name = StoreStats.nameOf(given.name, prefix)
   const entries = Entries.make(schema, { format, isTransparent, name, settings }, clearable)
   const ofText = isTransparent ? StoreKeys.ofStrings : StoreKeys.asGiven

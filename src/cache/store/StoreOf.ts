@@ -5,9 +5,9 @@ import type * as Either from "effect/Either"
 import type * as Option from "effect/Option"
 import type { ParseError } from "effect/ParseResult"
 import type * as Types from "effect/Types"
-import type { KeyError, NoMoreServers } from "../../model/GhostDBError.js"
-import type { DeleteResult, StoreResult } from "../../model/GhostDBService.js"
-import type { DurationLike, ShortText, Ttl } from "../../model/Ttl.js"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
+import type { DeleteResult, StoreResult } from "../../core/model/GhostDBService.js"
+import type { DurationLike, ShortText, Ttl } from "../../core/model/Ttl.js"
 import type { LookupResult } from "../lookup/LookupResult.js"
 import type {
   CallDecodeError,

@@ -8,9 +8,9 @@ import * as Exit from "effect/Exit"
 import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
-import { groupOf } from "../../backend/Service.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
-import * as Callers from "../../runtime/Callers.js"
+import { groupOf } from "../../core/backend/Service.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import * as Callers from "../../core/runtime/Callers.js"
 
 interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
   readonly _tag: "effect-ghostdb/Get"

@@ -2,10 +2,10 @@
  * Invalidations by tags, which stores and `GhostDB` itself both offer.
  */
 import type * as Effect from "effect/Effect"
-import type { CommandError } from "../../backend/Backend.js"
-import * as Batch from "../../backend/Batch.js"
-import * as Service from "../../backend/Service.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
+import type { CommandError } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as Service from "../../core/backend/Service.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import * as Namespaces from "../context/Namespaces.js"
 import * as Owners from "../context/Owners.js"
 import type { Caller } from "../lookup/Caller.js"

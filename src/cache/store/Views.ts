@@ -1,9 +1,9 @@
 /**
  * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
  */
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import { illegal, shown } from "../../model/shown.js"
-import { Lru } from "../../runtime/Lru.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { illegal, shown } from "../../core/model/shown.js"
+import { Lru } from "../../core/runtime/Lru.js"
 import * as Owners from "../context/Owners.js"
 import * as Entries from "../entry/Entries.js"
 import type { Fixed } from "../keys/StoreKeys.js"

@@ -4,8 +4,8 @@
  * it had one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired
  * first.
  */
-import type { ClientContext } from "../../backend/ClientContext.js"
-import { perOwner } from "../../model/perProcess.js"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import { perOwner } from "../../core/model/perProcess.js"
 import { isAbsence } from "./TagIds.js"
 
 /**

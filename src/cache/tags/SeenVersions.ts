@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import type { Backend, KeyResult } from "../../backend/Backend.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import type { Backend, KeyResult } from "../../core/backend/Backend.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Compat from "./Compat.js"
 import * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"

@@ -7,7 +7,7 @@
  * entry.
  */
 import * as Effect from "effect/Effect"
-import type { Backend, CommandError } from "../../backend/Backend.js"
+import type { Backend, CommandError } from "../../core/backend/Backend.js"
 import * as Fill from "../flight/Fill.js"
 import type * as TagState from "./TagState.js"
 import * as TagVersions from "./TagVersions.js"

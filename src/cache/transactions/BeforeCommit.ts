@@ -1,7 +1,7 @@
 /** Steps that run in each outermost tracked transaction of an SQL client, after its body and before its commit. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { perProcess } from "../../model/perProcess.js"
+import { perProcess } from "../../core/model/perProcess.js"
 import * as Statements from "./Statements.js"
 
 /**

@@ -3,7 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Runtime from "effect/Runtime"
-import * as misuse from "../../model/misuse.js"
+import * as misuse from "../../core/model/misuse.js"
 import * as Transaction from "./Transaction.js"
 
 /** Calls `callback` in a new transaction, which commits if its promise is fulfilled, and otherwise rolls back. */

@@ -6,8 +6,8 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
-import { perProcess } from "../../model/perProcess.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import { perProcess } from "../../core/model/perProcess.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 
 export interface Statement {
   compile(): readonly [text: string, parameters: ReadonlyArray<unknown>]

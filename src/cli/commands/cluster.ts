@@ -4,10 +4,10 @@ import * as Prompt from "@effect/cli/Prompt"
 import * as Terminal from "@effect/platform/Terminal"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as NodesFile from "../../discovery/NodesFile.js"
+import * as NodesFile from "../../client/discovery/NodesFile.js"
+import { NoMoreServers } from "../../core/model/GhostDBError.js"
 import { GhostDB } from "../../GhostDB.js"
-import { NoMoreServers } from "../../model/GhostDBError.js"
-import { type CacheOptions, redisUrlsOf, underPrefix, withClient } from "../client.js"
+import { type CacheOptions, redisUrlsOf, underPrefix, withClient } from "../connect/client.js"
 import {
   allAnswered,
   type ConnectionOptions,
@@ -16,9 +16,9 @@ import {
   totalEntries,
   withKeylessClient,
   withProbe
-} from "../connection.js"
-import { NegativeAnswer, NoAnswer, UsageError } from "../exit.js"
-import { noteSameServer } from "../nodes.js"
+} from "../connect/nodeClient.js"
+import { noteSameServer } from "../connect/nodeList.js"
+import { NegativeAnswer, NoAnswer, UsageError } from "../terminal/exit.js"
 import { faultText } from "../terminal/faults.js"
 import { count, escapeControls, hasColour, print, printTable, toJson, write } from "../terminal/output.js"
 import { Standard } from "../terminal/Standard.js"

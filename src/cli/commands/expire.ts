@@ -1,13 +1,13 @@
 /** The commands that invalidate many entries. */
 import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import { GhostDB } from "../../GhostDB.js"
-import type { GhostDBService } from "../../model/GhostDBService.js"
-import { type CacheOptions, underPrefix, withClient } from "../client.js"
-import * as Expire from "../Expire.js"
-import { NegativeAnswer } from "../exit.js"
-import { ownerOf } from "../owner.js"
-import { noting } from "../ringNotes.js"
+import { type CacheOptions, underPrefix, withClient } from "../connect/client.js"
+import { noting } from "../connect/ringNotes.js"
+import * as ExpireTags from "../entries/ExpireTags.js"
+import { ownerOf } from "../line/tenant.js"
+import { NegativeAnswer } from "../terminal/exit.js"
 import { escapeControls, print, printNote, toJson } from "../terminal/output.js"
 
 interface Options {
@@ -19,7 +19,7 @@ interface Options {
 /** Runs an invalidation with a client. */
 const invalidate = Effect.fnUntraced(function* <A, E>(
   { connection, namespace }: Options,
-  run: (db: GhostDBService, scope: Expire.Scope) => Effect.Effect<A, E>
+  run: (db: GhostDBService, scope: ExpireTags.Scope) => Effect.Effect<A, E>
 ) {
   const role = noting()
   const owner = yield* ownerOf(namespace)
@@ -32,15 +32,15 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
 })
 
 /** Fails unless all outcomes are successes. A JSON document has the notes itself. */
-const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<Expire.Outcome>, json: boolean) {
+const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<ExpireTags.Outcome>, json: boolean) {
   const notes = outcomes.flatMap(({ note }) => note ?? [])
   if (!json) for (const note of notes) yield* printNote(`ghostdb: ${escapeControls(note)}`)
-  if (!outcomes.every(Expire.isSuccess)) return yield* new NegativeAnswer({ message: "" })
+  if (!outcomes.every(ExpireTags.isSuccess)) return yield* new NegativeAnswer({ message: "" })
 })
 
 /** `ghostdb expire` */
 export const expire = Effect.fnUntraced(function* (options: Options & { readonly tags: ReadonlyArray<string> }) {
-  const tags = yield* invalidate(options, (db, scope) => Expire.tags(db, scope, options.tags))
+  const tags = yield* invalidate(options, (db, scope) => ExpireTags.tags(db, scope, options.tags))
   const lines = tags.map(({ result, tag }) => (options.tags.length === 1 ? result : `${result} ${toJson(tag)}`))
   yield* print(options.json ? toJson({ tags }) : lines.join("\n"))
   yield* conclude(tags, options.json)
@@ -48,7 +48,7 @@ export const expire = Effect.fnUntraced(function* (options: Options & { readonly
 
 /** `ghostdb clear` */
 export const clear = Effect.fnUntraced(function* (options: Options & { readonly name: string }) {
-  const outcome = yield* invalidate(options, (db, scope) => Expire.store(db, scope, options.name))
+  const outcome = yield* invalidate(options, (db, scope) => ExpireTags.store(db, scope, options.name))
   yield* print(options.json ? toJson({ store: options.name, ...outcome }) : outcome.result)
   yield* conclude([outcome], options.json)
 })

@@ -3,15 +3,15 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Owners from "../../cache/context/Owners.js"
+import { type Located, locate } from "../../client/operator/Locate.js"
+import * as Ring from "../../core/ring/Ring.js"
 import { GhostDB } from "../../GhostDB.js"
-import { type Located, locate } from "../../operator/Locate.js"
-import * as Ring from "../../ring/Ring.js"
-import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../client.js"
-import { replicasOf, topologyNow, withConnections } from "../connection.js"
-import * as View from "../EntryView.js"
-import * as Explain from "../Explain.js"
-import { NegativeAnswer, UsageError } from "../exit.js"
-import { keyOf } from "../owner.js"
+import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../connect/client.js"
+import { replicasOf, topologyNow, withConnections } from "../connect/nodeClient.js"
+import * as View from "../entries/EntryView.js"
+import * as InspectEntry from "../entries/InspectEntry.js"
+import { keyOf } from "../line/tenant.js"
+import { NegativeAnswer, UsageError } from "../terminal/exit.js"
 import { escapeControls, print, toJson } from "../terminal/output.js"
 
 /** Finds the node that serves a key. If that is a fallback node, it also names the dead owner. */
@@ -59,7 +59,7 @@ export const explain = Effect.fnUntraced(function* (
     const stored = yield* db.get(own)
     const found = Option.isSome(stored)
     const { keptFor, server = null, ...place } = yield* findPlace
-    const explained = found ? yield* Explain.explain(db, owner, key, stored.value, clearable) : []
+    const explained = found ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
     const now = yield* Clock.currentTimeMillis
     const entries = explained.map((one) => View.documentOf(one, keptFor, now))
     const head: ReadonlyArray<View.Line> = [
@@ -76,7 +76,7 @@ export const explain = Effect.fnUntraced(function* (
   })
   const store = redisUrlsOf(connection)
   if (store !== undefined) {
-    const located = Effect.flatMap(GhostDB, (db) => Explain.locateOnRedis(db, own))
+    const located = Effect.flatMap(GhostDB, (db) => InspectEntry.locateOnRedis(db, own))
     const onRedis = Effect.map(located, (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))
     return yield* withRedis(connection, store, show(onRedis))
   }

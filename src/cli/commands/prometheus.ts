@@ -2,8 +2,8 @@
 
 import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.js"
 import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
-import type { SnitchMetrics, WatchdogMetrics } from "../../model/Metrics.js"
-import { requests } from "../../operator/Rates.js"
+import { requests } from "../../client/operator/Rates.js"
+import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
 
 /** The metrics of one node; `rows` is undefined if it did not answer. */
 export interface ScrapedNode {

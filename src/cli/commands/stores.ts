@@ -2,11 +2,11 @@
 import * as Effect from "effect/Effect"
 import * as Reports from "../../cache/stats/Reports.js"
 import { GhostDB } from "../../GhostDB.js"
-import { type CacheOptions, underPrefix, withClient } from "../client.js"
-import { NegativeAnswer, UsageError } from "../exit.js"
-import { glossary, loadParts, type Part, readParts } from "../reasons.js"
-import type { StoreSummary } from "../StoreSummary.js"
-import { noReports, summarize } from "../stores.js"
+import { type CacheOptions, underPrefix, withClient } from "../connect/client.js"
+import { glossary, loadParts, type Part, readParts } from "../reports/reasons.js"
+import type { StoreSummary } from "../reports/StoreSummary.js"
+import { noReports, summarize } from "../reports/sumReports.js"
+import { NegativeAnswer, UsageError } from "../terminal/exit.js"
 import {
   type Column,
   count,

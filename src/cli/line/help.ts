@@ -1,8 +1,9 @@
 /** The help texts, from the definitions of the commands. Pure. */
-import type { Definition } from "../define.js"
-import { exitCodes } from "../exit.js"
+
+import { exitCodes } from "../terminal/exit.js"
 import type { Paint } from "../terminal/output.js"
 import { alone, everywhere, usageOf } from "./arguments.js"
+import type { Definition } from "./define.js"
 import type { Parameter } from "./parameters.js"
 
 type Pair = readonly [term: string, text: string]

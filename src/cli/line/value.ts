@@ -1,9 +1,9 @@
 /** Reads a value that a user has typed as JSON. */
 import * as Effect from "effect/Effect"
-import type { Json } from "../../model/Json.js"
-import { isTooDeep } from "../../model/Losses.js"
-import { shorten } from "../../model/shown.js"
-import { UsageError } from "../exit.js"
+import type { Json } from "../../core/model/Json.js"
+import { isTooDeep } from "../../core/model/JsonLosses.js"
+import { shorten } from "../../core/model/shown.js"
+import { UsageError } from "../terminal/exit.js"
 import { firstInexact } from "./numbers.js"
 
 /** What to do instead, where the text is not JSON, and where JSON would store something else. */

@@ -1,5 +1,5 @@
 /** Why a node did not answer, in a few words. Pure. */
-import { type Fault, isAboutTls, isHangUp } from "../../model/GhostDBError.js"
+import { type Fault, isAboutTls, isHangUp } from "../../core/model/GhostDBError.js"
 import { passwordVariable } from "../line/values.js"
 import { escapeControls } from "./escape.js"
 

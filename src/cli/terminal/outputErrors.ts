@@ -2,7 +2,7 @@
  * What happens when standard output or standard error cannot be written: nobody reads it any more, or the disk is full.
  */
 import { writeSync } from "node:fs"
-import { exitCodes } from "../exit.js"
+import { exitCodes } from "./exit.js"
 
 /** A reader that stops early, such as `head`, is not an error: exit like a program that SIGPIPE ended. */
 const brokenPipe = 141

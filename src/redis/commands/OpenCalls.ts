@@ -1,5 +1,5 @@
 /** Ends commands that take too long, by one timer for all of them. */
-import type * as Deadlines from "../../runtime/Deadlines.js"
+import type * as Deadlines from "../../core/runtime/Deadlines.js"
 
 /**
  * A command that has not ended. Such commands form a circular list, because a `Set` with so much turnover delays

@@ -1,10 +1,10 @@
 /** When a command that has failed is sent again, and when it gives up. */
-import type { Fault } from "../../model/GhostDBError.js"
-import type * as Deadlines from "../../runtime/Deadlines.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type * as Deadlines from "../../core/runtime/Deadlines.js"
 import { isPassing, paused } from "../connection/Faults.js"
-import type { Server } from "../connection/Server.js"
-import type { Servers } from "../connection/Servers.js"
 import { blockedFor } from "../connection/Timers.js"
+import type { Server } from "../servers/Server.js"
+import type { Servers } from "../servers/Servers.js"
 
 /** The shortest and the longest time between two attempts, in milliseconds. */
 const [minPause, maxPause] = [10, 100]

@@ -2,11 +2,11 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import { noMoreServers } from "../../client/Command.js"
-import type { Fault, NoMoreServers } from "../../model/GhostDBError.js"
-import * as Fibers from "../../runtime/Fibers.js"
+import { noMoreServers } from "../../client/commands/Command.js"
+import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import type { OnReply } from "../connection/Connection.js"
-import type { Route, Server } from "../connection/Server.js"
+import type { Route, Server } from "../servers/Server.js"
 import { type CallEnvironment, late, now, retriesOf } from "./Call.js"
 
 /** A command and its arguments. */

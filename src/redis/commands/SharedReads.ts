@@ -3,9 +3,9 @@
  * tags. No news of a write arrives within a turn, so a shared read is new enough for each of its callers.
  */
 import type * as Either from "effect/Either"
-import type { Read } from "../../backend/Backend.js"
-import * as ReservedKeys from "../../backend/ReservedKeys.js"
-import type { NoMoreServers } from "../../model/GhostDBError.js"
+import type { Read } from "../../core/backend/Backend.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { NoMoreServers } from "../../core/model/GhostDBError.js"
 import { type CallEnvironment, type Start, start as startAlone } from "./Call.js"
 
 type Reader = (result: Either.Either<Read, NoMoreServers>) => void

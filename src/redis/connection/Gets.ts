@@ -1,5 +1,5 @@
 /** Reads entries by `MGET`, for which a claim is a miss. */
-import type { Fault } from "../../model/GhostDBError.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
 import type { OnReply, ServerConnection } from "./Connection.js"
 import { isPassing, lacksCommand, refusalOf } from "./Faults.js"
 

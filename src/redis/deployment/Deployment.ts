@@ -1,7 +1,7 @@
 /** One server, a group under Sentinel, or a Cluster: how the servers are found, and how a connection to one is made. */
-import type { Settings } from "../../model/GhostDBConfig.js"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { Dial } from "../connection/Connection.js"
-import type { Address, MakeSource } from "../discovery/Source.js"
+import type { Address, MakeSource } from "../discovery/MasterSource.js"
 import type { Login } from "./Login.js"
 
 export interface Deployment {

@@ -2,9 +2,9 @@
 import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
-import * as Lookups from "../../transport/Lookups.js"
+import * as Lookups from "../../client/transport/Lookups.js"
 import { firstNodesOf } from "../connection/IoredisInternals.js"
-import { type Address, nameOf } from "../discovery/Source.js"
+import { type Address, nameOf } from "../discovery/MasterSource.js"
 
 interface FirstNode {
   readonly address: Address

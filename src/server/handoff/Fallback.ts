@@ -2,14 +2,14 @@
  * A node as the fallback node of owners that clients cannot reach. It serves their keys in places apart from its own
  * (`Terms`), and notes which of them are written (`HintStore`).
  */
-import { decodeAbsent, decodeSeen, type Redirect } from "../../model/Fallback.js"
-import { busy, type Hints } from "../../model/Handoff.js"
+import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.js"
+import { busy, type Hints } from "../../core/model/HandoffMessages.js"
 import type { Fences } from "../node/Fences.js"
 import type { Keyspace } from "../node/Keyspace.js"
 import type { RecentWrites } from "../node/RecentWrites.js"
 import { isTagVersion } from "../node/TagVersions.js"
 import { HintStore } from "./HintStore.js"
-import type { Past } from "./Past.js"
+import type { Past } from "./StartState.js"
 import { fallbackPrefix, type Place, Terms } from "./Terms.js"
 
 /**

@@ -2,12 +2,12 @@
  * A node's part in the hinted handoff, which README.md explains. This file is the owner that returns: it answers the
  * messages of `/handover`, and carries out what `HandoffState` decides. `Fallback` is the node's other role.
  */
-import type { Dialect } from "../../model/Dialect.js"
-import { maxAddressLength, type Redirect } from "../../model/Fallback.js"
-import * as Messages from "../../model/Handoff.js"
-import { jsonText, stringOf } from "../../model/JsonCodec.js"
-import { serverSlack } from "../../model/Ttl.js"
-import type { OnDrop, Reason } from "../node/Drops.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import { maxAddressLength, type Redirect } from "../../core/model/Fallback.js"
+import * as Messages from "../../core/model/HandoffMessages.js"
+import { jsonText, stringOf } from "../../core/model/JsonCodec.js"
+import { serverSlack } from "../../core/model/Ttl.js"
+import type { OnDrop, Reason } from "../node/DroppedEntries.js"
 import type { Fences } from "../node/Fences.js"
 import type { Keyspace, Write } from "../node/Keyspace.js"
 import type { RecentWrites } from "../node/RecentWrites.js"
@@ -15,8 +15,8 @@ import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.js"
 import { Fallback } from "./Fallback.js"
 import * as HandoffState from "./HandoffState.js"
 import { KeyFilter } from "./KeyFilter.js"
-import * as Past from "./Past.js"
 import { Quarantine } from "./Quarantine.js"
+import * as StartState from "./StartState.js"
 import { fallbackPrefix, type Place } from "./Terms.js"
 import { fitsFilter } from "./WrittenKeys.js"
 
@@ -53,11 +53,11 @@ export class Handoff {
   /** A node with a past begins as `Returning`. */
   constructor(
     private readonly node: HandoffNode,
-    past: Past.Past | undefined,
+    past: StartState.Past | undefined,
     now: number
   ) {
     this.#state = past === undefined ? HandoffState.initial : HandoffState.left(HandoffState.initial, past.leftAt)
-    this.fallback = new Fallback(node, past ?? Past.none(now))
+    this.fallback = new Fallback(node, past ?? StartState.none(now))
   }
 
   // The node leaves and returns.
@@ -74,12 +74,12 @@ export class Handoff {
   started(keep: boolean, now: number): void {
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
     if (keep) return
-    this.fallback = new Fallback(this.node, Past.none(now))
+    this.fallback = new Fallback(this.node, StartState.none(now))
     this.quarantine = undefined
   }
 
   /** What the node's next run has to know, if this one ends now. */
-  pastAt(now: number): Past.Past {
+  pastAt(now: number): StartState.Past {
     const leftAt = HandoffState.behindSince(this.#state) ?? now
     return { leftAt, ...this.fallback.saved, ...this.node.fences.tagLosses.saved }
   }

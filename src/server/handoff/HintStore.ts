@@ -3,8 +3,8 @@
  * passes them on, and confirms that. Only then does the node forget them.
  */
 import * as Iterable from "effect/Iterable"
-import { maxAddressLength } from "../../model/Fallback.js"
-import { Lru } from "../../runtime/Lru.js"
+import { maxAddressLength } from "../../core/model/Fallback.js"
+import { Lru } from "../../core/runtime/Lru.js"
 import { maxOwners } from "./Terms.js"
 import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.js"
 

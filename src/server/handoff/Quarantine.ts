@@ -2,7 +2,7 @@
  * Which entries a node hides while it awaits the hints of a peer. Any entry from before may have been replaced there, or
  * none. So the node keeps them, but answers with misses. Keys that are written meanwhile are verified, and are served.
  */
-import { Lru } from "../../runtime/Lru.js"
+import { Lru } from "../../core/runtime/Lru.js"
 
 /** The limits of the verified keys. Beyond them, the least recently used ones are hidden again. */
 const maxKeys = 100_000

@@ -15,8 +15,8 @@ import {
   maxAddressLength,
   type Redirect,
   type Sighting
-} from "../../model/Fallback.js"
-import { Lru } from "../../runtime/Lru.js"
+} from "../../core/model/Fallback.js"
+import { Lru } from "../../core/runtime/Lru.js"
 
 /** Begins the keys of all entries for other owners. As a hint or a written key, it stands for all of them. */
 export const fallbackPrefix = "\u0001absent:"

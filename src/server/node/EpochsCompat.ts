@@ -6,7 +6,7 @@
  * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
  * the id of a tag's first version, but tell versions apart by their tokens.
  */
-import { Lru } from "../../runtime/Lru.js"
+import { Lru } from "../../core/runtime/Lru.js"
 import type { KeyHash } from "./KeyHash.js"
 
 /** Losses are counted for this many groups of tags. */

@@ -1,6 +1,6 @@
 /** The error documents of the real servers: the errors of Go's `encoding/json` for a request that it cannot decode. */
 
-import type { Dialect } from "../../model/Dialect.js"
+import type { Dialect } from "../../core/model/Dialect.js"
 import { goString } from "./GoJson.js"
 import { decimal } from "./ServerDialect.js"
 

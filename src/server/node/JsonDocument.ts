@@ -6,7 +6,7 @@
  * U+FFFD, and a number that is too large for a float becomes `null`.
  */
 
-import type { JsonText } from "../../model/Wire.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { afterPlain, givenUp, hexValues, isEscape, safeDigits } from "./PlainJson.js"
 
 const space = 0x20

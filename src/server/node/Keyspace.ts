@@ -3,9 +3,9 @@
  * bytes.
  */
 
-import type { NodeMemory } from "../../model/NodeMemory.js"
-import type { JsonText } from "../../model/Wire.js"
-import { Lru } from "../../runtime/Lru.js"
+import type { NodeMemory } from "../../core/model/NodeMemory.js"
+import type { JsonText } from "../../core/model/Wire.js"
+import { Lru } from "../../core/runtime/Lru.js"
 
 /** A value as a node stores it. */
 export interface NodeEntry {

@@ -6,8 +6,8 @@
  * beginning is told that all keys were written.
  */
 import * as Effect from "effect/Effect"
-import { stringOf } from "../../model/JsonCodec.js"
-import type { JsonText } from "../../model/Wire.js"
+import { stringOf } from "../../core/model/JsonCodec.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { nameOf } from "./JsonDocument.js"
 import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.js"
 

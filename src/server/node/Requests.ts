@@ -1,7 +1,7 @@
 /** Reads the requests of the routes that are alike in all dialects, and writes their replies. */
-import * as Handoff from "../../model/Handoff.js"
-import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
-import type { JsonText } from "../../model/Wire.js"
+import * as HandoffMessages from "../../core/model/HandoffMessages.js"
+import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
 
 /** Parsed JSON takes up to fifty times the memory of its text, so a request with more values is not parsed. */
@@ -18,12 +18,12 @@ export const membersOf = (body: JsonText): Readonly<Record<string, unknown>> => 
 }
 
 /** The message of a request to `/handover`, or the reply that refuses it. At a 413, clients send smaller portions. */
-export const messageOf = (body: JsonText): Handoff.Message | NodeReply => {
+export const messageOf = (body: JsonText): HandoffMessages.Message | NodeReply => {
   const problem = document.read(body)
   if (problem !== undefined) {
     return refusal(400, `the request body is ${problem === "too deep" ? "nested too deeply" : "not JSON"}`)
   }
   if (document.parts > maxValues) return refusal(413, `the request has more than ${maxValues} values`)
-  const message = Handoff.decode(parse(stringOf(body)))
+  const message = HandoffMessages.decode(parse(stringOf(body)))
   return message._tag === "Malformed" ? refusal(400, message.problem) : message
 }

@@ -2,7 +2,7 @@
  * The ring that a node's clients use. The node names it to each of them, so that one with another ring can warn. The
  * first ring stays while its clients use it, so that a script with a mistake alarms nobody else.
  */
-import { isIdOrEmpty } from "../../model/RingId.js"
+import { isIdOrEmpty } from "../../core/model/RingId.js"
 import { nameOf } from "./JsonDocument.js"
 import { textOf } from "./ServerDialect.js"
 

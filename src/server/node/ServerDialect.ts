@@ -3,9 +3,9 @@
  * Go servers byte for byte, except that values keep their spelling. `ServerDialectV1` and `ServerDialectGobj` implement it.
  */
 
-import type { Dialect } from "../../model/Dialect.js"
-import { stringOf } from "../../model/JsonCodec.js"
-import type { JsonText } from "../../model/Wire.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import { stringOf } from "../../core/model/JsonCodec.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { goJson } from "./GoJson.js"
 import { JsonDocument, nameOf } from "./JsonDocument.js"
 

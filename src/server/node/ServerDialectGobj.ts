@@ -1,6 +1,6 @@
 /** The dialects of the servers since 2.0: requests and replies carry a `Gobj` object. */
 
-import type { JsonText } from "../../model/Wire.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { goErrorDocument } from "./GoErrors.js"
 import { goString } from "./GoJson.js"
 import {

@@ -1,7 +1,7 @@
 /** The dialect of server 1.0: plain pairs of a key and a string that contains the value's JSON document. */
 
-import { stringOf } from "../../model/JsonCodec.js"
-import type { JsonText } from "../../model/Wire.js"
+import { stringOf } from "../../core/model/JsonCodec.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { goErrorDocument } from "./GoErrors.js"
 import { goString } from "./GoJson.js"
 import {

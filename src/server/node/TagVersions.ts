@@ -1,8 +1,8 @@
 /** Recognizes and reads the tag versions among a node's entries, and makes those that the node writes itself. */
-import type { Dialect } from "../../model/Dialect.js"
-import { isRecord, parse, stringOf } from "../../model/JsonCodec.js"
-import { serverSlack } from "../../model/Ttl.js"
-import type { JsonText } from "../../model/Wire.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.js"
+import { serverSlack } from "../../core/model/Ttl.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import type { Keyspace, Write } from "./Keyspace.js"
 
 /** `backend/ReservedKeys.ts` makes these keys. */

@@ -6,7 +6,7 @@ import { createSecureContext, type TlsOptions } from "node:tls"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Pem from "../../model/Pem.js"
+import * as Pem from "../../core/model/Pem.js"
 
 /** Each text is in PEM. */
 export interface Certificates {

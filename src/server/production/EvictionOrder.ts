@@ -15,7 +15,7 @@
 import type { Origin } from "../node/Keyspace.js"
 import type { BlockMemory } from "./BlockMemory.js"
 import { hasOwnKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
-import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./Ghosts.js"
+import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./GhostQueue.js"
 import { SecondChances } from "./SecondChances.js"
 
 // The flags of an entry.

@@ -3,14 +3,14 @@ import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
-import * as Fibers from "../../runtime/Fibers.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 import type { StandaloneNode } from "../StandaloneNode.js"
-import * as Access from "./Access.js"
 import * as Certificates from "./Certificates.js"
 import * as Listener from "./Listener.js"
 import { possibleConnections } from "./OpenFiles.js"
 import { health } from "./OperatorPages.js"
+import * as TokenAuth from "./TokenAuth.js"
 
 export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host" | "port" | "tls"> {
   /** The bearer tokens of which a request needs one; none lets anyone in. */
@@ -47,7 +47,7 @@ export const serve = ({
 }: HttpServerOptions): Effect.Effect<Omit<StandaloneNode, "address">, unknown, Scope.Scope> =>
   Effect.gen(function* () {
     let certificates = options.tls
-    let access = Access.bearer(tokens)
+    let access = TokenAuth.bearer(tokens)
     const listener = yield* Effect.acquireRelease(
       Listener.listen({
         ...options,
@@ -65,7 +65,7 @@ export const serve = ({
         try: () => {
           listener.renew(tls)
           certificates = tls
-          access = Access.bearer(tokens)
+          access = TokenAuth.bearer(tokens)
         },
         catch: (cause) => cause
       })

@@ -9,13 +9,14 @@
 
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
-import type { NodeMemory } from "../../model/NodeMemory.js"
-import { serverSlack } from "../../model/Ttl.js"
-import type { JsonText } from "../../model/Wire.js"
-import { isCountKey } from "../node/Count.js"
+import type { NodeMemory } from "../../core/model/NodeMemory.js"
+import { serverSlack } from "../../core/model/Ttl.js"
+import type { JsonText } from "../../core/model/Wire.js"
 import { KeyHash } from "../node/KeyHash.js"
 import type { Keyspace, Limits, NodeEntry, Origin, Write } from "../node/Keyspace.js"
+import { isCountKey } from "../node/RateLimitCommand.js"
 import { BlockMemory } from "./BlockMemory.js"
+import { Removal } from "./BulkRemoval.js"
 import { EarliestExpiries } from "./EarliestExpiries.js"
 import {
   expiresAt,
@@ -31,7 +32,6 @@ import {
   usedAtOf
 } from "./EntryHeader.js"
 import { EvictionOrder } from "./EvictionOrder.js"
-import { Removal } from "./Removal.js"
 
 /** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
 const fewEntries = 10_000

@@ -1,7 +1,7 @@
 /** The pages of a node for those who operate it: `GET /health`, and `GET /metrics` in Prometheus' text format. */
 
-import type { Dialect } from "../../model/Dialect.js"
-import type { Drops } from "../node/Drops.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { Drops } from "../node/DroppedEntries.js"
 import type { CommandCounts, OutcomeCounts } from "../node/NodeMetrics.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 import type { ListenerCounts } from "./Listener.js"

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
 import { type Answer, FoundReply } from "../node/ServerDialect.js"
-import type { Unread } from "./Unread.js"
+import type { Unread } from "./UnreadReplies.js"
 
 /** The size of a page, in bytes. It is also the most that a socket gets at once. */
 export const pageSize = 64 * 1024

@@ -4,7 +4,7 @@
  */
 
 import { Buffer } from "node:buffer"
-import type { Access } from "./Access.js"
+import type { Access } from "./TokenAuth.js"
 
 /** What a node needs of a request's head. */
 export interface RequestHead {

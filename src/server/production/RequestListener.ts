@@ -5,12 +5,12 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import type { Socket } from "node:net"
 import { refusal } from "../node/Requests.js"
 import type { NodeReply } from "../node/ServerDialect.js"
-import type { Access } from "./Access.js"
-import { Gathered, Unfinished } from "./Gathered.js"
+import { Turns } from "./FairScheduling.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
+import { Gathered, Unfinished } from "./PartialRequests.js"
 import { maxHeadLength } from "./RequestHead.js"
-import { Turns } from "./Turns.js"
-import { Unread } from "./Unread.js"
+import type { Access } from "./TokenAuth.js"
+import { Unread } from "./UnreadReplies.js"
 
 /** A request with a larger body resets the connection without being read, as on real servers. */
 export const maxBodyBytes = 4 * 1024 * 1024

@@ -11,8 +11,8 @@ import { basename, dirname, join } from "node:path"
 import { crc32 } from "node:zlib"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Dialect } from "../../model/Dialect.js"
-import * as Folders from "./Folders.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import * as FolderSync from "./FolderSync.js"
 import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.js"
 import * as SnapshotOrigin from "./SnapshotOrigin.js"
 
@@ -170,9 +170,9 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
       await file.close()
       // A snapshot without its record of writes counts as that of a clean stop. So the new one's record must be on the
       // disk before the rename, and the rename before the caller removes the old one's record.
-      await Folders.sync(dirname(path))
+      await FolderSync.sync(dirname(path))
       await fs.rename(unfinished, path)
-      await Folders.sync(dirname(path))
+      await FolderSync.sync(dirname(path))
       return written
     } finally {
       await file.close()
@@ -329,7 +329,7 @@ export const read = (path: string, reading: Reading): Effect.Effect<Restored | u
 export const discard = (path: string): void => {
   try {
     unlinkSync(path)
-    Folders.syncBlocking(dirname(path))
+    FolderSync.syncBlocking(dirname(path))
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return
     const file = openSync(path, constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW | constants.O_NONBLOCK)

@@ -13,7 +13,7 @@ import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.js"
 import { KeyHash } from "../node/KeyHash.js"
 import { isTagVersion } from "../node/TagVersions.js"
-import * as Folders from "./Folders.js"
+import * as FolderSync from "./FolderSync.js"
 import * as Snapshot from "./Snapshot.js"
 
 const bits = 2 ** 23
@@ -156,7 +156,7 @@ export class WrittenSince implements WriteLog {
   /** Makes the file survive a loss of power. Without it, its snapshot would count as that of a clean stop. */
   sync(): void {
     fs.fsyncSync(this.file)
-    Folders.syncBlocking(dirname(this.path))
+    FolderSync.syncBlocking(dirname(this.path))
   }
 
   /**

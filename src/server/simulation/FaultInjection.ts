@@ -1,6 +1,6 @@
 /** Faults that a test injects between a client and an in-memory node; decides which fault a request meets. */
 
-import { type DurationLike, durationMillis } from "../../model/Ttl.js"
+import { type DurationLike, durationMillis } from "../../core/model/Ttl.js"
 import type { NodeCommand } from "../node/ServerDialect.js"
 
 /**

@@ -3,7 +3,7 @@
  * exists leaves the old entry in the list of all entries for ever. A crawler looks for entries whose time is over, and
  * removes what their keys hold now; a full node evicts in the same way. The count of entries goes wrong with it.
  */
-import type { Dialect } from "../../model/Dialect.js"
+import type { Dialect } from "../../core/model/Dialect.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 
 /** How the entries are kept. */

@@ -5,7 +5,7 @@
 import { describe } from "@effect/vitest"
 import { Cause, Effect, Exit, Fiber, Option, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
-import type { Json } from "../../../src/model/Json.js"
+import type { Json } from "../../../src/core/model/Json.js"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { heal, pass, refuse } from "../../support/logged.js"

@@ -2,7 +2,7 @@
 import { Effect, Option, Schema, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { fromEither } from "../../../src/model/fromEither.js"
+import { fromEither } from "../../../src/core/model/fromEither.js"
 import { valueOrError } from "../../support/cache.js"
 import { persisted, textIn } from "../../support/stored.js"
 import { memoized, type Options } from "./readers.js"

@@ -1,7 +1,7 @@
 /** The columns of the table of reads: every way to read, behind one interface. */
 import { Context, Effect, Option, Predicate, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
-import { fromEither } from "../../../src/model/fromEither.js"
+import { fromEither } from "../../../src/core/model/fromEither.js"
 import { all } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
 import { namesOf } from "./table.js"

@@ -6,9 +6,9 @@ import { Undici } from "@effect/platform-node"
 import { Effect, Exit, Layer } from "effect"
 import type { Fault } from "effect-ghostdb"
 import { type Connections, Transport } from "effect-ghostdb/Transport"
-import { failureOfSystemError } from "../../../src/http/SystemError.js"
-import { stringOf } from "../../../src/model/JsonCodec.js"
-import { textOf } from "../../../src/model/Wire.js"
+import { failureOfSystemError } from "../../../src/client/http/SystemError.js"
+import { stringOf } from "../../../src/core/model/JsonCodec.js"
+import { textOf } from "../../../src/core/model/Wire.js"
 
 /** The headers of every request in the benchmark. */
 export const headers = { "content-type": "application/json" }

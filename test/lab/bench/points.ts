@@ -4,7 +4,7 @@
  */
 import process from "node:process"
 import { Ring } from "effect-ghostdb"
-import { starved } from "../../../src/cli/starved.js"
+import { starved } from "../../../src/cli/reports/starvedNodes.js"
 import * as Random from "../simulation/Random.js"
 
 const given = process.argv.slice(2).map(Number)

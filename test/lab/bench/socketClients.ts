@@ -2,8 +2,8 @@
 
 import { Buffer } from "node:buffer"
 import { connect, type Socket } from "node:net"
-import { Deque } from "../../../src/http/Deque.js"
-import { ReplyParser } from "../../../src/http/ReplyParser.js"
+import { Deque } from "../../../src/client/http/Deque.js"
+import { ReplyParser } from "../../../src/client/http/ReplyParser.js"
 import { keys, textOf } from "./load.js"
 
 /** Posts a body and returns the reply's body. */

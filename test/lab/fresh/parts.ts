@@ -5,7 +5,7 @@ import { type Bug, switchedOff } from "../simulation/bugs.js"
 export const parts: Readonly<Record<string, Bug>> = {
   claims: switchedOff(
     "a loaded value is stored whatever has become of its claim",
-    "src/redis/consistency/ClaimScripts.ts",
+    "src/redis/connection/ClaimScripts.ts",
     "if found ~= ARGV[1] then return 0 end",
     ""
   ),

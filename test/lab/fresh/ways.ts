@@ -6,7 +6,7 @@ import { Effect, Option, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
-import { fromEither } from "../../../src/model/fromEither.js"
+import { fromEither } from "../../../src/core/model/fromEither.js"
 import { persisted, textIn } from "../../support/stored.js"
 
 /** Asks the source for the version of a key. */

@@ -1,8 +1,8 @@
 /** The nodes of a program: those of the simulation, behind its network and the package's own transport. */
 import { Effect, Layer } from "effect"
 import { type CacheNode, RaftGroup, Ring } from "effect-ghostdb"
-import { fromEither } from "../../../src/model/fromEither.js"
-import { jsonText, stringOf } from "../../../src/model/JsonCodec.js"
+import { fromEither } from "../../../src/core/model/fromEither.js"
+import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.js"
 import * as Keyspace from "../../../src/server/node/Keyspace.js"
 import { OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.js"
 import * as Clocks from "../../support/Clocks.js"

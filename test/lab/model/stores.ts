@@ -1,7 +1,7 @@
 /** The stores of a program, and each way to read and write them, by the package's public functions. */
 import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } from "effect"
 import type { GhostDB, Invalidating } from "effect-ghostdb"
-import { fromEither } from "../../../src/model/fromEither.js"
+import { fromEither } from "../../../src/core/model/fromEither.js"
 import type { Caller, Report } from "./History.js"
 import { effective, listedTag, prefixOf, type Read, type StorePlan, tagOfKey, type Write } from "./Program.js"
 import type { Code } from "./Servers.js"

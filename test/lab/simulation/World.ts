@@ -27,7 +27,7 @@ import {
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
-import * as Watched from "../../../src/discovery/Watched.js"
+import * as Watched from "../../../src/client/discovery/Watched.js"
 import * as Clocks from "../../support/Clocks.js"
 import * as Tracers from "../../support/Tracers.js"
 import type * as Seen from "../fresh/judge.js"

@@ -34,13 +34,13 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "the clock of an attempt starts when the command is made",
     changes: [
       {
-        file: "src/http/ConnectionPool.ts",
+        file: "src/client/http/ConnectionPool.ts",
         find: "    if (urgent) {\n      this.urgent.add(request)\n",
         put: "    request.writtenAt = this.endpoint.now()\n    if (urgent) {\n      this.urgent.add(request)\n"
       },
-      { file: "src/http/RequestQueue.ts", find: "      request.writtenAt = writtenAt\n", put: "" },
+      { file: "src/client/http/RequestQueue.ts", find: "      request.writtenAt = writtenAt\n", put: "" },
       {
-        file: "src/http/Connection.ts",
+        file: "src/client/http/Connection.ts",
         find: "const isOverdue = request.writtenAt <= since && this.repliedAt <= since",
         put: "const isOverdue = request.writtenAt <= since"
       }
@@ -50,7 +50,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "a success does not clear the failures before it",
     changes: [
       {
-        file: "src/cluster/ClusterState.ts",
+        file: "src/client/cluster/ClusterState.ts",
         find: "state === undefined || state.consecutiveFailures === 0",
         put: "state === undefined || state.consecutiveFailures >= 0"
       }
@@ -60,7 +60,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "a reply is handed to the wrong request",
     changes: [
       {
-        file: "src/http/Connection.ts",
+        file: "src/client/http/Connection.ts",
         find: "    this.inFlight.shift()?.settle({ status, body })",
         put: "    let request = this.inFlight.shift()\n    while (request?.isSettled === true) request = this.inFlight.shift()\n    request?.settle({ status, body })"
       }
@@ -70,7 +70,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "a leader whose connection was reset is trusted when it is back",
     changes: [
       {
-        file: "src/cluster/ClusterState.ts",
+        file: "src/client/cluster/ClusterState.ts",
         find: "  return leaderLost(updateReset(self, state, state), node)",
         put: "  return updateReset(self, state, state)"
       }
@@ -84,12 +84,12 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "a deadline needs an interruption to end a command",
     changes: [
       {
-        file: "src/client/Failover.ts",
+        file: "src/client/commands/Failover.ts",
         find: "  const { deadline, recorder } = command\n",
         put: "  const { recorder } = command\n  const deadline = Infinity\n"
       },
       {
-        file: "src/client/Failover.ts",
+        file: "src/client/commands/Failover.ts",
         find: "Effect.matchEffect(ended, {",
         put: "Effect.matchEffect(Effect.timeoutFail(ended, {\n      duration: Math.max(command.deadline - now(env), 0),\n      onTimeout: () => new NoMoreServers({ failures: [] })\n    }), {"
       }
@@ -99,7 +99,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "requests are in flight without a bound",
     changes: [
       {
-        file: "src/transport/SocketTransport.ts",
+        file: "src/client/transport/SocketTransport.ts",
         find: "pipelining: settings.pipelining",
         put: "pipelining: Infinity"
       }
@@ -121,7 +121,7 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "an interruption is swallowed",
     changes: [
       {
-        file: "src/client/Execute.ts",
+        file: "src/client/commands/Execute.ts",
         find: "return env.exchange(node, request.command, exchange, deadline, caller)",
         put: "return Effect.uninterruptible(env.exchange(node, request.command, exchange, deadline, undefined))"
       }
@@ -131,12 +131,12 @@ export const bugs: ReadonlyArray<Bug> = [
     name: "requests on a lost connection are sent again silently",
     changes: [
       {
-        file: "src/http/Connection.ts",
+        file: "src/client/http/Connection.ts",
         find: "  private onClosedByNode(): void {\n",
         put: "  private onClosedByNode(): void {\n    const again = [...this.inFlight]\n    this.inFlight.clear()\n    if (again.length > 0) this.owner.onUnprocessed(again)\n"
       },
       {
-        file: "src/http/Connection.ts",
+        file: "src/client/http/Connection.ts",
         find: '    const { detail, reason } = failureOfSystemError(error, "Unreachable")\n',
         put: '    const again = [...this.inFlight]\n    this.inFlight.clear()\n    if (again.length > 0) this.owner.onUnprocessed(again)\n    const { detail, reason } = failureOfSystemError(error, "Unreachable")\n'
       }
@@ -168,7 +168,7 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "a client takes up a new term without looking for the owner",
-    "src/cluster/Absences.ts",
+    "src/client/cluster/AbsentOwners.ts",
     "const mayBeBack = ",
     "const mayBeBack = false && "
   ),
@@ -187,7 +187,7 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "nobody makes up for a node that could not be asked",
-    "src/cluster/Handoff.ts",
+    "src/client/cluster/HandoffClient.ts",
     "visited.isReached || ClusterState.isDown(peer)",
     "false"
   ),
@@ -235,7 +235,7 @@ export const bugs: ReadonlyArray<Bug> = [
   ),
   switchedOff(
     "a persisted cache stores without a fence",
-    "src/adapters/Namespace.ts",
+    "src/cache/adapters/ClearableEntries.ts",
     "{ ...target, generation:",
     "{ key: target.key, generation:"
   )

@@ -354,7 +354,7 @@ class Rewriter implements Context {
     ].join("\n")
   }
 
-  /** The path by which a file imports a module: relative for modules of this package, such as `~/runtime/Lacking`. */
+  /** The path by which a file imports a module: relative for modules of this package, such as `~/core/runtime/Lacking`. */
   private path(module: string): string {
     if (!module.startsWith("~/")) return module
     const path = posix.relative(posix.dirname(this.file), module.replace("~", "src"))

@@ -180,7 +180,7 @@ export const calls: Readonly<Record<string, Rule>> = {
     return `${member("effect/Config#Literals", cx)}(${args.join(", ")})`
   },
   "effect/ConfigProvider#fromMap": call("effect/ConfigProvider#fromUnknown", ([map]) => [`Object.fromEntries(${map})`]),
-  "effect/Deferred#unsafeDone": call("~/runtime/Lacking#doneLater"),
+  "effect/Deferred#unsafeDone": call("~/core/runtime/Lacking#doneLater"),
   "effect/Effect#filterOrDieMessage": call("effect/Effect#filterOrElse", (args, cx) => [
     ...args.slice(0, -1),
     `() => ${member("effect/Effect#die", cx)}(new Error(${args.at(-1)}))`
@@ -232,7 +232,7 @@ export const calls: Readonly<Record<string, Rule>> = {
       ? member("effect/Schema#UnknownFromJsonString", cx)
       : call("effect/Schema#fromJsonString")(node, cx),
   "effect/Effect#dieMessage": call("effect/Effect#die", ([message]) => [`new Error(${message})`]),
-  "effect/Effect#disconnect": call("~/runtime/Lacking#disconnect"),
+  "effect/Effect#disconnect": call("~/core/runtime/Lacking#disconnect"),
   "effect/Effect#gen": (node, cx) => {
     const [self, body] = argumentsOf(node)
     if (self === undefined || body === undefined) return call("effect/Effect#gen")(node, cx)
@@ -265,7 +265,7 @@ export const calls: Readonly<Record<string, Rule>> = {
     if (left === undefined || right === undefined) return cx.fail(node, "options that cannot be read")
     return `${member("effect/Result#makeEquivalence", cx)}(${cx.text(right)}, ${cx.text(left)})`
   },
-  "effect/Exit#fromEither": call("~/runtime/Lacking#exitOf"),
+  "effect/Exit#fromEither": call("~/core/runtime/Lacking#exitOf"),
   "effect/Fiber#interrupt": (node, cx) => {
     if (ts.isYieldExpression(node.parent) && ts.isExpressionStatement(node.parent.parent)) {
       return call("effect/Fiber#interrupt")(node, cx)
@@ -279,7 +279,7 @@ export const calls: Readonly<Record<string, Rule>> = {
     if (ts.isIdentifier(fiber)) return both(cx.text(fiber))
     return `${Effect}.flatMap(${Effect}.succeed(${cx.text(fiber)}), (fiber) => ${both("fiber")})`
   },
-  "effect/Fiber#interruptFork": call("~/runtime/Lacking#interruptFork"),
+  "effect/Fiber#interruptFork": call("~/core/runtime/Lacking#interruptFork"),
   "@effect/platform/Error#SystemError": systemError,
   "@effect/platform/HttpClient#withTracerDisabledWhen": dual(2, (self, [predicate], cx) => {
     const tracing = `${member("effect/http/HttpClient#TracerDisabledWhen", cx)}, ${predicate}`
@@ -342,7 +342,7 @@ export const calls: Readonly<Record<string, Rule>> = {
   ),
   "effect/Schema#transform": transform("transform"),
   "effect/Schema#transformOrFail": transform("transformEffect"),
-  "effect/Stream#catchAllCause": call("~/runtime/Lacking#catchFailure"),
+  "effect/Stream#catchAllCause": call("~/core/runtime/Lacking#catchFailure"),
   "effect/Stream#fromPubSub": (node, cx) =>
     optionOf(node, "scoped") === undefined
       ? call("effect/Stream#fromPubSub")(node, cx)
@@ -352,5 +352,5 @@ export const calls: Readonly<Record<string, Rule>> = {
       ? call("effect/Stream#flatMap")(node, cx)
       : call("effect/Stream#switchMap", (args) => args.slice(0, -1))(node, cx),
   "effect/Stream#filterMap": filterMap("effect/Stream#filterMap"),
-  "effect/Stream#mapAccumEffect": call("~/runtime/Lacking#mapAccumEffect")
+  "effect/Stream#mapAccumEffect": call("~/core/runtime/Lacking#mapAccumEffect")
 }

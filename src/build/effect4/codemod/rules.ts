@@ -189,9 +189,9 @@ export const members: Readonly<Record<string, Names>> = {
 /** Replacements for members that have a call rule but are used without a call. */
 export const values: Readonly<Record<string, string>> = {
   "effect/Cause#pretty": "effect/Cause#pretty",
-  "effect/Effect#disconnect": "~/runtime/Lacking#disconnect",
-  "effect/Exit#fromEither": "~/runtime/Lacking#exitOf",
-  "effect/Fiber#interruptFork": "~/runtime/Lacking#interruptFork",
+  "effect/Effect#disconnect": "~/core/runtime/Lacking#disconnect",
+  "effect/Exit#fromEither": "~/core/runtime/Lacking#exitOf",
+  "effect/Fiber#interruptFork": "~/core/runtime/Lacking#interruptFork",
   "effect/Schema#Schema": "effect/Schema#Schema"
 }
 
@@ -228,9 +228,9 @@ export const assignments: Names = { "batching: true": 'concurrency: "unbounded"'
 
 /** Methods that have become functions of a module. */
 export const methods: Names = {
-  unsafeInterruptAsFork: "~/runtime/Lacking#interruptLater",
+  unsafeInterruptAsFork: "~/core/runtime/Lacking#interruptLater",
   unsafeOffer: "effect/Queue#offerUnsafe",
-  unsafeOpen: "~/runtime/Lacking#openLater"
+  unsafeOpen: "~/core/runtime/Lacking#openLater"
 }
 
 /** Texts that are tags of errors and the like. */

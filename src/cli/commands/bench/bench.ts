@@ -9,11 +9,11 @@ import * as Random from "effect/Random"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { PCGRandom } from "effect/Utils"
+import type { GhostDBService } from "../../../core/model/GhostDBService.js"
 import { GhostDB } from "../../../GhostDB.js"
-import type { GhostDBService } from "../../../model/GhostDBService.js"
-import { allAnswered, type ConnectionOptions, topologyNow, withPlacingClient } from "../../connection.js"
-import { NoAnswer, Stopped, signal, UsageError, untilSignal } from "../../exit.js"
+import { allAnswered, type ConnectionOptions, topologyNow, withPlacingClient } from "../../connect/nodeClient.js"
 import type { Mix } from "../../line/values.js"
+import { NoAnswer, Stopped, signal, UsageError, untilSignal } from "../../terminal/exit.js"
 import {
   bar,
   count,

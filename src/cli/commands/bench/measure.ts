@@ -4,7 +4,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 import * as MetricState from "effect/MetricState"
-import type { KeyError, NoMoreServers } from "../../../model/GhostDBError.js"
+import type { KeyError, NoMoreServers } from "../../../core/model/GhostDBError.js"
 import type { LoadOperation } from "../../line/values.js"
 import { operations } from "../../line/values.js"
 

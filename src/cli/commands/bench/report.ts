@@ -1,5 +1,5 @@
 /** The results of a load as a table, as JSON, as CSV, and as an HDR histogram. Pure. */
-import type { Fault } from "../../../model/GhostDBError.js"
+import type { Fault } from "../../../core/model/GhostDBError.js"
 import { faultText } from "../../terminal/faults.js"
 import {
   type Cell,

@@ -3,9 +3,9 @@
 import { randomUUID } from "node:crypto"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
-import { maxFileBytes } from "../../../discovery/Size.js"
-import { type NodeList, replicasLine } from "../../../model/NodeList.js"
-import { UsageError } from "../../exit.js"
+import { maxFileBytes } from "../../../client/discovery/SizeLimit.js"
+import { type NodeList, replicasLine } from "../../../core/model/NodeList.js"
+import { UsageError } from "../../terminal/exit.js"
 
 const mark = (process: number) => `# Written by ghostdb serve (process ${process}), and removed when it ends.`
 

@@ -4,12 +4,12 @@ import type * as FileSystem from "@effect/platform/FileSystem"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { Dialect } from "../../../model/Dialect.js"
+import type { Dialect } from "../../../core/model/Dialect.js"
 import { type Certificates, problemOf } from "../../../server/production/Certificates.js"
 import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
-import { UsageError } from "../../exit.js"
-import { readText, secretOf } from "../../readText.js"
+import { readText, secretOf } from "../../line/fileOptions.js"
+import { UsageError } from "../../terminal/exit.js"
 
 /** The options for production. With any of them, the command is no longer for development. */
 export interface ProductionOptions {

@@ -6,7 +6,7 @@ import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
 import * as Certificates from "../../../server/production/Certificates.js"
 import type { Credentials, StandaloneNode } from "../../../server/StandaloneNode.js"
-import { UsageError } from "../../exit.js"
+import { UsageError } from "../../terminal/exit.js"
 import { credentialsOf, type ServeOptions } from "./settings.js"
 
 const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const

@@ -1,6 +1,6 @@
 /** Renders the screen of `top` as lines that fit the terminal. Pure. */
 import * as DateTime from "effect/DateTime"
-import { type Known, type NodeSnapshot, type Snapshot, sickFirst } from "../../Snapshot.js"
+import { type Known, type NodeSnapshot, type Snapshot, sickFirst } from "../../reports/MonitorSnapshot.js"
 import {
   bytes,
   type Cell,

@@ -4,15 +4,15 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import { isEnvelope } from "../../../cache/entry/EntryFormat.js"
-import type { GhostDBService } from "../../../model/GhostDBService.js"
-import type { Json } from "../../../model/Json.js"
-import * as View from "../../EntryView.js"
-import * as Expire from "../../Expire.js"
-import * as Explain from "../../Explain.js"
-import { UsageError } from "../../exit.js"
+import type { GhostDBService } from "../../../core/model/GhostDBService.js"
+import type { Json } from "../../../core/model/Json.js"
+import * as View from "../../entries/EntryView.js"
+import * as ExpireTags from "../../entries/ExpireTags.js"
+import * as InspectEntry from "../../entries/InspectEntry.js"
+import { keyOf, ownerOf } from "../../line/tenant.js"
 import { parseValue } from "../../line/value.js"
 import * as values from "../../line/values.js"
-import { keyOf, ownerOf } from "../../owner.js"
+import { UsageError } from "../../terminal/exit.js"
 import { toJson } from "../../terminal/output.js"
 import { keyIn, namespaceIn, textIn } from "./request.js"
 import type * as Server from "./server.js"
@@ -38,7 +38,7 @@ export const lookup = (db: GhostDBService, find: Find): Server.PageHandler =>
     const [owner, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
     const { keptFor, stored, where } = yield* find(keyOf(owner, key))
     if (Option.isNone(stored)) return { found: false, where, value: "", entries: [] } satisfies KeyLookup
-    const explained = yield* Explain.explain(db, owner, key, stored.value, undefined)
+    const explained = yield* InspectEntry.explain(db, owner, key, stored.value, undefined)
     const now = yield* Clock.currentTimeMillis
     const entries = explained.map((one) => ({
       state: one.state,
@@ -59,7 +59,7 @@ const written = (result: string): Written => ({ result })
 /** The requests that need `--write`. */
 export const writers = (
   db: GhostDBService,
-  known: Pick<Expire.Scope, "underPrefix" | "hasOtherRing">
+  known: Pick<ExpireTags.Scope, "underPrefix" | "hasOtherRing">
 ): Readonly<Record<string, Server.PageHandler>> => {
   const scopeIn = (body: unknown) =>
     Effect.map(ownerOf(namespaceIn(body)), (owner) => ({ namespace: namespaceIn(body), owner, ...known }))
@@ -76,8 +76,8 @@ export const writers = (
     flush: () => Effect.map(db.flush, written),
     expire: (body) =>
       Effect.flatMap(scopeIn(body), (scope) =>
-        Effect.map(Expire.tags(db, scope, [textIn(body, "tag")]), ([outcome]): Written | undefined => outcome)
+        Effect.map(ExpireTags.tags(db, scope, [textIn(body, "tag")]), ([outcome]): Written | undefined => outcome)
       ),
-    clear: (body) => Effect.flatMap(scopeIn(body), (scope) => Expire.store(db, scope, textIn(body, "store")))
+    clear: (body) => Effect.flatMap(scopeIn(body), (scope) => ExpireTags.store(db, scope, textIn(body, "store")))
   }
 }

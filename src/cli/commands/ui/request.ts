@@ -1,7 +1,7 @@
 /** The fields of a request of the page. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { UsageError } from "../../exit.js"
+import { UsageError } from "../../terminal/exit.js"
 
 export const textIn = (body: unknown, name: string): string => {
   const value = typeof body === "object" && body !== null ? Reflect.get(body, name) : undefined

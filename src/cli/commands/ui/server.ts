@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import { listen } from "../../../server/production/HttpServer.js"
-import { UsageError } from "../../exit.js"
+import { UsageError } from "../../terminal/exit.js"
 
 /** The answer to a request of the page; a failure is shown to the user. */
 export type PageHandler = (body: unknown) => Effect.Effect<unknown, { readonly message: string }>

@@ -1,9 +1,10 @@
 /** The messages between the page and the server of `ghostdb ui`, besides snapshots. */
-import type { NodeMemory } from "../../../model/NodeMemory.js"
-import type { Placement } from "../../../model/Topology.js"
-import type { Change, Evenness } from "../../../operator/RingPlan.js"
-import type { StoreSummary } from "../../StoreSummary.js"
-import type { Starved } from "../../starved.js"
+
+import type { Change, Evenness } from "../../../client/operator/RingPlan.js"
+import type { NodeMemory } from "../../../core/model/NodeMemory.js"
+import type { Placement } from "../../../core/model/Topology.js"
+import type { StoreSummary } from "../../reports/StoreSummary.js"
+import type { Starved } from "../../reports/starvedNodes.js"
 
 /** The first event of a stream. */
 export interface StreamStart {

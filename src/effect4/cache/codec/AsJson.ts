@@ -10,7 +10,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import * as SchemaParts from "../../telemetry/SchemaParts.js"
+import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
 
 /** The encoded types that a store accepts. A type does not show whether its schema has a JSON form, so these are all. */
 export type Accepted<I> = I

@@ -9,8 +9,8 @@ import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
 import * as Scope from "effect/Scope"
-import * as EffectInternals from "../../runtime/EffectInternals.js"
-import { Lru } from "../../runtime/Lru.js"
+import * as EffectInternals from "../../core/runtime/EffectInternals.js"
+import { Lru } from "../../core/runtime/Lru.js"
 
 /** A family remembers this many forks, since a worker may stay in its namespace for good. */
 const keptForks = 10_000

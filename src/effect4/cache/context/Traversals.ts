@@ -6,9 +6,9 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as Clocks from "../../runtime/Clocks.js"
-import * as EffectInternals from "../../runtime/EffectInternals.js"
-import * as Entered from "./Entered.js"
+import * as Clocks from "../../core/runtime/Clocks.js"
+import * as EffectInternals from "../../core/runtime/EffectInternals.js"
+import * as CurrentNamespace from "./CurrentNamespace.js"
 import * as Forks from "./Forks.js"
 import * as Frames from "./Frames.js"
 import * as Owners from "./Owners.js"
@@ -55,7 +55,7 @@ export const apart = <A, E, R>(
 
 /** Whether the fiber may run a batch with requests from other namespaces than that of its context. */
 export const mayServeOthers = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
-  const entered = Entered.local.of(fiber) ?? Entered.outside
+  const entered = CurrentNamespace.local.of(fiber) ?? CurrentNamespace.outside
   const isOutside = entered.owner === Owners.nobody
   if (isOutside ? !Forks.areTenantsRunning() : entered.fiber === fiber) return false
   if (!EffectInternals.hasResolverMark(fiber.context) || Forks.isInFamily(fiber)) return false

@@ -1,5 +1,5 @@
 /** The charts: a line for each node, which has the same colour and dashes in all of them. */
-import type { Known, NodeSnapshot, Snapshot } from "../../../Snapshot.js"
+import type { Known, NodeSnapshot, Snapshot } from "../../../reports/MonitorSnapshot.js"
 import { address, byId, type Child, element, setText, svg } from "./dom.js"
 import { bytes, count, duration, millis } from "./format.js"
 import { axisTop, type Point, summed, type TimeRange, timeLines, timeRange } from "./series.js"

@@ -1,6 +1,6 @@
 /** The table of nodes: those that need attention come first. */
-import type { NodeMemory } from "../../../../model/NodeMemory.js"
-import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../Snapshot.js"
+import type { NodeMemory } from "../../../../core/model/NodeMemory.js"
+import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../reports/MonitorSnapshot.js"
 import { highlights, linePath } from "./charts.js"
 import { address, byId, element, setText, svg } from "./dom.js"
 import { bytes, duration, millis, share, shortCount } from "./format.js"

@@ -1,5 +1,5 @@
 /** The rows of several nodes on one time line. Pure. */
-import type { Known, NodeSnapshot } from "../../../Snapshot.js"
+import type { Known, NodeSnapshot } from "../../../reports/MonitorSnapshot.js"
 
 /** A point of a line: its place from left to right, from 0 to 1, and its value. */
 export type Point = readonly [place: number, value: Known]

@@ -1,6 +1,6 @@
 /** The table of stores: a row of numbers for each, and a row that shows why it loads. */
-import { glossary, loadParts, type Part, readParts } from "../../../reasons.js"
-import type { StoreSummary } from "../../../StoreSummary.js"
+import { glossary, loadParts, type Part, readParts } from "../../../reports/reasons.js"
+import type { StoreSummary } from "../../../reports/StoreSummary.js"
 import type { Stores } from "../wire.js"
 import { byId, element, setText } from "./dom.js"
 import { count, duration, millis, share } from "./format.js"

@@ -1,5 +1,5 @@
 /** The line at the top of the page. Pure. */
-import type { Snapshot } from "../../../Snapshot.js"
+import type { Snapshot } from "../../../reports/MonitorSnapshot.js"
 import type { Stores } from "../wire.js"
 import { count, share } from "./format.js"
 

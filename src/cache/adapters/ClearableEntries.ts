@@ -1,0 +1,325 @@
+/**
+ * The entries of one adapter's store, which can be cleared all at once, although GhostDB cannot list keys.
+ *
+ * An entry is `{ "generation": <string>, "value": <JSON>, "expiresAt": <milliseconds since 1970, or null> }`. It is
+ * valid only while its generation is the `id` of the store's version: see `Generation`.
+ * `clear` removes the version. Losing it to an eviction or a restart also loses entries, but never revives any.
+ *
+ * A `set` during a `clear` is lost with the other entries. Cleared entries stay on the nodes until they are
+ * overwritten, expire, or are evicted. Every command also reads the version from its node.
+ */
+
+import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import type { Backend, Entry, KeyResult, Read, Results } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as FailOpen from "../../core/backend/FailOpen.js"
+import * as Outage from "../../core/backend/Outage.js"
+import type * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Service from "../../core/backend/Service.js"
+import { miss } from "../../core/model/Answer.js"
+import * as Fence from "../../core/model/Fence.js"
+import { fromEither } from "../../core/model/fromEither.js"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import type { Json } from "../../core/model/Json.js"
+import { notJson } from "../../core/model/JsonCodec.js"
+import * as JsonLosses from "../../core/model/JsonLosses.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
+import { illegal } from "../../core/model/shown.js"
+import { ttlForServer } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as SafeDecode from "../codec/SafeDecode.js"
+import { expiryOf } from "../entry/EntryFormat.js"
+import * as Fill from "../flight/Fill.js"
+import * as PendingRemovals from "../flight/PendingRemovals.js"
+import * as Invalidation from "../removals/Invalidation.js"
+import { placeOf } from "../removals/Invalidation.js"
+import * as RetryQueue from "../removals/RetryQueue.js"
+import * as Warnings from "../Warnings.js"
+import * as Generation from "./Generation.js"
+import { Refills } from "./Refills.js"
+
+/**
+ * The entries of one namespace. TTLs are in milliseconds, `Infinity` for never, and exact by the `Clock`. If the client
+ * fails open, an outage counts as a miss, and writes are dropped.
+ */
+export interface Namespace {
+  readonly get: (key: string) => Effect.Effect<Option.Option<unknown>, NoMoreServers | KeyError>
+  readonly getMany: (
+    keys: ReadonlyArray<string>
+  ) => Effect.Effect<Array<Option.Option<unknown>>, NoMoreServers | KeyError>
+  /** Stores a value, or says why it was not stored. The old value is then removed. */
+  readonly set: (
+    key: string,
+    value: unknown,
+    ttl: number
+  ) => Effect.Effect<Unstored | undefined, NoMoreServers | KeyError>
+  /** A value that cannot be stored removes the old one, and the log says why. The last entry for a key counts. */
+  readonly setMany: (entries: ReadonlyArray<Given>) => Effect.Effect<void, NoMoreServers | KeyError>
+  readonly remove: (key: string) => Effect.Effect<void, NoMoreServers | KeyError>
+  readonly clear: Effect.Effect<void, NoMoreServers | KeyError>
+}
+
+type Given = readonly [key: string, value: unknown, ttl: number]
+
+/** A value that JSON cannot represent exactly, or that the server has not taken. */
+export interface Unstored {
+  readonly key: string
+  readonly isJson: boolean
+  readonly error: Cause.IllegalArgumentException
+}
+
+/** A value to write, under the key that the server sees. */
+interface Write {
+  readonly key: string
+  readonly value: unknown
+  readonly ttl: number
+}
+
+const decode = SafeDecode.decoderOption(
+  Schema.Struct({
+    generation: Schema.String,
+    value: Schema.Unknown,
+    expiresAt: Schema.NullOr(Schema.Finite)
+  })
+)
+
+const absent: KeyResult<Read> = Either.right(miss)
+
+/** The value of a valid entry. A value in another format counts as a miss. */
+const valueOf = (json: Json, generation: string, now: number): Option.Option<unknown> =>
+  Option.flatMap(decode(json), ({ expiresAt, generation: own, value }) =>
+    own === generation && (expiresAt === null || expiresAt > now) ? Option.some(value) : Option.none()
+  )
+
+const entryOf = ({ key, ttl, value }: Write, generation: string, now: number): Entry => ({
+  key,
+  value: { generation, value, expiresAt: Number.isFinite(ttl) ? now + ttl : null },
+  ttl: ttlForServer(ttl)
+})
+
+const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map(({ key }) => key)
+
+/**
+ * The generation of an entry that marks a refused value. No version has this id, so the entry is a miss for all
+ * readers.
+ */
+const refusedMark = "refused"
+
+/** Such a mark stays for this many milliseconds. */
+const markLife = 60_000
+
+const notTaken = "the cluster did not store the value, which may be larger than maxRequestBytes"
+
+/**
+ * A namespace of the client, in its own part of the key space. With `isRefilled`, a value that a fiber sets after it found
+ * none may be a loaded one or a new one. So it neither replaces what another process has written since, nor lets that
+ * stay: if the two differ, the key is left without a value.
+ */
+export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled = false } = {}): Namespace => {
+  const client = Service.backendOf(db)
+  const { context, failsOpen } = client
+  const unsent = PendingRemovals.of(context)
+  const source = { store: space.generation, isSentOnce: !isRefilled }
+  // The namespace fails open by itself, because it has to tell an outage from a miss or from a value that is too large.
+  const backend: Backend = FailOpen.strict(client)
+  // A fiber that has ended can run nothing, so its fences are given back by a fiber of their own.
+  const refills = isRefilled ? new Refills((unused) => Effect.runFork(Fill.release(backend, unused))) : undefined
+  const orElse = <A, B, E>(
+    answer: B,
+    self: Effect.Effect<A, E | NoMoreServers>
+  ): Effect.Effect<A | B, E | NoMoreServers> =>
+    failsOpen
+      ? Effect.catchIf(
+          self,
+          (error): error is E & NoMoreServers => Outage.isOutage(error),
+          (error) => Effect.as(Outage.record(context, error), answer)
+        )
+      : self
+
+  /** Runs a command on keys by the rules of all invalidations. */
+  const invalidating = <A>(keys: ReadonlyArray<string>, isOwed: boolean, send: (via: Backend) => Results<A>) =>
+    Invalidation.run({ ...source, backend: client, kind: "entries", keys }, { isOwed }, (via) =>
+      send(FailOpen.strict(via))
+    )
+
+  // A value that is not refilled may have no other copy, and a retry could remove one that another process has set since.
+  const remove = (key: string) => Effect.asVoid(Batch.only(invalidating([key], isRefilled, (via) => via.delete([key]))))
+
+  /** Sends a `clear` that waits for its retry, which would otherwise end the values that are set now. */
+  const catchUp = Fibers.withCaller((fiber) => {
+    const keys = [space.generation]
+    const waits = () =>
+      unsent.has(space.generation) && RetryQueue.of(context).waitsAt(space.generation, placeOf(client, fiber))
+    const send = (via: Backend) => (waits() ? via.delete(keys) : Effect.succeed([]))
+    return waits()
+      ? Effect.flatMap(invalidating(keys, false, send), (results) => fromEither(Either.all(results)))
+      : Effect.void
+  })
+
+  /** Takes fences for the keys that a fiber has missed, since it may load them now. */
+  const beginRefills = Effect.fnUntraced(function* (
+    refills: Refills,
+    fiber: Fiber.RuntimeFiber<unknown, unknown>,
+    missing: ReadonlyArray<readonly [key: string, KeyResult<Read>]>,
+    found: string | undefined
+  ) {
+    // The values need a generation from before their load, so that a `clear` during the load invalidates them.
+    const generation =
+      found ?? Option.getOrUndefined(yield* Effect.option(Generation.readOrMake(backend, space.generation)))
+    const targets = missing.map(([key, read]): Fill.Target => {
+      // A value that was loaded in an outage is never stored.
+      if (Either.isLeft(read) || generation === undefined) return { key, fence: Fence.broken }
+      return { key, origin: read.right.origin, fence: read.right._tag === "Miss" ? read.right.fence : undefined }
+    })
+    const fenced = yield* Fill.withFences(backend, targets, true)
+    for (const target of fenced) refills.begin(fiber, target.key, { ...target, generation: generation ?? "" })
+  })
+
+  const getMany: Namespace["getMany"] = (keys) => {
+    const entryKeys = keys.map(space.entry)
+    const get = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
+      const all = [space.generation, ...entryKeys]
+      const hidden = unsent.among(all)
+      const results = Batch.zip(all, yield* backend.getMany(all, { expiryOf }))
+      const [outage, ...others] = failsOpen ? [...results.values()].filter(Outage.isOutageResult) : []
+      if (outage !== undefined) yield* Outage.record(context, outage.left, others.length + 1)
+      const found = (key: string) => {
+        const result = results.get(key) ?? absent
+        return fromEither(failsOpen && Outage.isOutageResult(result) ? absent : result)
+      }
+      const generation = Generation.of(yield* found(space.generation))
+      const now = yield* Clock.currentTimeMillis
+      const values: Array<Option.Option<unknown>> = []
+      const missing: Array<readonly [string, KeyResult<Read>]> = []
+      for (const key of entryKeys) {
+        const read = yield* found(key)
+        const isHidden = hidden?.has(key) === true || hidden?.has(space.generation) === true
+        const value =
+          read._tag === "Miss" || generation === undefined || isHidden
+            ? Option.none()
+            : valueOf(read.value, generation, now)
+        values.push(value)
+        if (Option.isNone(value)) missing.push([key, results.get(key) ?? absent])
+      }
+      if (refills !== undefined && missing.length > 0) yield* beginRefills(refills, fiber, missing, generation)
+      return values
+    })
+    const nothing = keys.map(() => Option.none())
+    return orElse(nothing, Fibers.withCaller(get))
+  }
+
+  /** The server's entries that have the same values as these writes, by key. One that cannot be read is left out. */
+  const sameEntries = Effect.fnUntraced(function* (writes: ReadonlyArray<Write>) {
+    const [version, ...reads] = yield* backend.getMany([space.generation, ...keysOf(writes)], {
+      fresh: true
+    })
+    const generation = version !== undefined && Either.isRight(version) ? Generation.of(version.right) : undefined
+    const now = yield* Clock.currentTimeMillis
+    return [...Batch.zip(writes, reads)].flatMap(([write, read]) => {
+      const found = Either.isRight(read) && read.right._tag === "Hit" ? decode(read.right.value) : Option.none()
+      if (Option.isNone(found) || !JsonValue.isSame(found.value.value, write.value)) return []
+      const left = (found.value.expiresAt ?? Infinity) - now
+      const isValid = found.value.generation === generation && left > 0
+      return { write, generation: found.value.generation, isValid, outlives: isValid && left > write.ttl }
+    })
+  })
+
+  /**
+   * Ends the entries that differ from the refused values, and the loads in flight, which may have read what these values
+   * replace. Those loads are then refused in turn. If each removed the key, loads that overlap would never store again.
+   * So the refused value is left as a mark, and a load with the same value finds nothing left to do.
+   */
+  const afterRefusal = Effect.fnUntraced(function* (refused: ReadonlyArray<Write>, now: number) {
+    const same = yield* sameEntries(refused)
+    const settled = new Set(same.flatMap((one) => (one.isValid || one.generation === refusedMark ? one.write : [])))
+    const marks = refused
+      .filter((write) => !settled.has(write))
+      .map(({ key, value }) => ({
+        key,
+        value: { generation: refusedMark, value, expiresAt: 0 },
+        ttl: ttlForServer(markLife)
+      }))
+    const marked = Batch.zip(keysOf(marks), yield* backend.put(marks))
+    // The same value gets the shorter TTL. If that is refused too, a later write has replaced it.
+    const longer = same.flatMap(({ outlives, write }) => (outlives ? write : []))
+    if (longer.length === 0) return marked
+    const shortened = yield* Fill.run(backend, longer, { kind: "replace", isExact: true }, (fill) =>
+      Effect.flatMap(sameEntries(longer), (still) =>
+        fill.store(still.flatMap((one) => (one.outlives ? entryOf(one.write, one.generation, now) : [])))
+      )
+    )
+    return new Map([...marked, ...shortened])
+  })
+
+  /** Writes entries. Each key is dealt with before the first error is reported, since the others' servers may be up. */
+  const write = (entries: ReadonlyArray<Given>) => {
+    const set = Effect.fnUntraced(function* (fiber: Fiber.RuntimeFiber<unknown, unknown>) {
+      yield* catchUp
+      const now = yield* Clock.currentTimeMillis
+      const all = Array.from(new Map(entries.map((entry) => [entry[0], entry])).values(), ([name, value, ttl]) => {
+        const key = space.entry(name)
+        return { name, key, value, ttl, flaw: JsonLosses.unstorable(value), refill: refills?.end(fiber, key) }
+      })
+      const writes = all.filter(({ flaw }) => flaw === undefined)
+      const given = writes.filter(({ refill }) => refill === undefined)
+      const generation = given.length === 0 ? "" : yield* Generation.readOrMake(backend, space.generation)
+      const loaded = writes.flatMap((one) => (one.refill === undefined ? [] : entryOf(one, one.refill.generation, now)))
+      const targets = writes.flatMap(({ refill }) => refill ?? [])
+      const put = (via: Backend) => via.put(given.map((one) => entryOf(one, generation, now)))
+      const answers = new Map([
+        ...(yield* Fill.resume(backend, targets, "replace", (fill) => fill.store(loaded))),
+        ...Batch.zip(keysOf(given), yield* invalidating(keysOf(given), false, put))
+      ])
+      const answerOf = ({ key }: Write) =>
+        Either.getOrUndefined(answers.get(key) ?? Either.right("NOT_STORED" as const))
+      const refused = writes.filter((one) => answerOf(one) === "REFUSED")
+      if (refused.length > 0) for (const [key, answer] of yield* afterRefusal(refused, now)) answers.set(key, answer)
+      const unstored = all.filter((one) => answerOf(one) === "NOT_STORED" || answerOf(one) === "TOO_LARGE")
+      const removed = unstored.length === 0 ? [] : yield* backend.delete(keysOf(unstored))
+      yield* fromEither(Either.all<ReadonlyArray<KeyResult<unknown>>>([...answers.values(), ...removed]))
+      // A cache that is switched off stores nothing, which is no fault of the value.
+      const faulty = unstored.filter(({ flaw }) => flaw !== undefined || context.isOff !== true)
+      return faulty.map(
+        ({ flaw, name }): Unstored => ({
+          key: name,
+          isJson: flaw === undefined,
+          error:
+            flaw === undefined ? illegal(notTaken) : notJson(name, `${flaw.found} at ${JsonLosses.showPath(flaw.path)}`)
+        })
+      )
+    })
+    return orElse<ReadonlyArray<Unstored>, ReadonlyArray<Unstored>, KeyError>([], Fibers.withCaller(set))
+  }
+
+  const log = ({ error, key }: Unstored) => Warnings.notStored(context, key, Cause.fail(error))
+
+  /** Runs a write of a fiber that ends what it has found. */
+  const ending = <A, E>(
+    end: (refills: Refills, fiber: Fiber.RuntimeFiber<unknown, unknown>) => void,
+    write: Effect.Effect<A, E>
+  ) =>
+    refills === undefined
+      ? write
+      : Fibers.withCaller<A, E>((fiber) => {
+          end(refills, fiber)
+          return write
+        })
+
+  return {
+    get: (key) => Effect.map(getMany([key]), ([value]) => value ?? Option.none()),
+    getMany,
+    set: (key, value, ttl) => Effect.map(write([[key, value, ttl]]), ([unstored]) => unstored),
+    setMany: (entries) =>
+      Effect.flatMap(write(entries), (unstored) => Effect.forEach(unstored, log, { discard: true })),
+    remove: (key) =>
+      ending((refills, fiber) => refills.end(fiber, space.entry(key)), orElse(undefined, remove(space.entry(key)))),
+    clear: ending((refills, fiber) => refills.endAll(fiber), orElse(undefined, remove(space.generation)))
+  }
+}

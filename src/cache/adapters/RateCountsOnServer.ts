@@ -1,0 +1,38 @@
+/** Has the server count, and hands it the count that clients have kept by themselves, if there is one. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
+import { type Found, shifted, type Take } from "../../core/model/RateCount.js"
+import { type Counter, type CountRequest, onServer } from "../../core/model/RateLimitProtocol.js"
+import { headOf, type RateCounts } from "./RateCounts.js"
+
+/**
+ * Returns a function that counts calls on a key, and gives undefined if the key's server cannot. It must not be called
+ * for a key while it runs for that key. `deadline` is how long a command takes at most, in milliseconds.
+ */
+export const make = (counter: Counter, { latest }: RateCounts, deadline: number) => {
+  const sender = crypto.randomUUID().slice(-12)
+  const retriedFor = Math.min(Math.ceil(deadline), 3_600_000)
+  let serial = 0
+
+  const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
+    const lead = serverTime - (yield* Clock.currentTimeMillis)
+    const version = yield* latest(key)
+    // A count that has never been the server's goes by the clients' clocks.
+    const inherited = version && {
+      id: version.id,
+      first: version.first,
+      number: version.number,
+      count: version.first === onServer ? version.count : shifted(version.count, lead)
+    }
+    const reply = yield* counter(headOf(key, 1), { ...request, inherited })
+    return reply?.isForeign === true ? undefined : reply
+  })
+
+  return (key: string, takes: ReadonlyArray<Take>): Effect.Effect<Found | undefined, NoMoreServers | KeyError> => {
+    const request = { sender, serial: ++serial, retriedFor, takes }
+    return Effect.flatMap(counter(headOf(key, 1), request), (reply) =>
+      reply?.isForeign === true ? takeOver(key, request, reply.now) : Effect.succeed(reply)
+    )
+  }
+}

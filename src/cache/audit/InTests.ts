@@ -1,0 +1,101 @@
+/** Audits in tests. They run at once, and do not wait for a test's clock. */
+import type * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Clocks from "../../core/runtime/Clocks.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { storedAtOf } from "../entry/EntryFormat.js"
+import * as Alarm from "./Alarm.js"
+import * as Round from "./Round.js"
+import type { Suspect } from "./Suspect.js"
+
+/** A load's sleeps on a test clock take real time. They are shortened beyond this many milliseconds. */
+const briefSleep = 100
+
+/**
+ * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp from
+ * outside Effect. The last one sleeps longer, since the difference may come from a timeout that has cut a real query short.
+ */
+const laterRounds = [
+  { pause: 2, fullSleep: briefSleep },
+  { pause: 1100, fullSleep: 5000 }
+]
+
+/** An entry that does not record its time counts as this many milliseconds old, which changes a time stamp in seconds. */
+const defaultAge = 1001
+
+export interface Options extends Pick<Round.Options, "onFailure" | "visited"> {
+  readonly findings: Array<Error>
+  /** False if no caller has asked for the entries. */
+  readonly isServed: boolean
+}
+
+/** In a test, a load that fails where the entry has a value shows that the row is gone. */
+export const countsFailures: Round.Options["onFailure"] = () => Effect.succeed(true)
+
+const runRound = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>,
+  clock: Clock.Clock,
+  options: Round.Options
+) => Round.run({ ...subject, load: (keys) => Effect.withClock(subject.load(keys), clock) }, suspects, options)
+
+/** Gives the entries that differ from a single load, and reports nothing. */
+export const differing = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  entries: ReadonlyArray<Suspect>
+): Effect.Effect<ReadonlyArray<Suspect>, never, R> =>
+  runRound(subject, entries, forLoads(subject.clock, 0, briefSleep), {
+    findings: [],
+    reloadsNewer: false,
+    visited: new Set(entries.map(({ key }) => key)),
+    onFailure: countsFailures
+  })
+
+/** Adds the outdated ones among these entries to the findings. */
+export const check = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  entries: ReadonlyArray<Suspect>,
+  { isServed, ...options }: Options
+): Effect.Effect<void, never, R> =>
+  Effect.gen(function* () {
+    const round = (suspects: ReadonlyArray<Suspect>, clock: Clock.Clock, reloadsNewer: boolean) =>
+      runRound(subject, suspects, clock, { ...options, reloadsNewer })
+    const present = forLoads(subject.clock, 0, briefSleep)
+    let suspects = yield* round(entries, present, false)
+    suspects = yield* Effect.withClock(Round.afterOutboxes(subject, suspects), present)
+    for (const { fullSleep, pause } of laterRounds) {
+      if (suspects.length === 0) return
+      yield* Clocks.real().sleep(Duration.millis(pause))
+      // A test's clock stands still, so only a load at the time of the entry shows which parts are time stamps.
+      const past = forLoads(subject.clock, ageOfOldest(subject, suspects), fullSleep)
+      suspects = yield* round(suspects, past, true)
+    }
+    for (const report of yield* Alarm.raise(subject, suspects, isServed)) options.findings.push(new Error(report))
+  }).pipe(Fibers.interruptible)
+
+const ageOfOldest = <A, E, R>(
+  { clock, settings }: Round.Subject<A, E, R>,
+  suspects: ReadonlyArray<Suspect>
+): number => {
+  const madeAt = ({ entry }: Suspect) =>
+    Number.isFinite(entry.loadedAt) ? entry.loadedAt : storedAtOf(entry, settings.longest)
+  const earliest = suspects.reduce((time, suspect) => Math.min(time, madeAt(suspect)), Infinity)
+  return Number.isFinite(earliest) ? clock.unsafeCurrentTimeMillis() - earliest : defaultAge
+}
+
+/** The clock of an audit's loads. Its wall time is `shift` milliseconds behind. */
+const forLoads = (clock: Clock.Clock, shift: number, fullSleep: number): Clock.Clock =>
+  Clocks.derive(
+    clock,
+    () => clock.unsafeCurrentTimeMillis() - shift,
+    (duration) =>
+      // A test does not move its clock for a hit, so a load that sleeps on it would never end.
+      "adjust" in clock
+        ? Clocks.real().sleep(Duration.millis(shortened(Duration.toMillis(duration), fullSleep)))
+        : clock.sleep(duration)
+  )
+
+/** Shortens a sleep so that an hour beyond `full` takes about a second. The longer of two sleeps still ends later. */
+const shortened = (millis: number, full: number): number =>
+  millis <= full ? millis : full + 100 * Math.log(millis / full)

@@ -1,0 +1,136 @@
+/** Finds the tables that a load on an audited client has read without declaring them. It needs no write and no hit. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import { warnOnce } from "../../core/backend/WarningLog.js"
+import { perOwner, perProcess } from "../../core/model/perProcess.js"
+import { shown } from "../../core/model/shown.js"
+import type { LoadCall, Wanted } from "../load/Source.js"
+import * as KeyTags from "../options/KeyTags.js"
+import type { Dependencies } from "../tags/Dependencies.js"
+import * as EnclosingLoads from "../tags/EnclosingLoads.js"
+import * as Audited from "./Audited.js"
+
+/** The texts of statements in their order, each with the parameters of its first run. */
+export type Statements = ReadonlyMap<string, ReadonlyArray<unknown>>
+
+/** What a database says of a load's statements. */
+export interface Answer {
+  /** The tables that they read beyond the declared ones. One `isListed` if the outbox has it as a declared table. */
+  readonly tables: ReadonlyArray<{ readonly name: string; readonly isListed: boolean }>
+  /** The queries about which it cannot tell, each with the reason. */
+  readonly unknown: ReadonlyMap<string, string>
+}
+
+/** The database of an outbox. The cache layer knows no SQL client, so the outbox brings this. */
+export interface Database {
+  /** Runs an effect, and `onStatement` in the fiber of each statement that it sends. */
+  readonly observe: <A, E, R>(
+    effect: Effect.Effect<A, E, R>,
+    onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>
+  ) => Effect.Effect<A, E, R>
+  readonly ask: (statements: Statements, declared: ReadonlyArray<string>) => Effect.Effect<Answer>
+  /** Whether the outbox has declared tables. */
+  readonly hasTables: boolean
+  /** The names of the stores whose keys its rules remove. */
+  readonly stores: ReadonlyArray<string>
+}
+
+const databasesOf = /* @__PURE__ */ perOwner("Auditing/1/databases", () => new Set<Database>())
+
+/** Has a database asked about a client's loads until the scope closes, provided that the client is audited. */
+export const watch = (context: ClientContext, database: Database): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => void databasesOf(context).add(database)),
+    () => Effect.sync(() => databasesOf(context).delete(database))
+  )
+
+/** The statements of the running loads. A batch's statement belongs to each load that has asked for it. */
+const sent = /* @__PURE__ */ perProcess(
+  "Auditing/1/statements",
+  () => new WeakMap<Dependencies, Map<string, ReadonlyArray<unknown>>>()
+)
+
+/** Adds a statement to those of some loads. */
+export const note = (loads: EnclosingLoads.Loads, text: string, parameters: ReadonlyArray<unknown>): void => {
+  for (const load of loads) if (sent.get(load)?.has(text) === false) sent.get(load)?.set(text, parameters)
+}
+
+const noteOfFiber = (text: string, parameters: ReadonlyArray<unknown>) =>
+  Effect.map(EnclosingLoads.current, (loads) => note(loads, text, parameters))
+
+/** Runs the user's effect of a load, and then checks its statements. If no test is there to fail, the load dies. */
+export const check = <A, E, R, B>(
+  client: Audited.Audited,
+  call: LoadCall<A, E, R>,
+  keys: ReadonlyArray<Wanted>,
+  load: Dependencies,
+  effect: Effect.Effect<B, E, R>
+): Effect.Effect<B, E, R> => {
+  const databases = [...databasesOf(client.context)]
+  if (databases[0] === undefined || call.settings.audit.skipsTables === true) return effect
+  const statements = new Map<string, ReadonlyArray<unknown>>()
+  sent.set(load, statements)
+  const [store, hasTables] = [call.entries.name.text, databases.some(({ hasTables }) => hasTables)]
+  const judge = (exit: Exit.Exit<B, E>) =>
+    Effect.gen(function* () {
+      const declared = [...(load.tables ?? [])]
+      // Without a declaration, the load has either lost its only one, or its store is invalidated in another way.
+      const isExcused = () => declared.length === 0 && client.written.has(store)
+      if (isExcused()) return
+      if (declared.length === 0 && (!hasTables || hasOtherMeans(call, keys, load, databases))) return
+      if (statements.size === 0) {
+        // A load that is made of other stores' values needs no query.
+        const isComposed = declared.length === 0 && (load.gained.size > 0 || load.dropsTables)
+        return Exit.isSuccess(exit) && !isComposed ? yield* warnOnce(call.backend.context, unseen(store)) : undefined
+      }
+      const answers = yield* Effect.forEach(databases, ({ ask }) => ask(statements, declared))
+      if (Exit.isSuccess(exit)) yield* warnOfUnknown(call, answers)
+      const missing = answers.flatMap(({ tables }) => tables).filter(({ isListed }) => isListed || declared.length > 0)
+      if (missing.length === 0) return
+      const finding = new Error(describe(store, [...new Set(missing.map(({ name }) => name))].sort()))
+      const tests = Audited.concerned(client, call.caller.auditing)
+      // The test may yet delete one of the store's keys.
+      for (const { verdicts } of tests) verdicts.push(() => (isExcused() ? [] : [finding]))
+      if (tests.length === 0) yield* Effect.zipRight(Audited.report(client, undefined, [finding]), Effect.die(finding))
+    })
+  return Effect.flatMap(Effect.exit(databases[0].observe(effect, noteOfFiber)), (exit) =>
+    Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause) ? exit : Effect.zipRight(judge(exit), exit)
+  )
+}
+
+/** Whether the store cannot hold a declaration, has tags of its own, can be cleared, or is a rule's. */
+const hasOtherMeans = <A, E, R>(
+  { entries, settings, source }: LoadCall<A, E, R>,
+  keys: ReadonlyArray<Wanted>,
+  load: Dependencies,
+  databases: ReadonlyArray<Database>
+): boolean =>
+  !load.holder.holdsTags ||
+  load.hasDeclared ||
+  databases.some(({ stores }) => stores.includes(entries.name.text)) ||
+  keys.some(({ key }) => {
+    const { needsValue, tags } = KeyTags.of(settings, source.idOf(key))
+    return needsValue || entries.tagKeys(tags).length > 0
+  })
+
+const describe = (store: string, tables: ReadonlyArray<string>): string =>
+  `GhostDB audit: a load of the store ${shown(store)} reads the ${tables.length === 1 ? "table" : "tables"} ` +
+  `${tables.join(", ")} without declaring that, so a change there leaves its entry outdated. Name each table in the load's Outbox.reads. ` +
+  "If you invalidate for that by hand, or the rows never change, give the store audit: { tables: false }."
+
+const unseen = (store: string): string =>
+  `GhostDB: the audit has seen no query in a load of the store ${shown(store)}, and so cannot check its tables. ` +
+  "It sees the queries of Effect's SqlClient, and those of a driver that is wrapped in Outbox.driver. " +
+  "If the store reads no table, give it audit: { tables: false }"
+
+/** Warns of a query that no database could tell about, so that a green test is not taken for a proof. */
+const warnOfUnknown = <A, E, R>({ backend, entries }: LoadCall<A, E, R>, answers: ReadonlyArray<Answer>) => {
+  const [text, reason] =
+    [...(answers[0]?.unknown ?? [])].find(([text]) => answers.every(({ unknown }) => unknown.has(text))) ?? []
+  if (text === undefined) return Effect.void
+  const message = `GhostDB: the audit cannot tell which tables a query of the store ${shown(entries.name.text)} reads`
+  return warnOnce(backend.context, message, reason)
+}

@@ -1,0 +1,123 @@
+/**
+ * Versions of a value, for processes whose schemas differ. They lie side by side under one key, so that a `put` or a
+ * `delete` by any process ends them all: with a key for each, other processes would go on reading the value that the
+ * write has replaced.
+ *
+ * An exact entry has the versions in its member `"versions"`, as exact entries by name. The outer entry belongs to
+ * stores without a version. If such stores have stored nothing, it is a failure that has expired, which every release
+ * takes for a miss.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import type { Written } from "../../core/model/Answer.js"
+import type { Json } from "../../core/model/Json.js"
+import { ttlForServer } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Fill } from "../flight/Fill.js"
+import * as Warnings from "../Warnings.js"
+import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
+
+/**
+ * The most versions that are kept beside a new version: values that never expire would gain a version with each deploy.
+ */
+const mostOthers = 2
+
+/** The entries of one version. Whatever else lies under a key is a miss. */
+export const format = (version: () => string): Format => {
+  let name: string | undefined
+  const own = (json: Json): Json => {
+    name ??= version()
+    const versions = versionsIn(json)
+    return (Object.hasOwn(versions, name) ? versions[name] : undefined) ?? nothing
+  }
+  const { expiresAt, failure } = nothing
+  return {
+    ...exact,
+    version,
+    read: (json) => exact.read(own(json)),
+    write: (entry) => ({ failure, expiresAt, versions: { [version()]: exact.write(entry) } })
+  }
+}
+
+/** The other versions under a key that end after a time, the latest first. The version without a name is named "". */
+const othersIn = (json: Json, version: string, after: number) => {
+  const { versions: _, ...unnamed } = membersOf(json)
+  return Object.entries<Json>({ ...versionsIn(json), "": unnamed })
+    .filter(([name, entry]) => name !== version && isEnvelope(entry))
+    .map(([name, entry]) => ({ name, entry, end: expiryOf(entry), rank: Number(membersOf(entry).rank ?? 0) }))
+    .filter(({ end }) => end > Math.max(after, nothing.expiresAt))
+    .sort((one, other) => one.rank - other.rank)
+    .slice(0, mostOthers)
+}
+
+/** The entry of a loaded value, with what the lookup before the load has found under its key. */
+interface Write {
+  readonly key: string
+  readonly found?: Found | undefined
+  readonly entry: Entry & { readonly value: Json }
+}
+
+/**
+ * The entries of loaded values, with the other versions of their keys in them. The other versions are read again,
+ * unless the lookup has found none, because the fence guards only what is read after it was handed out.
+ */
+const besideOthers = Effect.fnUntraced(function* (
+  backend: Backend,
+  version: string,
+  writes: ReadonlyArray<Write>,
+  staleFor: number
+) {
+  const oldest = (yield* Clock.currentTimeMillis) - staleFor
+  const keys = writes.flatMap(({ found, key }) =>
+    othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
+  )
+  if (keys.length === 0) return writes
+  const read = Batch.zip(keys, yield* backend.getMany(keys, { fresh: true }))
+  return writes.map((write): Write => {
+    const json = read.get(write.key)
+    const others = othersIn(
+      json?._tag === "Right" && json.right._tag === "Hit" ? json.right.value : null,
+      version,
+      oldest
+    )
+    if (others.length === 0) return write
+    // Servers keep no order of members, so each version's `rank` says how many versions were written after it.
+    const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
+    const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
+    const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
+    return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
+  })
+})
+
+/**
+ * Stores loaded values through their fill, and keeps the other versions under their keys if the store has a version. A
+ * value that is too large together with the other versions is stored without them, which costs their processes a miss.
+ */
+export const store = (
+  backend: Backend,
+  fill: Fill,
+  { version }: Format,
+  writes: ReadonlyArray<Write>,
+  staleFor: number
+): ReturnType<Fill["store"]> => {
+  const put = (writes: ReadonlyArray<Write>) => fill.store(writes.map(({ entry }) => entry))
+  const reported = (answers: ReadonlyMap<string, KeyResult<Written>>) => {
+    const large = writes.find(({ key }) => isTooLarge(answers.get(key)))
+    return large === undefined
+      ? Fibers.succeed(answers)
+      : Effect.as(Warnings.tooLarge(backend.context, large.key), answers)
+  }
+  const isAlone = version === undefined || writes.every(({ found }) => found === undefined)
+  if (isAlone) return Effect.flatMap(put(writes), reported)
+  return Effect.flatMap(besideOthers(backend, version(), writes, staleFor), (merged) =>
+    Effect.flatMap(put(merged), (answers) => {
+      const crowdedOut = writes.filter((write, at) => merged[at] !== write && isTooLarge(answers.get(write.key)))
+      if (crowdedOut.length === 0) return reported(answers)
+      return Effect.flatMap(put(crowdedOut), (again) => reported(new Map([...answers, ...again])))
+    })
+  )
+}
+
+const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Right" && answer.right === "TOO_LARGE"

@@ -1,0 +1,159 @@
+/** The first step of a lookup: it says what a server's reply means to a call, and decodes the entry that answers it. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import type { ParseError } from "effect/ParseResult"
+import type { CommandError } from "../../core/backend/Backend.js"
+import { originOf } from "../../core/backend/Origins.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
+import * as Eager from "../../core/runtime/Eager.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RoundTrip from "../codec/RoundTrip.js"
+import * as ValueCodec from "../codec/ValueCodec.js"
+import type { Entries } from "../entry/Entries.js"
+import { type Found, nothing, type StoredEntry } from "../entry/EntryFormat.js"
+import * as Freshness from "../entry/Freshness.js"
+import type { MissReason } from "../stats/Reasons.js"
+import type { Call } from "./Call.js"
+import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.js"
+
+type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
+
+/** `random` is from 0 to 1, and decides whether a fresh value is refreshed ahead. */
+export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, random = 1): Meaning<A, E, R> => {
+  if (reply._tag === "Found") return ofEntry(call, reply, random)
+  if (reply._tag === "Error") return ofError(call, key, reply.error)
+  const { compared, fence, isOutage, origin } = reply
+  const reason = call.bypass ?? (isOutage === true ? "outage" : "absent")
+  return { _tag: "Miss", key, reason, fence, origin, compared }
+}
+
+/**
+ * The verdict for a lookup that has failed. A `get` goes on in an outage only in a transparent store, since its caller
+ * may take a miss for the truth.
+ */
+export const ofError = <A, E, R>(
+  { asked, entries, settings }: Call<A, E, R>,
+  key: string,
+  error: CommandError
+): Miss<never> => {
+  if (error._tag === "KeyError") return { _tag: "Miss", key, reason: "key", error }
+  const goesOn = settings.onOutage === "run" && (asked.way !== "get" || entries.isTransparent)
+  return {
+    _tag: "Miss",
+    key,
+    reason: "outage",
+    outage: error,
+    origin: originOf(error),
+    error: goesOn ? undefined : error
+  }
+}
+
+const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
+  const { asked, caller, settings } = call
+  const { way } = asked
+  const reloads = way === "one" || way === "many"
+  const now = caller.clock.unsafeCurrentTimeMillis()
+  const freshness = Freshness.of(found, now, reloads ? settings : Freshness.withoutReloads, random)
+  switch (freshness._tag) {
+    case "Fresh":
+      return ofValue(call, found, "Hit", freshness.entry, freshness.isDue)
+    case "Stale":
+      return ofValue(call, found, "Stale", freshness.entry, true)
+    case "Failure":
+      // The failure of a `getOrElse` often says that a row is missing, which a loader would just leave out.
+      return way === "one" || (way === "many" && freshness.entry.isOfLoader === true)
+        ? ofFailure(call, found, freshness.entry)
+        : unusable(found, "negative")
+    case "Absence":
+      return way === "many" && settings.absenceLifetime > 0 ? { _tag: "Absence", found } : unusable(found, "negative")
+    case "Broken":
+      return undecodable(call, found, freshness.error)
+    case "Expired":
+      return unusable(found, reasonOfEnded(found), freshness.entry)
+  }
+}
+
+/** Why an entry has ended. */
+export const reasonOfEnded = (found: Found): MissReason => {
+  const { compared, entry } = found
+  if (Either.isRight(entry) && entry.right._tag === "Failure" && entry.right.expiresAt === nothing.expiresAt)
+    return "version"
+  const isUnread = (key: string) => {
+    const state = compared?.states.get(key)
+    return state?._tag === "Unknown" && state.error?._tag === "NoMoreServers"
+  }
+  return found.isInvalidated && compared?.entry?.tagKeys.some(isUnread) === true ? "outage" : reasonOfOld(found)
+}
+
+const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: ParseError): Miss<never> => ({
+  ...unusable(found, "undecodable"),
+  error: settings.onDecodeError === "fail" ? error : undefined
+})
+
+/** A cached failure that does not decode is a miss, since the effect will give a new failure. */
+const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Meaning<A, E, R> => {
+  const { failures } = call.settings
+  if (failures === undefined) return unusable(found, "negative")
+  return Eager.map(orNone(call, failures.decode(json)), (error) =>
+    Option.isSome(error) ? { _tag: "Failure", found, error: error.value } : unusable(found, "undecodable")
+  )
+}
+
+const ofValue = <A, E, R>(
+  call: Call<A, E, R>,
+  found: Found,
+  _tag: "Hit" | "Stale",
+  entry: StoredEntry,
+  needsReload: boolean
+): Meaning<A, E, R> => {
+  const reloaded = needsReload ? entry : undefined
+  const { decoded: slot } = found
+  // If this store has filled the slot of a near cache, the value has the store's type.
+  if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
+  const decoded = decode(call.entries, found, entry)
+  const result = Fibers.resultOf(decoded)
+  if (result !== undefined && Either.isRight(result)) return served(call, found, _tag, result.right, reloaded)
+  const onSuccess = (value: A) => served(call, found, _tag, value, reloaded)
+  return call.settings.onDecodeError === "fail"
+    ? Effect.match(decoded, { onSuccess, onFailure: (error) => undecodable(call, found, error) })
+    : Effect.map(orNone(call, decoded), (value) =>
+        Option.isSome(value) ? onSuccess(value.value) : unusable(found, "undecodable")
+      )
+}
+
+const served = <A, E, R>(
+  { caller }: Call<A, E, R>,
+  found: Found,
+  _tag: "Hit" | "Stale",
+  value: A,
+  previous: StoredEntry | undefined
+): Verdict<A, E> =>
+  previous === undefined || caller.loads.length === 0 || reasonOfOld(found) === "expired"
+    ? { _tag, found, value, previous }
+    : { ...unusable(found, "invalidated", previous), kept: { found, value, since: previous.expiresAt } }
+
+/** Decodes a value, and leaves it in the slot of a near cache that shares values. */
+const decode = <A, R>(
+  entries: Entries<A, R>,
+  { decoded }: Found,
+  { json }: StoredEntry
+): Effect.Effect<A, ParseError, R> => {
+  const value = entries.decode(json)
+  // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
+  const result = decoded === undefined ? undefined : Fibers.resultOf(value)
+  if (decoded !== undefined && result !== undefined && Either.isRight(result)) {
+    JsonValue.freezeData(result.right)
+    Object.assign(decoded, { store: entries.decode, value: result.right })
+  }
+  return value
+}
+
+/**
+ * Gives none for an entry that does not decode. A transparent store logs such an entry, since it reads only its own
+ * version.
+ */
+const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, ParseError, R>) =>
+  ValueCodec.orNone(
+    entries.isTransparent ? RoundTrip.warnIfUnreadable(backend.context, entries.name.text, decoded) : decoded
+  )

@@ -1,0 +1,339 @@
+/** A near cache: a bounded cache in this process, in front of `get`. */
+
+import * as Cause from "effect/Cause"
+import type * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import { withMiddleware } from "../../core/backend/Middleware.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Service from "../../core/backend/Service.js"
+import { Hit, Miss } from "../../core/model/Answer.js"
+import { unknownOptions } from "../../core/model/GhostDBConfig.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
+import { logWarnings } from "../../core/model/misuse.js"
+import { illegal, shown } from "../../core/model/shown.js"
+import { type ShortText, Ttl } from "../../core/model/Ttl.js"
+import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
+import { GhostDB } from "../../GhostDB.js"
+import type { Invalidation, Invalidations, Timed } from "./Channel.js"
+import * as NearCommands from "./NearCommands.js"
+import * as NearEntries from "./NearEntries.js"
+import type * as NearReads from "./NearReads.js"
+import { NearRequests } from "./NearRequests.js"
+
+/**
+ * The capacity of a {@link NearCache}, and how long it holds values.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface NearCacheOptions {
+  /** The maximum number of entries; one more evicts the least recently used. 1 or more. */
+  readonly capacity: number
+  /**
+   * The maximum size of all entries in bytes, estimated: 2 for each character, 8 for a number, and 64 for each entry. A
+   * value that exceeds it alone is not held. Default: no limit but `capacity`.
+   */
+  readonly maxBytes?: number | undefined
+  /**
+   * How long a value is held, and so how stale it may be: writes of other processes are not seen earlier. A Duration is
+   * not rounded. An entry is not held beyond its own expiry, if that is known: from the server, from the entry
+   * (`expiry: "exact"`), from this process's `put`, or from the `ttl` of the store that reads it.
+   */
+  readonly ttl: Ttl | ShortText
+  /** How long the absence of a value is held. Default: not at all. */
+  readonly absenceTtl?: Ttl | ShortText | undefined
+  /**
+   * Whether a store decodes a held entry once, and gives the same frozen value to all its callers. That saves the
+   * schema's time on each hit. Such an entry counts twice towards `maxBytes`. Default: each caller gets a copy.
+   *
+   * @since 0.2.0
+   */
+  readonly shareValues?: boolean | undefined
+  /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
+  readonly invalidations?: Invalidations | undefined
+}
+
+/**
+ * {@link NearCacheOptions}, whose channel the layer may make itself.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface NearCacheLayerOptions extends Omit<NearCacheOptions, "invalidations"> {
+  /**
+   * Tells of the writes of other processes: `Invalidations.throughNodes`, `Redis.invalidations(…)`, or a channel of
+   * your own. Default: their writes are seen when the `ttl` ends.
+   */
+  readonly invalidations?: Invalidations | Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> | undefined
+}
+
+/**
+ * The statistics of a near cache.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface NearCacheStats {
+  /** Gets answered from this process. */
+  readonly hits: number
+  /** Gets that went to a node, or waited for one that did. */
+  readonly misses: number
+  /** The number of entries, including expired ones. */
+  readonly size: number
+}
+
+/**
+ * The near cache itself.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface NearCacheService {
+  /** Since the layer was built. */
+  readonly stats: Effect.Effect<NearCacheStats>
+  /** The estimated size of all entries, in bytes: see `maxBytes`. */
+  readonly bytes: Effect.Effect<number>
+  /** Drops all values of this process; the nodes keep theirs. */
+  readonly clear: Effect.Effect<void>
+}
+
+/**
+ * A near cache. Its layer takes a `GhostDB` and gives one whose `get` answers from this process where it can:
+ *
+ * - A value is held after a `get` found it. Concurrent gets of a key share one request. Values are frozen because
+ *   callers share them.
+ * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
+ *   restore them. If a write fails or is interrupted, a node may still carry it out, so the key is not held for twice
+ *   the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
+ * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
+ * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
+ *
+ * @example
+ * import { Layer } from "effect"
+ * import { GhostDBLive, NearCache } from "effect-ghostdb"
+ *
+ * const layer = NearCache.layer({ capacity: 10_000, ttl: 2 }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ *
+ * @category layers
+ * @since 0.1.0
+ */
+export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache, NearCacheService>() {
+  /** Invalid options are a defect. */
+  static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
+    return Layer.scopedContext(
+      Effect.gen(function* () {
+        const given = options.invalidations
+        const invalidations = isMade(given) ? given : yield* given
+        const { near, nearCache } = yield* make(Service.backendOf(yield* GhostDB), yield* Effect.clock, {
+          ...options,
+          invalidations
+        })
+        return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, nearCache))
+      })
+    )
+  }
+}
+
+const isMade = (channel: NearCacheLayerOptions["invalidations"]): channel is Invalidations | undefined =>
+  !Effect.isEffect(channel)
+
+const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
+  capacity: true,
+  maxBytes: true,
+  ttl: true,
+  absenceTtl: true,
+  shareValues: true,
+  invalidations: true
+}
+
+/** The options with times in milliseconds. Throws on an invalid option. */
+const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, shareValues = false, ttl }: NearCacheOptions) => {
+  if (!Number.isSafeInteger(capacity) || capacity < 1) {
+    throw illegal(`capacity must be a whole number, 1 or more, not ${capacity}`)
+  }
+  if (!(maxBytes > 0)) throw illegal(`maxBytes must be more than 0, not ${maxBytes}`)
+  if (typeof shareValues !== "boolean") throw illegal(`shareValues must be true or false, not ${shown(shareValues)}`)
+  return {
+    capacity,
+    maxBytes,
+    lifetime: Ttl.toMillis(ttl),
+    absenceLifetime: absenceTtl === undefined ? 0 : Ttl.toMillis(absenceTtl)
+  }
+}
+
+/** The entries of this process, the requests that load them, and the counters. */
+const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, options: NearCacheOptions) => {
+  const settings = resolve(options)
+  const now = () => Fibers.now(clock)
+  const entries = NearEntries.make(settings, now)
+  const { deadline, registry } = context
+  let hits = 0
+  let misses = 0
+  /** False while the channel may miss the writes of other processes. */
+  let isNotified = true
+
+  const requests = new NearRequests(context)
+  const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
+    if (!isNotified) return
+    if (read._tag === "Miss") {
+      if (read.isOutage === true || read.isUnread === true) return
+      // A miss is held without its fence, which would be too old for a later load. The miss of a tag's version keeps
+      // its fence, which names the node's epoch.
+      if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
+      else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)
+      return
+    }
+    JsonValue.freeze(read.value)
+    const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
+    const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
+    const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
+    const held = Object.assign(new Hit(read.value), { decoded })
+    entries.hold(key, held, Math.min(settings.lifetime, holdFor, onServer, byItself))
+  }
+  const drop = (key: string) => {
+    requests.write(key)
+    entries.drop(key)
+  }
+  const dropAll = () => {
+    requests.writeAll()
+    entries.clear()
+  }
+  /** While the near cache is not notified of other processes' writes, it holds nothing. */
+  const setNotified = (notified: boolean) => {
+    isNotified = notified
+    dropAll()
+  }
+  const nearCache: NearCacheService = {
+    stats: Effect.sync(() => ({ hits, misses, size: entries.size })),
+    bytes: Effect.sync(() => entries.bytes),
+    clear: Effect.sync(dropAll)
+  }
+  return {
+    nearCache,
+    requests,
+    hold,
+    now,
+    drop,
+    dropAll,
+    setNotified,
+    answerUntil: entries.answerUntil,
+    find: (key: string, withTimeLeft: boolean) => {
+      const found = entries.find(key)
+      if (found !== undefined) {
+        hits++
+        ClientMetrics.nearCacheHits.unsafeUpdate(1, registry)
+      }
+      if (!withTimeLeft || found?._tag !== "Hit") return found
+      // A near cache above this one would otherwise hold the entry beyond its end.
+      return new Hit(found.value, entries.timeLeft(key))
+    },
+    missed: (count: number) => {
+      // The reply to an earlier request may be from before a write.
+      if (!isNotified) requests.writeAll()
+      misses += count
+      ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
+    },
+    /** Notes that a write has ended. Without a result, a node may still carry it out. */
+    written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
+      drop(key)
+      if (result === undefined) entries.distrust(key, 2 * deadline)
+      // A write that was not stored leaves the existing entry and its expiry unchanged.
+      else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
+    }
+  }
+}
+
+/** The near cache is middleware: it answers reads where it can, and drops what is written through it. */
+const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, options: NearCacheOptions) {
+  const { admin, context } = backend
+  const tier = makeTier(context, clock, options)
+  yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
+  const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
+  const invalidations = yield* connect(options.invalidations, forkWrite, tier)
+
+  const flush = Effect.onExit(admin.flush, () => {
+    tier.dropAll()
+    return invalidations.all
+  })
+  const near = withMiddleware(backend, {
+    ...NearCommands.make(backend, { ...tier, publish: invalidations.keys }),
+    admin: { ...admin, flush },
+    isNear: true,
+    // The near cache may answer differently from the client that a wrapper beneath it spreads.
+    wrapper: backend.wrapper && { spreads: undefined }
+  })
+  return { near, nearCache: tier.nearCache }
+})
+
+/** A TTL in milliseconds, or `Infinity` for an invalid one, which the client will reject. */
+const millisOf = (ttl: Ttl | ShortText | undefined): number => {
+  try {
+    return Ttl.toMillis(ttl ?? Ttl.forever)
+  } catch {
+    return Infinity
+  }
+}
+
+/** Drops the keys that other processes have written, and publishes this process's writes. */
+const connect = (
+  invalidations: Invalidations | undefined,
+  forkWrite: BackgroundWrites.ForkWrite,
+  { answerUntil, drop, setNotified }: ReturnType<typeof makeTier>
+): Effect.Effect<
+  { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
+  never,
+  Scope.Scope
+> => {
+  if (invalidations === undefined) return Effect.succeed({ keys: () => Effect.void, all: Effect.void })
+  const from = crypto.randomUUID()
+  const receive = (invalidation: Timed) => {
+    if (invalidation.until !== undefined) answerUntil(invalidation.until)
+    if (invalidation.from === from) return
+    switch (invalidation._tag) {
+      case "Keys":
+        return invalidation.keys.forEach(drop)
+      case "Tags":
+        return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
+      case "All":
+        return setNotified(invalidation.silent !== true)
+    }
+  }
+  const publish = (invalidation: Invalidation): Effect.Effect<void> => {
+    const published = invalidations.publish({ ...invalidation, from })
+    if (invalidations.isImmediate === true) return published
+    return forkWrite(Effect.ignoreLogged(Effect.sandbox(published)))
+  }
+  return Effect.as(
+    Stream.runForEach(invalidations.stream, (invalidation) => Effect.sync(() => receive(invalidation))).pipe(
+      Effect.tapErrorCause((cause) => {
+        if (Cause.isInterruptedOnly(cause)) return Effect.void
+        setNotified(false)
+        return Effect.logWarning(
+          "GhostDB: a near cache holds nothing, since its invalidations have ended in a defect",
+          cause
+        )
+      }),
+      Fibers.forkScoped
+    ),
+    {
+      keys: (written: ReadonlyArray<string>) => {
+        const shared = written.filter((key) => !ReservedKeys.isVolatile(key))
+        const tags = shared.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
+        const keys = shared.filter((key) => ReservedKeys.tagOf(key) === undefined)
+        return Effect.zipRight(
+          keys.length === 0 ? Effect.void : publish({ _tag: "Keys", keys }),
+          tags.length === 0 ? Effect.void : publish({ _tag: "Tags", tags })
+        )
+      },
+      all: publish({ _tag: "All" })
+    }
+  )
+}

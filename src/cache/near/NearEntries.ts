@@ -1,0 +1,108 @@
+/**
+ * Holds the entries of a near cache, and decides when each of them ends.
+ */
+import type { Read } from "../../core/backend/Backend.js"
+import type { Json } from "../../core/model/Json.js"
+import { Lru } from "../../core/runtime/Lru.js"
+
+/**
+ * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times are in
+ * milliseconds.
+ */
+export interface NearEntries {
+  readonly find: (key: string) => Read | undefined
+  /** For how long a key that has been found is still held. */
+  readonly timeLeft: (key: string) => number
+  /** Holds a value for at most this time, unless the key is distrusted. */
+  readonly hold: (key: string, value: Read, lifetime: number) => void
+  readonly drop: (key: string) => void
+  /** Does not hold the key for this time: a node may still carry out a write of it. */
+  readonly distrust: (key: string, lifetime: number) => void
+  /** Sets the lifetime of an entry that has just been written: it is not held longer than that. */
+  readonly willLive: (key: string, lifetime: number) => void
+  /** Makes `find` give nothing from this time of the monotonic clock on. */
+  readonly answerUntil: (time: number) => void
+  readonly clear: () => void
+  readonly size: number
+  readonly bytes: number
+}
+
+interface Held {
+  readonly value: Read
+  readonly expiresAt: number
+  readonly bytes: number
+}
+
+const overhead = 64
+
+/** An estimate of the memory that JSON takes, in bytes. */
+export const sizeOf = (json: Json): number => {
+  let bytes = 0
+  const open: Array<Json> = [json]
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    if (typeof next === "string") bytes += 2 * next.length
+    else if (typeof next !== "object" || next === null) bytes += 8
+    else {
+      bytes += 16
+      for (const [name, member] of Object.entries<Json>(next)) {
+        if (!Array.isArray(next)) bytes += 2 * name.length
+        open.push(member)
+      }
+    }
+  }
+  return bytes
+}
+
+/** A near cache without entries. */
+export const make = (
+  { capacity, lifetime, maxBytes }: { readonly capacity: number; readonly maxBytes: number; readonly lifetime: number },
+  now: () => number
+): NearEntries => {
+  const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes }) => bytes)
+  const distrusted = new Lru<string, number>(10_000)
+  const ends = new Lru<string, number>(Math.max(capacity, 10_000))
+  let until = Infinity
+  return {
+    answerUntil: (time) => {
+      until = time
+    },
+    find: (key) => {
+      const found = held.use(key)
+      if (found === undefined || Math.min(found.expiresAt, until) > now()) return found?.value
+      held.delete(key)
+      return undefined
+    },
+    timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
+    hold: (key, value, holdFor) => {
+      const time = now()
+      if ((distrusted.get(key) ?? time) > time) return
+      const end = ends.get(key) ?? Infinity
+      // Real servers expire late. If they still have the entry, this read has restarted its TTL.
+      if (end <= time) ends.delete(key)
+      const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
+      // A decoded value takes about as much memory as its JSON.
+      const size = value._tag === "Hit" ? sizeOf(value.value) * (value.decoded === undefined ? 1 : 2) : 0
+      const bytes = overhead + 2 * key.length + size
+      if (expiresAt > time) held.set(key, { value, expiresAt, bytes })
+      else held.delete(key)
+    },
+    drop: (key) => {
+      held.delete(key)
+    },
+    distrust: (key, lifetime) => {
+      distrusted.set(key, now() + lifetime)
+    },
+    willLive: (key, livesFor) => {
+      // If the entry lives longer than the near cache may hold it, its end need not be noted.
+      if (livesFor >= lifetime) ends.delete(key)
+      else ends.set(key, now() + livesFor)
+    },
+    clear: () => held.clear(),
+    get size() {
+      return held.size
+    },
+    get bytes() {
+      return held.total
+    }
+  }
+}

@@ -1,0 +1,120 @@
+/** How a near cache reads: it answers what it holds, and shares one request for each other key among its callers. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import type {
+  Backend,
+  CommandError,
+  KeyResult,
+  Read,
+  ReadManyOptions,
+  ReadOptions,
+  Results
+} from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as Guesses from "../../core/backend/Guesses.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as EnclosingLoads from "../tags/EnclosingLoads.js"
+import type { NearRequests } from "./NearRequests.js"
+
+/** The near cache's entries and the operations on them. */
+export interface Tier {
+  readonly requests: NearRequests
+  /** The held value of a key; counts a hit if there is one. */
+  readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
+  /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
+  readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
+  readonly now: () => number
+  /** Counts keys that must be read from nodes. */
+  readonly missed: (count: number) => void
+}
+
+/** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
+const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
+
+/**
+ * The options of a read, which is fresh inside a load. The load would otherwise store an outdated value from the near
+ * cache for all processes and for its whole TTL.
+ */
+const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
+  caller !== undefined && EnclosingLoads.of(caller).length > 0 ? { ...options, fresh: true } : options
+
+export type Reads = Pick<Backend, "get" | "getMany" | "peek">
+
+export const make = (backend: Backend, tier: Tier): Reads => {
+  const held = (key: string, options: ReadOptions | undefined) =>
+    options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
+
+  const fetch = (keys: ReadonlyArray<string>, options: ReadManyOptions = {}): Results<Read> => {
+    const { fresh, isGuess, readTimeout, strict } = options
+    // Guesses only go along with a request that is needed.
+    if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
+    const hasGuesses = isGuess !== undefined
+    const sentAt = tier.now()
+    tier.missed(keys.length)
+    const results = tier.requests.get(keys, {
+      // A fresh read must not share an older request. Other reads share only a request that fails as theirs would, and
+      // only a read with guesses can do with a tag that is left unread.
+      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
+      hold: (key, read) => tier.hold(key, read, options, sentAt),
+      ask: (asked, onFound) => {
+        const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
+        // An early failure is not final, because a back end that fails open replaces it at the end.
+        const onResult: typeof report = (index, result) => (Either.isRight(result) ? report(index, result) : undefined)
+        return Effect.map(backend.getMany(asked, { ...options, withTimeLeft: true, onResult }), (results) =>
+          results.forEach((result, at) => report(at, result))
+        )
+      }
+    })
+    return Effect.flatMap(results, Effect.forEach(resultOf))
+  }
+
+  return {
+    peek: (key, caller) => held(key, optionsOf(caller)),
+    get: (key, given) =>
+      Fibers.withCaller((caller) => {
+        const options = optionsOf(caller, given)
+        const found = held(key, options)
+        if (found !== undefined) return Effect.succeed(found)
+        return isNear(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
+      }),
+    getMany: (keys, given) =>
+      Fibers.withCaller((caller) => {
+        const options: ReadManyOptions | undefined = optionsOf(caller, given)
+        // The caller's `onResult` counts positions among all keys, so it cannot be passed on with some of them.
+        const { onResult: _, ...own } = options ?? {}
+        const results: Array<KeyResult<Read>> = []
+        const missing: Array<readonly [index: number, key: string]> = []
+        const others: Array<readonly [index: number, key: string]> = []
+        for (const [index, key] of keys.entries()) {
+          const found = held(key, options)
+          if (found !== undefined) results[index] = Either.right(found)
+          else (isNear(key) ? missing : others).push([index, key])
+        }
+        const read = (places: typeof missing, get: typeof fetch) => {
+          if (places.length === 0) return Effect.void
+          const asked = places.map(([, key]) => key)
+          return Effect.map(get(asked, own), (found) => {
+            for (const [at, result] of found.entries()) results[places[at]?.[0] ?? 0] = result
+          })
+        }
+        const [near, far] = [read(missing, fetch), read(others, backend.getMany)]
+        const both = others.length === 0 ? near : Effect.all([near, far], { concurrency: "unbounded", discard: true })
+        return Effect.as(both, results)
+      })
+  }
+}
+
+/** An expected error of the command is the key's result. */
+const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
+  Exit.match(exit, {
+    onSuccess: (value) => Effect.succeed(Either.right(value)),
+    onFailure: (cause) =>
+      Either.match(Cause.failureOrCause(cause), {
+        onLeft: (error) => Effect.succeed(Either.left(error)),
+        onRight: Effect.failCause
+      })
+  })

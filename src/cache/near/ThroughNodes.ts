@@ -1,0 +1,153 @@
+/**
+ * A channel for near caches that is made of the live nodes, and of a notice board while a node cannot report its
+ * writes.
+ */
+import * as DateTime from "effect/DateTime"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as FiberMap from "effect/FiberMap"
+import * as Queue from "effect/Queue"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { Topology } from "../../core/model/Topology.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Invalidation, Invalidations, Timed } from "./Channel.js"
+import { listen, type Report, trustTime } from "./NodeWrites.js"
+import { NoticeBoard } from "./NoticeBoard.js"
+
+/** The last reports of the nodes and of the board, and what follows from them for near caches. */
+class Sources {
+  /** The last report of each live node; undefined before its first. */
+  readonly nodes = new Map<string, Report | undefined>()
+  board: Report | undefined
+  readonly listeners = new Set<(invalidation: Invalidation) => void>()
+  /** Whether anything had to be dropped since this flag was last reset. */
+  hasDropped = false
+  /** How long near caches may answer; undefined while they must hold nothing. */
+  until: number | undefined
+
+  get needsBoard(): boolean {
+    return [...this.nodes.values()].some((report) => report?._tag === "Unable")
+  }
+
+  /** The report that counts for each node. */
+  get reports(): ReadonlyArray<Report | undefined> {
+    return Array.from(this.nodes.values(), (report) => (report?._tag === "Unable" ? this.board : report))
+  }
+
+  /** Tells near caches of written keys, `null` for all, and of what the reports say now. */
+  update(keys: ReadonlyArray<string> | null): void {
+    const wasTold = this.until !== undefined
+    // A live node that a fallback node still owes a handoff has old values. Only reads make a client bring it up to
+    // date.
+    const isBehind = (node: string) => this.nodes.get(node)?._tag === "Told"
+    const ends = this.reports.flatMap((report) =>
+      report?._tag === "Told" && !report.owed.some(isBehind) ? [report.until] : []
+    )
+    const isTold = ends.length > 0 && ends.length === this.nodes.size
+    this.until = isTold ? Math.min(...ends) : undefined
+    if (isTold || wasTold) this.tell(this.message(wasTold ? keys : null))
+  }
+
+  message(keys: ReadonlyArray<string> | null): Timed {
+    const { until } = this
+    if (until === undefined) return { _tag: "All", silent: true }
+    return keys === null ? { _tag: "All", until } : { _tag: "Keys", keys, until }
+  }
+
+  tell(invalidation: Invalidation): void {
+    this.hasDropped ||= keysOf(invalidation)?.length !== 0
+    for (const listener of this.listeners) listener(invalidation)
+  }
+}
+
+const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
+  if (invalidation._tag === "All") return null
+  return invalidation._tag === "Keys" ? invalidation.keys : invalidation.tags.map(ReservedKeys.tag)
+}
+
+const streamOf = (sources: Sources): Stream.Stream<Invalidation> =>
+  Stream.unwrapScoped(
+    Effect.gen(function* () {
+      const queue = yield* Queue.unbounded<Invalidation>()
+      const offer = (invalidation: Invalidation) => void Queue.unsafeOffer(queue, invalidation)
+      yield* Effect.addFinalizer(() => Effect.sync(() => sources.listeners.delete(offer)))
+      sources.listeners.add(offer)
+      // A near cache may hold values a moment before it listens.
+      offer(sources.message(sources.hasDropped ? null : []))
+      return Stream.fromQueue(queue)
+    })
+  )
+
+/** A text that changes whenever a key may be read from another node than before, even if that was for a moment only. */
+const routesOf = ({ live }: Topology): string =>
+  live.map(({ node, since }) => `${node} ${DateTime.toEpochMillis(since)}`).join()
+
+export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { admin, connect } = backend
+    const line = connect && (yield* connect({ attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }))
+    const sources = new Sources()
+    const heardOfAll = yield* Deferred.make<void>()
+    const board = new NoticeBoard(backend, yield* Effect.clock, (report) => {
+      sources.board = report
+      update(report._tag === "Told" ? report.keys : [])
+    })
+    yield* Effect.addFinalizer(() => board.leave())
+    const fibers = yield* FiberMap.make<string | NoticeBoard>()
+    const run = yield* FiberMap.runtime(fibers)<never>()
+
+    let usesBoard = false
+    const update = (keys: ReadonlyArray<string> | null): void => {
+      sources.update(keys)
+      if (!sources.reports.includes(undefined)) Deferred.unsafeDone(heardOfAll, Effect.void)
+      if (usesBoard === sources.needsBoard) return
+      usesBoard = !usesBoard
+      sources.board = undefined
+      run(board, usesBoard ? Effect.interruptible(board.run()) : Effect.void)
+    }
+
+    const listenTo = (node: string): Effect.Effect<void> => {
+      const report = (report: Report) => {
+        sources.nodes.set(node, report)
+        update(report._tag === "Told" ? report.keys : [])
+      }
+      if (line === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
+      const check = Effect.ignore(admin.nodeSize(node))
+      return Effect.ensuring(Effect.interruptible(listen(line, node, check, report)), line.release(node))
+    }
+
+    let routes: string | undefined
+    const follow = Effect.fnUntraced(function* (topology: Topology) {
+      if (routes === routesOf(topology)) return
+      // Notices may have gone to a node that others did not read.
+      if (usesBoard) board.add(null)
+      routes = routesOf(topology)
+      const live = new Set(topology.live.map(({ node }) => node))
+      const added = [...live].filter((node) => !sources.nodes.has(node))
+      for (const node of added) sources.nodes.set(node, undefined)
+      for (const node of sources.nodes.keys()) {
+        if (live.has(node)) continue
+        yield* FiberMap.remove(fibers, node)
+        sources.nodes.delete(node)
+      }
+      update(null)
+      for (const node of added) run(node, listenTo(node))
+    })
+
+    yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
+    yield* Fibers.timeoutOption(Deferred.await(heardOfAll), trustTime)
+    sources.hasDropped = false
+    return {
+      isImmediate: true,
+      stream: streamOf(sources),
+      publish: (invalidation: Invalidation) =>
+        Effect.sync(() => {
+          if (!usesBoard && sources.until !== undefined) return
+          board.add(keysOf(invalidation))
+          sources.tell({ ...sources.message(keysOf(invalidation)), from: invalidation.from })
+        })
+    }
+  }).pipe(Effect.withTracerEnabled(false))

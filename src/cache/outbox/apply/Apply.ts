@@ -1,0 +1,83 @@
+/** Applies a batch of changed rows to the cache, and tells what became of each. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as Batch from "../../../core/backend/Batch.js"
+import * as Outage from "../../../core/backend/Outage.js"
+import type { NoMoreServers } from "../../../core/model/GhostDBError.js"
+import { escaped, shorten } from "../../../core/model/shown.js"
+import * as TagVersions from "../../tags/TagVersions.js"
+import * as Warnings from "../../Warnings.js"
+import type { Rule } from "../declare/Rule.js"
+import * as TableTags from "../declare/TableTags.js"
+
+/**
+ * A rule, and the back end of its store. The back end must be strict, since a back end that fails open would report an
+ * outage as a removal.
+ */
+export interface Target {
+  readonly rule: Rule
+  readonly backend: Backend
+}
+
+/**
+ * What became of a batch. For a row that is neither waiting nor rejected, the cache has confirmed all keys and tags.
+ */
+export interface Outcome {
+  /** The rows that met an outage, and are tried again. */
+  readonly waiting: ReadonlySet<string>
+  /** The rows that would fail in the same way again, with the reason. */
+  readonly rejected: ReadonlyMap<string, string>
+  readonly outage: NoMoreServers | undefined
+}
+
+/**
+ * Runs a step for each rule in turn, because a rule's values may be made of the values of earlier rules. A step tells
+ * whether the cache could be reached. After an outage the remaining steps run together, since each might wait for the
+ * deadline. Their order is restored when their notes are applied again.
+ */
+export const inOrder = <A, E>(
+  items: ReadonlyArray<A>,
+  step: (item: A, isInOrder: boolean) => Effect.Effect<boolean, E>
+): Effect.Effect<boolean, E> =>
+  Effect.gen(function* () {
+    for (const [at, item] of items.entries()) {
+      if (yield* step(item, true)) continue
+      yield* Effect.forEach(items.slice(at + 1), (rest) => step(rest, false), {
+        concurrency: "unbounded",
+        discard: true
+      })
+      return false
+    }
+    return true
+  })
+
+export const apply = ({ backend, rule }: Target, rows: ReadonlyArray<string>): Effect.Effect<Outcome> =>
+  Effect.gen(function* () {
+    if (rule.lacksNamespace?.() === true) yield* Warnings.ruleWithoutNamespace(backend.context, rule.name)
+    const read = [...new Set(rows)].map((row) => ({ row, entries: rule.entriesOf(row) }))
+    const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
+    const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))
+    const named = Batch.distinctKeys(all.flatMap(({ tags }) => tags))
+    const tags = rule.kinds === undefined ? named : TableTags.fewer(named)
+
+    const removed = Batch.zip(keys, keys.length > 0 ? yield* backend.delete(keys) : [])
+    const expired = tags.length > 0 ? [yield* Effect.either(TagVersions.expire(backend, tags))] : []
+
+    const waiting = new Set<string>()
+    const rejected = new Map<string, string>()
+    let outage: NoMoreServers | undefined
+    for (const { entries, row } of read) {
+      const results: ReadonlyArray<Either.Either<unknown, unknown>> = Either.isLeft(entries)
+        ? [entries]
+        : [
+            ...entries.right.keys.flatMap((key) => removed.get(key) ?? []),
+            ...(entries.right.tags.length > 0 ? expired : [])
+          ]
+      const errors = results.flatMap((result) => (Either.isLeft(result) ? [result.left] : []))
+      outage ??= errors.find(Outage.isOutage)
+      if (errors.some(Outage.isOutage)) waiting.add(row)
+      else if (errors.length > 0) rejected.set(row, escaped(shorten(String(errors[0]))).toWellFormed())
+    }
+    return { waiting, rejected, outage }
+  })

@@ -1,0 +1,153 @@
+/**
+ * Applies notes for writers who wait for them. A run takes a few notes with its first query, and takes more as a poll
+ * does. It waits for notes that other processes have leased. A process that has taken a note without a lease may still
+ * apply it later (L20). Callers share a run if it has not begun yet.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import type * as Outboxes from "../../transactions/Outboxes.js"
+import type { Health } from "../check/Health.js"
+import type { Watch } from "../check/Watch.js"
+import * as RealTime from "../connection/RealTime.js"
+import * as WriteDetection from "../connection/WriteDetection.js"
+import { inOrder } from "./Apply.js"
+import type { Lanes } from "./Lanes.js"
+
+/** A run gives up when it has got no further for this many milliseconds. */
+const patience = 5000
+
+/**
+ * The first and the longest pause while notes wait for another process or a replica, in milliseconds. The pause doubles
+ * each time.
+ */
+const [firstPause, longestPause] = [2, 50]
+
+/** For how many milliseconds a transaction's run waits for the previous run, which may have a large change to apply. */
+const longestTurn = 100
+
+export interface Settings {
+  readonly lanes: Lanes
+  readonly health: Health
+  readonly watch: Watch
+  /** Tells the loop that drains the outbox that notes are left to it. */
+  readonly leave: Effect.Effect<unknown>
+  /** Deletes the notes that tracked transactions have applied. */
+  readonly deleteApplied: Effect.Effect<void>
+}
+
+/**
+ * Applies what the transactions from the id `since` on have committed so far. It waits for replicas only if
+ * `isThorough`. If it gives up, it returns the reason.
+ */
+const catchUp = ({ deleteApplied, lanes, leave }: Settings, since: number, isThorough: boolean) =>
+  Effect.gen(function* () {
+    const look = (before?: number) => lanes.look({ since, before, awaitsReplicas: isThorough })
+    yield* deleteApplied
+    let first = yield* look()
+    let [sight, firstAt] = [first, RealTime.now()]
+    let [progressAt, pause, places] = [firstAt, firstPause, ""]
+    while (true) {
+      // After a move or a failover, the notes have other places.
+      if (sight.stamp !== first.stamp || sight.next < since) {
+        if (sight.next < since) since = 0
+        first = yield* look()
+        sight = first
+        firstAt = RealTime.now()
+      }
+      const { settled } = sight
+      if (settled.hasPostponed) yield* leave
+      else if (sight.found.length === 0 && !settled.isContested) return undefined
+
+      // A changed place shows that other processes make progress. Postponed notes are left out, since their places
+      // change with each attempt.
+      const now = sight.found.map(({ lane, place }) => (lane.isPostponed ? "" : place)).join()
+      let { hasProgressed } = settled
+      let outage = settled.outage?.message
+      // A note may be postponed because only another process cannot reach the cache. It may also wait for a node that
+      // is down, which ends the run, so a transaction's new notes come first.
+      const fresh = sight.found.filter(({ lane }) => !lane.isPostponed)
+      const wanted = isThorough || fresh.length === 0 ? sight.found : fresh
+      yield* inOrder(sight.needsWork && outage === undefined ? wanted : [], (found) =>
+        Effect.gen(function* () {
+          const worked = yield* lanes.work(found, first.next)
+          if (worked.hasPostponed) yield* leave
+          hasProgressed ||= worked.hasProgressed
+          outage ??= worked.outage?.message
+          return worked.outage === undefined
+        })
+      )
+      if (outage !== undefined) return `the cache cannot be reached: ${outage}`
+      if (hasProgressed || now !== places) progressAt = RealTime.now()
+      else if (RealTime.now() - progressAt > patience) {
+        return `notes have got no further for ${patience / 1000} seconds, as when a replica lacks them`
+      }
+      places = now
+      if (!hasProgressed) yield* RealTime.sleep(pause)
+      pause = hasProgressed ? firstPause : Math.min(2 * pause, longestPause)
+
+      const elapsed = (RealTime.now() - firstAt) / 1000
+      sight = yield* look(first.next)
+      // COMPAT(0.2.0, data): That release's notes name no transactions, so only their age tells which notes came later.
+      if (!sight.hasPlaces) sight = { ...sight, found: sight.found.filter(({ age }) => age >= elapsed) }
+    }
+  })
+
+/** Makes the waits that writers use. The runs are fibers of the scope, so that no caller's interruption ends a run. */
+export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "clients">, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { health, lanes, leave, watch } = settings
+    const message = "a writer has not waited for its notes, which are left to the next poll"
+
+    /** Starts a fiber that begins runs one after the other, and gives a function that joins the next run. */
+    const runner = (isThorough: boolean) =>
+      Effect.gen(function* () {
+        const isWanted = yield* Effect.makeLatch(false)
+        const prepare = Effect.map(Deferred.make<string | undefined>(), (result) => ({ since: Infinity, result }))
+        const unfinished = new Set<Deferred.Deferred<string | undefined>>()
+        let next = yield* prepare
+        const run = ({ result, since }: typeof next) =>
+          catchUp(settings, since, isThorough).pipe(
+            Effect.tap((reason) => (reason === undefined ? Effect.void : health.warn(message, reason))),
+            Effect.catchAllCause((cause) =>
+              Effect.as(health.failed(message, cause), "a query has failed, and the log says why")
+            ),
+            Effect.tap((reason) => (reason === undefined ? Effect.void : leave)),
+            Effect.flatMap((reason) => Deferred.succeed(result, reason)),
+            Effect.map(() => unfinished.delete(result))
+          )
+        yield* Effect.addFinalizer(() =>
+          Effect.forEach([...unfinished, next.result], (result) =>
+            Deferred.done(result, Exit.succeed("the outbox's layer has ended"))
+          )
+        )
+        yield* Effect.gen(function* () {
+          yield* Effect.zipRight(isWanted.await, isWanted.close)
+          if (next.since === Infinity) return
+          const [following, current] = [yield* prepare, next]
+          next = following
+          unfinished.add(current.result)
+          yield* Fibers.forkScoped(run(current))
+          const end = Deferred.await(current.result)
+          yield* isThorough ? Effect.asVoid(end) : Effect.asVoid(RealTime.timeoutOption(end, longestTurn))
+        }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+
+        return (since: number): Outboxes.Wait =>
+          Effect.suspend(() => {
+            next.since = Math.min(next.since, since)
+            return Effect.zipRight(isWanted.open, Fibers.stay(Deferred.await(next.result)))
+          })
+      })
+
+    const [all, recent] = [yield* runner(true), yield* runner(false)]
+    const fromNow = () => recent(lanes.horizon())
+    const check = Effect.catchAllCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+    const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
+      if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
+      const forNotes = wait ?? fromNow()
+      return texts.some(WriteDetection.changesCatalog) ? Effect.zipRight(check, forNotes) : forNotes
+    }
+    return { all: all(0), fromNow, forStatements, warn: health.warn }
+  })

@@ -1,0 +1,142 @@
+/**
+ * The loop that empties the outbox. One query polls all lanes. A few notes in several lanes are taken at once, as by a
+ * writer who waits. Otherwise each lane that has notes gets a fiber of its own, so that none holds up the others.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import type { Health } from "../check/Health.js"
+import * as Cursor from "./Cursor.js"
+import type { Found, Lane, Lanes } from "./Lanes.js"
+
+/**
+ * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes
+ * wait.
+ */
+const retryDelay = 200
+
+/**
+ * The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll.
+ */
+const shortestPause = 20
+
+/**
+ * A sweep is a poll from the start of the queues. It finds notes that no cursor expects, such as those of a restored
+ * dump. These are the pauses after a sweep and after a failed sweep, in milliseconds.
+ */
+const [sweepInterval, sweepRetry] = [60_000, 5000]
+
+export interface Settings {
+  readonly lanes: Lanes
+  readonly health: Health
+  readonly pollInterval: number
+}
+
+export interface Drain {
+  /** Runs until it is interrupted. */
+  readonly run: Effect.Effect<never, never, Scope.Scope>
+  /** Tells that there may be new notes. */
+  readonly wake: Effect.Effect<unknown>
+  /** Tells that notes are left to be tried again, which must not wait for a long `pollInterval`. */
+  readonly leave: Effect.Effect<unknown>
+}
+
+export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
+  Effect.gen(function* () {
+    const clock = yield* Effect.clock
+    const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
+    const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
+    const busy = new Set<Lane>()
+    let isTakingAll = false
+    let hasMore = false
+    let nextSweep = -Infinity
+
+    /** Ends when the lanes of earlier rules have settled their batches, or after `retryDelay` if such a lane hangs. */
+    const afterEarlier = ({ earlier, isPostponed }: Lane) => {
+      const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
+      return Effect.timeoutOption(
+        Effect.forEach(ahead, ([, worker]) => Fiber.await(worker)),
+        retryDelay
+      )
+    }
+
+    /**
+     * Settles one batch, and a second batch if notes had to wait for earlier rules. After a full batch, the next poll
+     * comes at once.
+     */
+    const work = (found: Found) =>
+      Effect.gen(function* () {
+        let worked = yield* lanes.work(found)
+        if (worked.isHeld && !(worked.isFull && worked.hasProgressed)) {
+          yield* afterEarlier(found.lane)
+          worked = yield* lanes.work(found)
+        }
+        if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
+        return worked.hasProgressed && worked.isFull
+      }).pipe(
+        Effect.catchAllCause((cause) =>
+          Effect.as(Effect.zipRight(health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay)), false)
+        ),
+        Effect.flatMap((wasFull) => {
+          busy.delete(found.lane)
+          hasMore ||= wasFull
+          return wasFull ? wake.open : Effect.void
+        })
+      )
+
+    /**
+     * Settles the few notes of all lanes. If a cache hangs meanwhile, the next poll gives each lane a fiber, which takes
+     * these notes when their leases have ended.
+     */
+    const takeAll = lanes.look({ since: 0, before: Cursor.last, awaitsReplicas: true }).pipe(
+      Effect.catchAllCause((cause) => health.failed("notes cannot be drained", cause)),
+      Effect.map(() => {
+        isTakingAll = false
+      })
+    )
+
+    const poll = Effect.gen(function* () {
+      const { found, needsWork } = yield* lanes.look()
+      if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
+        isTakingAll = true
+        yield* Fibers.forkScoped(takeAll)
+      } else {
+        for (const one of found.filter(({ lane }) => !busy.has(lane))) {
+          busy.add(one.lane)
+          workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+        }
+      }
+      const ages = new Map<string, number>()
+      for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
+      yield* health.polled(ages)
+      if (found.length > 0) yield* isWaiting.open
+    })
+
+    const pause =
+      pollInterval > retryDelay
+        ? Effect.race(wake.await, Effect.zipRight(isWaiting.await, Effect.sleep(retryDelay)))
+        : wake.await
+
+    const run = Effect.gen(function* () {
+      while (true) {
+        yield* Effect.zipRight(wake.close, isWaiting.close)
+        hasMore = false
+        const began = Fibers.now(clock)
+        const isSweep = began >= nextSweep
+        if (isSweep) {
+          nextSweep = began + sweepInterval
+          lanes.rewind()
+        }
+        yield* Effect.catchAllCause(poll, (cause) => {
+          // The next answer may come from another server, whose transactions have other ids.
+          nextSweep = isSweep ? Fibers.now(clock) + sweepRetry : Math.min(nextSweep, Fibers.now(clock) + sweepRetry)
+          return Effect.all([health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay), isWaiting.open])
+        })
+        yield* Effect.timeoutOption(pause, pollInterval)
+        const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
+        if (!hasMore && rest > 0) yield* Effect.sleep(rest)
+      }
+    })
+    return { run, wake: wake.open, leave: isWaiting.open }
+  })

@@ -1,0 +1,94 @@
+/**
+ * Reads the notes of all rules at once, by the primary key. A note's id follows from its transaction's id, so the
+ * transactions that a cursor has left are a few ranges of ids, whatever the number of rules.
+ */
+
+import * as Names from "../declare/Names.js"
+import type * as Cursor from "./Cursor.js"
+
+/** A glance sees this many notes at most. If there are more, it tells nothing about them. */
+export const most = 200
+
+/** A note that a glance has seen. `NotesTable.ts` explains the columns. */
+export interface Seen {
+  readonly rule: string
+  readonly xid: number
+  readonly size: number
+  readonly postponed: number | null
+  readonly replicas: string | null
+  /** The seconds since the note was written. Only polls fetch this member. */
+  readonly age?: number
+  /** What is needed to apply and delete the note. Only writers fetch this member, for the notes that they may take. */
+  readonly content?: Readonly<Record<"id" | "noted" | "data", string>> | null
+}
+
+/**
+ * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
+ *
+ * A bare query has no settings that forbid a scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged,
+ * the planner expects each to fill half of the index, and prefers to scan the table and sort. The series has one row,
+ * but the planner expects a thousand, of which the limit takes few. So it chooses the plan whose first row comes
+ * soonest.
+ */
+export const byId = (notes: string, low: string, high: string, condition: string): string =>
+  `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
+
+const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
+
+/**
+ * The parameter `$1` of {@link query}. Its second range covers the ids from the table's sequence, which the notes of a
+ * migration have. Such ids say nothing of their transactions.
+ */
+export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
+  JSON.stringify([
+    { low: `${lowestId}`, high: `${Names.firstIdOf(from)}` },
+    { low: "0", high: `${highestId}` },
+    ...open.map((place) => ({ place }))
+  ])
+
+/**
+ * Whether the ids of notes have not wrapped around since the cursor's place. If they have, a glance misses the latest
+ * notes.
+ */
+export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
+  Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
+
+/** The condition that a note belongs to one of the rules in the parameter `$2`, which is a JSON array. */
+export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
+
+/** An expression for a note's `content`. */
+export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
+
+/** An expression for a note's `age`. */
+export const age = "date_part('epoch', clock_timestamp() - noted)"
+
+/** An expression for the JSON of a {@link Seen}, with expressions for the optional members that it is to have. */
+export const json = (more: { readonly age?: string; readonly content?: string }): string => {
+  const members = { rule: "rule", xid: "xid", size: "size", postponed: "postponed", replicas: "replicas", ...more }
+  return `json_build_object(${Object.entries(members).map(([name, value]) => `'${name}', ${value}`)})`
+}
+
+export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
+
+/**
+ * A query for some columns of the notes that a cursor has left, with one row too many if they are more than
+ * {@link most}. A transaction that is still open costs no lookup. The notes of other programs are left out, except those
+ * with ids from the sequence. No cursor moves past such ids, so they count towards the limit, or each glance would scan
+ * them all.
+ */
+export const query = (notes: string, { open }: Cursor.Cursor, columns: string, condition: string): string => {
+  const first = Names.firstId("place")
+  // A writer's cursor seldom has single places, and planning is most of this query's cost.
+  const [low, high, hasEnded] =
+    open.length === 0
+      ? ["low", "high", "true"]
+      : [
+          `coalesce(low, ${first} - ${Names.idSpan})`,
+          `coalesce(high, ${first})`,
+          "txid_visible_in_snapshot(coalesce(place, 0), txid_current_snapshot())"
+        ]
+  return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
+      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${most + 1}
+    ) as found
+    where ${condition} and ${hasEnded} limit ${most + 1}`
+}

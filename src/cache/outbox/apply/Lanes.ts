@@ -1,0 +1,178 @@
+/**
+ * The queues of a layer's rules, and how far this process has got in each. Polls and waiting writers both work on them.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import type { Health } from "../check/Health.js"
+import type { Watch } from "../check/Watch.js"
+import type { Query } from "../connection/Session.js"
+import * as Names from "../declare/Names.js"
+import type { Target } from "./Apply.js"
+import * as CommitTimes from "./CommitTimes.js"
+import * as Notes from "./Notes.js"
+import type * as Replicas from "./Replicas.js"
+import * as Search from "./Search.js"
+import { type Settled, settle } from "./Settle.js"
+
+export interface Settings {
+  readonly targets: ReadonlyArray<Target>
+  readonly notes: () => Notes.Notes
+  readonly ask: Replicas.Ask
+  readonly health: Health
+  readonly watch: Watch
+}
+
+export interface Lane extends Notes.Queue {
+  readonly target: Target
+  /** The names of the rules that come before this lane's rule in the list. */
+  readonly earlier: ReadonlyArray<string>
+}
+
+/**
+ * A lane that has notes. `place` is that of its first note, and `age` is the seconds since the commit of the oldest
+ * note that was seen.
+ */
+export interface Found {
+  readonly lane: Lane
+  readonly place: number
+  readonly age: number
+}
+
+export interface Sight {
+  /** The lanes that have notes, in the order of the rules. */
+  readonly found: ReadonlyArray<Found>
+  /** No transaction with this id or a higher id had ended at the time of the look. */
+  readonly next: number
+  /** A text that changes when the notes may have moved to other places. */
+  readonly stamp: string
+  /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
+  readonly hasPlaces: boolean
+  /** What became of the window's notes that the look has taken. These notes are not counted in `found`. */
+  readonly settled: Settled
+  /** False if the notes in `found` are few and new, so that a look with a window takes the free ones by itself. */
+  readonly needsWork: boolean
+}
+
+export interface Worked extends Settled {
+  /** Whether more notes are likely to wait. */
+  readonly isFull: boolean
+  /** Whether some notes wait for the notes of an earlier rule. */
+  readonly isHeld: boolean
+}
+
+export interface Lanes {
+  /**
+   * Finds the lanes that have notes. With a window, it also settles the window's notes if they are few, and finds the
+   * rest.
+   */
+  readonly look: (window?: Search.Window) => Query<Sight>
+  /** Settles one batch. */
+  readonly work: (found: Found, before?: number) => Query<Worked>
+  /** Makes the next look begin at the start of the queues, where it finds notes that no cursor expects. */
+  readonly rewind: () => void
+  /** Every transaction that begins from now on gets at least this id. */
+  readonly horizon: () => number
+}
+
+/**
+ * For how many milliseconds writers lease their notes after a writer has met the notes of several transactions. A lone
+ * writer saves the lease, but concurrent writers would apply each other's notes without it.
+ */
+const busyTime = 1000
+
+const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
+
+export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes => {
+  const all = targets.flatMap((target, at) => {
+    const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
+    return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
+  })
+  /** The cursors hold for one installation and one choice of lanes, which `subject` names. */
+  let state = { subject: "", cursors: Search.start }
+  let { horizon } = watch.current()
+  let history: CommitTimes.History = []
+  let busyUntil = -Infinity
+  const rewind = () => {
+    state = { ...state, cursors: Search.start }
+  }
+
+  const settleTaken = (taken: Search.Result["taken"]) => {
+    const shares = targets
+      .map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
+      .filter(({ taken }) => taken.length > 0)
+    return shares.length === 0 ? Effect.succeed(idle) : settle({ notes: notes(), ask, health }, shares, true)
+  }
+
+  const look = (window?: Search.Window): Query<Sight> =>
+    Effect.gen(function* () {
+      yield* watch.used
+      const { broken, layout, roughStamp, shared, stamp } = watch.current()
+      // If a table's triggers are broken and its queue is shared, the notes there are another program's, and are left
+      // to it.
+      const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
+      const lanes = all.filter(({ rule }) => !foreign.includes(rule))
+      const subject = [stamp, ...foreign].join()
+      if (state.subject !== subject) state = { subject, cursors: Search.start }
+      const [before, least] = [state, horizon]
+      const clock = yield* Effect.clock
+      const askedAt = Fibers.now(clock)
+      const search = layout.hasTransactions ? Search.search : Search.survey
+      // A window with an end is a writer's second look, or that of a poll which takes its notes at once. Both lease.
+      const isLeased = askedAt < busyUntil || window?.before !== undefined
+      const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: before.cursors, window, isLeased }))
+
+      // A migration has moved or replaced the outbox, and its old table may be gone.
+      if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : result.left._tag !== "NoAnswer") {
+        yield* watch.follow
+        if (watch.current().stamp !== stamp) {
+          // The taken notes are settled first, since the next look would otherwise wait for their leases.
+          if (Either.isRight(result)) yield* settleTaken(result.right.taken)
+          return yield* look(window)
+        }
+      }
+      if (Either.isLeft(result)) return yield* Effect.fail(result.left)
+      const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
+      // After a failover, transactions may have lower ids than before.
+      if (snapshot.next < least) {
+        yield* watch.check
+        rewind()
+        horizon = snapshot.next
+        history = []
+        return yield* look(window)
+      }
+
+      if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
+      horizon = Math.max(horizon, snapshot.next)
+      // A look that began earlier must not undo a rewind.
+      if (state === before && cursors !== before.cursors) state = { subject, cursors }
+      const ageOf = ({ age, xid }: Notes.Head) =>
+        Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
+      const found = lanes.flatMap((lane) => {
+        const heads = headsOf(lane)
+        if (heads.length === 0) return []
+        return [{ lane, place: Math.min(...heads.map(({ place }) => place)), age: Math.max(...heads.map(ageOf)) }]
+      })
+      history = CommitTimes.add(history, snapshot, askedAt)
+      const settled = yield* settleTaken(taken)
+      return { found, next: snapshot.next, stamp, hasPlaces: layout.hasTransactions, settled, needsWork }
+    })
+
+  return {
+    look,
+    work: ({ lane, place }, before) =>
+      Effect.gen(function* () {
+        const table = notes()
+        const { isHeld, taken } = yield* table.take(lane, place, before)
+        return {
+          ...(taken.length === 0
+            ? idle
+            : yield* settle({ notes: table, ask, health }, [{ target: lane.target, taken }], !lane.isPostponed)),
+          isFull: taken.reduce((sum, { rows }) => sum + rows.length, 0) >= Notes.batchSize,
+          isHeld: isHeld || (lane.isPostponed && taken.some(({ isEarly }) => isEarly))
+        }
+      }),
+    rewind,
+    horizon: () => horizon
+  }
+}

@@ -1,0 +1,424 @@
+/** The queries on the table of notes, whose columns `NotesTable.ts` explains. */
+import * as Effect from "effect/Effect"
+import type { Installation } from "../check/Installation.js"
+import { hasLevel, isFit, type Query, type Session } from "../connection/Session.js"
+import * as Names from "../declare/Names.js"
+import * as Cursor from "./Cursor.js"
+import * as Glance from "./Glance.js"
+
+/** A batch ends with the note that brings it to this many rows. */
+export const batchSize = 1000
+
+/**
+ * For how many milliseconds other processes leave a taken note alone. The lease only saves work, since a note can be
+ * applied twice. It is short so that the notes of a process that has died are applied within a second.
+ */
+const lease = 500
+
+/** A glance that leases nothing fetches a note's rows only if the note has at most this many. */
+const mostRowsUnleased = 100
+
+export interface Key {
+  readonly id: string
+  readonly noted: string
+}
+
+export interface Note extends Key {
+  /** The JSON text of the rule's columns, for each changed row. */
+  readonly rows: ReadonlyArray<string>
+  /** The column `replicas`, which `NotesTable.ts` explains. */
+  readonly replicas: string | null
+}
+
+/**
+ * A note in the list of this process's own transaction. Its id alone does not tell it from another note: `RESET ALL`
+ * empties the list, and the ids then begin again.
+ */
+export interface Own {
+  readonly id: string
+  readonly rule: string
+  readonly data: unknown
+}
+
+/** A rule's queue of new or of postponed notes. There are two, so that neither kind can starve the other. */
+export interface Queue {
+  readonly rule: string
+  readonly isPostponed: boolean
+}
+
+/** The new state of a note that stays in the table. With an error it is set aside, and otherwise it is postponed. */
+export interface Kept extends Key {
+  /** The rows that are left, if they are fewer than before. */
+  readonly rows: ReadonlyArray<string> | undefined
+  readonly replicas: string | null
+  readonly error: string | undefined
+}
+
+/** The first note in one of a cursor's ranges, with its transaction and the seconds since it was written. */
+export interface Head {
+  readonly place: number
+  readonly xid: number
+  readonly age: number
+}
+
+/** The part of a queue that a cursor has left. With `before`, only the notes of transactions with a lower id count. */
+export interface Part extends Queue {
+  readonly cursor: Cursor.Cursor
+  readonly before?: number | undefined
+  /** If this is given, a postponed note counts only if its transaction has at least this id and no replica lacks it. */
+  readonly since?: number | undefined
+}
+
+/** The transactions whose ids are at least `since`, and less than `before` if that is given. */
+export interface Span {
+  readonly since: number
+  readonly before: number | undefined
+}
+
+/** The notes that a writer wants to take. A lease adds about half to the time that the database needs for a glance. */
+export interface Wanted extends Span {
+  readonly isLeased: boolean
+}
+
+export interface Moment {
+  readonly snapshot: Cursor.Snapshot
+  /** The value of `Stamps.rough` in that snapshot. */
+  readonly roughStamp: string
+}
+
+export interface Glanced extends Moment {
+  /** The notes, or undefined if the glance has not seen them all. */
+  readonly seen: ReadonlyArray<Glance.Seen> | undefined
+  /** The notes that the glance has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
+  readonly taken: ReadonlyArray<Taken & { readonly rule: string }>
+}
+
+export interface Heads extends Moment {
+  /** The heads of each part. */
+  readonly heads: ReadonlyArray<ReadonlyArray<Head>>
+}
+
+export interface Taken extends Note {
+  /** The id of the note's transaction. */
+  readonly xid: string
+  /**
+   * Whether the note's transaction has a postponed note of an earlier rule, after which this note must be applied
+   * again.
+   */
+  readonly isEarly: boolean
+  /** Whether the note was taken without a lease, so that another process may take it too. */
+  readonly isUnleased?: boolean
+}
+
+export interface Batch {
+  readonly taken: ReadonlyArray<Taken>
+  /** Some notes were left alone, because their transactions still have new notes of earlier rules. */
+  readonly isHeld: boolean
+}
+
+export interface Notes {
+  /** Asks only which transactions have ended. */
+  readonly snapshot: () => Query<Cursor.Snapshot>
+  /**
+   * Reads the notes of these rules, if they are few. The cursor's places are the transactions that wrote them. It takes
+   * the `wanted` notes that are new and free, if they have no more rows than a batch.
+   */
+  readonly glance: (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: Wanted | undefined) => Query<Glanced>
+  /** Finds the first notes of each part, however many notes there are. */
+  readonly heads: (parts: ReadonlyArray<Part>) => Query<Heads>
+  /** Leases the next batch, from the place `from` on. `earlier` names the rules that come before the queue's rule. */
+  readonly take: (
+    queue: Queue & { readonly earlier: ReadonlyArray<string> },
+    from: number,
+    before: number | undefined
+  ) => Query<Batch>
+  /** The notes that a transaction has left for a rule, with their numbers of rows. */
+  readonly writtenBy: (xid: string, rule: string) => Query<ReadonlyArray<Key & { readonly size: string }>>
+  readonly read: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Note>>
+  /** The keys of the given notes that exist in this database. */
+  readonly present: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Key>>
+  /**
+   * Deletes notes, and gives their number. A note that was taken without a lease stays if another process has leased
+   * it.
+   */
+  readonly remove: (keys: ReadonlyArray<(Key | Own) & Pick<Taken, "isUnleased">>) => Query<number>
+  readonly keep: (notes: ReadonlyArray<Kept>) => Query<unknown>
+}
+
+export const rowsOf = (data: unknown): ReadonlyArray<string> =>
+  (Array.isArray(data) ? data : [data]).map((row) => JSON.stringify(row))
+
+/**
+ * The statement that makes the rejected notes of some rules due again. The parameter is a JSON array of the rules'
+ * names.
+ */
+export const retryRejected = (schema: string): string =>
+  `update ${Names.notes(schema)} set due = now(), error = null
+   where error is not null and rule in (select jsonb_array_elements_text($1::text::jsonb))`
+
+const key = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
+
+const keysOf = (keys: ReadonlyArray<Key>) => JSON.stringify(keys.map(({ id, noted }) => ({ id, noted })))
+
+const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
+
+/**
+ * The condition that a note is among the given keys. Its second half would do, but the first makes the planner look
+ * each id up in the index.
+ */
+const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
+
+type Stored = Key & { readonly data: string; readonly replicas: string | null }
+
+const noteOf = ({ data, id, noted, replicas }: Stored): Note => ({
+  id,
+  noted,
+  replicas,
+  rows: rowsOf(JSON.parse(data))
+})
+
+/**
+ * Two parts of a query, for the transactions of the notes in `next` and the rules in the parameter `$2`: `held` has the
+ * transactions with a new note of one of the rules, and `early` has the transactions with a postponed note. Each first
+ * asks whether a rule has any such note at all. No index leads from a transaction to its postponed notes, but their ids
+ * do.
+ */
+const earlierNotes = (notes: string) => `
+  earlier as materialized (
+    select name, low, high from jsonb_array_elements_text($2::text::jsonb) as name,
+      (select min(xid) as low, max(xid) as high from next) as span
+  ), with_new as materialized (
+    select name from earlier, lateral (select from ${notes} where rule = name and error is null
+      and postponed is null and xid between low and high order by xid, id limit 1) as found
+  ), with_postponed as materialized (
+    select name from earlier, lateral (select from ${notes} where rule = name and error is null
+      and postponed > low order by postponed, id limit 1) as found
+  ), writers as materialized (select distinct xid as writer from next),
+  held as materialized (
+    select writer from with_new, writers, lateral (select from ${notes} where rule = name and error is null
+      and postponed is null and xid = writer order by id limit 1) as found
+  ), early as materialized (
+    select writer from writers, lateral (select from ${notes}
+      where id between ${Names.firstId("writer")} - ${Names.idSpan} and ${Names.firstId("writer")} and xid = writer
+        and error is null and rule = any (array(select name from with_postponed)) order by id desc limit 1) as found
+    where exists (select from with_postponed)
+  )`
+
+const noEarlierNotes = `
+  held as (select 0 as writer from jsonb_array_elements($2::text::jsonb) where false), early as (table held)`
+
+const leased = `due = clock_timestamp() + interval '${lease} milliseconds'`
+
+type Row<Column extends string> = Readonly<Partial<Record<Column | "snapshot" | "rough_stamp", string | null>>>
+
+const momentOf = (row: Row<never> | undefined): Moment => {
+  const [, next, running] = (row?.snapshot ?? "").split(":")
+  return {
+    snapshot: { next: Number(next), running: running ? running.split(",").map(Number) : [] },
+    roughStamp: row?.rough_stamp ?? ""
+  }
+}
+
+export const isIn = ({ before = Cursor.last, since }: Span, { xid }: Glance.Seen): boolean =>
+  xid >= since && xid < before
+
+export const exceedBatch = (some: ReadonlyArray<Glance.Seen>): boolean =>
+  some.reduce((rows, { size }) => rows + size, 0) > batchSize
+
+/** The notes that a writer takes without a lease. It chooses them as the glance that leases does. */
+const takeable = (seen: ReadonlyArray<Glance.Seen>, span: Span) => {
+  const wanted = seen.filter((note) => isIn(span, note))
+  const held = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
+  return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !held.has(xid))
+}
+
+/** Makes the queries for one installation. `roughStamp` is the expression of `Stamps.rough`. */
+export const make = (
+  query: Session,
+  { layout, schema }: Pick<Installation, "schema" | "layout">,
+  roughStamp: string
+): Notes => {
+  const notes = `${Names.notes(schema)} as note`
+  const { hasTransactions, postpone, queue, replicas, size, xid } = layout
+  const whole = `${key}, data::text, ${replicas} as replicas`
+  const moment = `txid_current_snapshot()::text as snapshot, ${roughStamp} as rough_stamp`
+  // A note that another process has locked is left to it, so that two processes never wait for each other.
+  const unlocked = `note.ctid = any (array(select ctid from ${notes} where ${isGiven} for update skip locked))`
+
+  const glanced = (columns: string) => `select (${hasLevel})::text as is_fit, ${moment}, ${columns}`
+
+  /**
+   * A glance that leases. Here and in `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect
+   * one note, which it then finds by its address. For a list of addresses, it would scan a table of up to forty pages.
+   * A note that another process has changed since the snapshot is locked at a new address, and holds its transaction back.
+   */
+  const leasing = (cursor: Cursor.Cursor, { before = Cursor.last, since }: Span) => {
+    const columns = `${Glance.json({})} as fields, note.ctid as address, xid as writer, size as weight,
+      postponed is null as is_new, xid >= ${since} and xid < ${before} and ${Glance.isOwn} as is_wanted`
+    return `with seen as materialized (
+        select *, case when is_wanted and is_new then
+          (select ctid from ${notes} where ctid = address and due <= now() for update skip locked) end as locked
+        from (${Glance.query(notes, cursor, columns, `(select ${isFit})`)}) as glance
+      ), taken as (
+        update ${notes} set ${leased} from seen where ${hasLevel} and ctid = locked and weight = weight + 0
+          and writer <> all (array(select writer from seen where is_wanted and locked is distinct from address))
+          and (select count(*) <= ${Glance.most} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
+        returning ${Glance.json({ content: Glance.content })} as fields
+      ) ${glanced(`array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken`)}`
+  }
+
+  /** A glance that only reads. */
+  const reading = (cursor: Cursor.Cursor, isWanted: boolean) => {
+    const isFree = `postponed is null and due <= now() and size <= ${mostRowsUnleased}`
+    const fields = Glance.json(
+      isWanted ? { content: `case when ${isFree} then ${Glance.content} end` } : { age: Glance.age }
+    )
+    return glanced(`array_to_json(array(${Glance.query(notes, cursor, fields, hasLevel)}))::text as seen`)
+  }
+
+  return {
+    snapshot: () =>
+      Effect.map(
+        query.bare<Row<never>>(`select (${hasLevel})::text as is_fit, txid_current_snapshot()::text as snapshot`),
+        ([row]) => momentOf(row).snapshot
+      ),
+    glance: (rules, cursor, wanted) =>
+      query
+        .bare<Row<"seen" | "taken">>(
+          wanted?.isLeased ? leasing(cursor, wanted) : reading(cursor, wanted !== undefined),
+          Glance.rangesOf(cursor),
+          JSON.stringify(rules)
+        )
+        .pipe(
+          Effect.map(([row]) => {
+            const [moment, all] = [momentOf(row), Glance.seenOf(row?.seen)]
+            const isWhole = all.length <= Glance.most && Glance.reaches(cursor, moment.snapshot)
+            const seen = all.filter(({ rule }) => rules.includes(rule))
+            const isUnleased = wanted?.isLeased === false
+            const taken = isUnleased && isWhole ? takeable(seen, wanted) : Glance.seenOf(row?.taken)
+            return {
+              ...moment,
+              seen: isWhole ? seen : undefined,
+              taken: taken.flatMap(({ content, replicas, rule, xid }) =>
+                content ? { ...noteOf({ ...content, replicas }), xid: `${xid}`, rule, isEarly: false, isUnleased } : []
+              )
+            }
+          })
+        ),
+    heads: (parts) => {
+      const head = (isPostponed: boolean) => {
+        const { filter, headFilter, headOrder, place } = queue(isPostponed, {
+          low: "low",
+          high: "high",
+          before: "before"
+        })
+        return `(select ${place} as place, ${xid} as xid, noted from ${notes}
+          where is_postponed = ${isPostponed} and rule = name and error is null and ${filter} and ${headFilter}
+          order by ${headOrder} limit 1)`
+      }
+      const ranges = parts.flatMap(({ before = Cursor.last, cursor, isPostponed, rule: name, since }, part) =>
+        Cursor.rangesOf(cursor).map(([low, high]) => ({
+          part,
+          name,
+          is_postponed: isPostponed,
+          low,
+          high,
+          before,
+          since
+        }))
+      )
+      return query<Row<"heads">>(
+        `select ${moment},
+           json_agg(json_build_array(part, place, xid, extract(epoch from clock_timestamp() - noted)))::text as heads
+         from jsonb_to_recordset($1::text::jsonb) as ranges (part int, name text, is_postponed boolean,
+           low bigint, high bigint, before bigint, since bigint), lateral (${head(false)} union all ${head(true)}) as head`,
+        JSON.stringify(ranges)
+      ).pipe(
+        Effect.map(([row]) => {
+          const found: ReadonlyArray<readonly [number, number, number, number]> = JSON.parse(row?.heads ?? "[]")
+          return {
+            ...momentOf(row),
+            heads: parts.map((_, at) =>
+              found.flatMap(([part, place, xid, age]) => (part === at ? [{ place, xid, age }] : []))
+            )
+          }
+        })
+      )
+    },
+    take: ({ earlier, isPostponed, rule }, from, before = Cursor.last) => {
+      const { filter, order } = queue(isPostponed, { low: `${from}`, high: `${Cursor.last}`, before: `${before}` })
+      // The answer has one row without a note if none is taken.
+      return query<(Stored | { readonly id: null }) & Record<"xid" | "is_early" | "is_held", string>>(
+        `with next as (
+           select ctid as address, ${size} as size, ${xid} as xid from ${notes}
+           where rule = $1 and error is null and ${filter} and due <= now()
+           order by ${order} limit ${batchSize} for update skip locked
+         ), ${hasTransactions && earlier.length > 0 ? earlierNotes(notes) : noEarlierNotes},
+         counted as (
+           select address, sum(size) over (rows unbounded preceding) - size as before from next where xid not in (table held)
+         ), taken as (
+           update ${notes} set ${leased}
+           where ctid = any (array(select address from counted where before < ${batchSize}))
+           returning ${whole}, ${xid}::text as xid, (${xid} in (table early))::text as is_early
+         )
+         select * from (select exists (table held)::text as is_held) as batch left join taken on true`,
+        rule,
+        JSON.stringify(earlier)
+      ).pipe(
+        Effect.map((rows) => ({
+          taken: rows.flatMap((row) =>
+            row.id === null ? [] : [{ ...noteOf(row), xid: row.xid, isEarly: row.is_early === "true" }]
+          ),
+          isHeld: rows[0]?.is_held === "true"
+        }))
+      )
+    },
+    writtenBy: (xid, rule) => {
+      const from = (place: string) =>
+        `select ${key}, size::text from ${notes} where rule = $2 and error is null and xid = $1::text::bigint and ${place}`
+      return query(`${from("postponed is null")} union all ${from("postponed > $1::text::bigint")}`, xid, rule)
+    },
+    read: (keys) =>
+      Effect.map(query<Stored>(`select ${whole} from ${notes} where ${isGiven}`, keysOf(keys)), (all) =>
+        all.map(noteOf)
+      ),
+    present: (keys) =>
+      query<Key>(
+        `select value ->> 'id' as id, value ->> 'noted' as noted from jsonb_array_elements($1::text::jsonb), lateral (
+           select from ${notes} where id = (value ->> 'id')::bigint and noted = (value ->> 'noted')::timestamptz limit 1
+         ) as found`,
+        keysOf(keys)
+      ),
+    remove: (keys) => {
+      const isMeant = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
+        and (is_unleased is null or due <= now())`
+      const rows = keys.map((key) =>
+        "noted" in key ? { id: key.id, noted: key.noted, is_unleased: key.isUnleased || undefined } : key
+      )
+      return query
+        .bare<Row<"gone">>(
+          `with found as materialized (
+             select address from jsonb_to_recordset($1::text::jsonb)
+                 as given (id bigint, noted timestamptz, rule text, data jsonb, is_unleased boolean),
+               lateral (select note.ctid as address ${Glance.byId(notes, "given.id", "given.id", isMeant)}
+                 limit 1 for update of note skip locked) as one
+             where given.id = given.id + 0
+           ), gone as (delete from ${notes} using found where ${hasLevel} and ctid = address returning true)
+           select ${isFit}::text as is_fit, count(*)::text as gone from gone`,
+          JSON.stringify(rows)
+        )
+        .pipe(Effect.map(([row]) => Number(row?.gone)))
+    },
+    keep: (kept) =>
+      query(
+        `update ${notes} set ${[...postpone, "error = kept.error"].join(", ")},
+           due = case when kept.error is null then now() else 'infinity' end
+         from jsonb_to_recordset($1::text::jsonb)
+           as kept (id bigint, noted timestamptz, error text, replicas text, data text, size int)
+         where (note.id, note.noted) = (kept.id, kept.noted) and ${unlocked}`,
+        JSON.stringify(
+          kept.map(({ rows, ...note }) => ({ ...note, data: rows && `[${rows.join(",")}]`, size: rows?.length }))
+        )
+      )
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * Applies the notes of a tracked transaction before it returns. The triggers list them in a setting of the transaction.
+ * Reading that setting before the commit cannot fail, wait, or conflict with another transaction, as a read of the
+ * table could.
+ */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import * as BeforeCommit from "../../transactions/BeforeCommit.js"
+import type { Health } from "../check/Health.js"
+import type { Watch } from "../check/Watch.js"
+import * as Names from "../declare/Names.js"
+import { tooMany } from "../install/TriggerFunction.js"
+import { apply, inOrder, type Target } from "./Apply.js"
+import * as Notes from "./Notes.js"
+
+/** The pause after applied notes were deleted, in milliseconds, so that many transactions share the next query. */
+const deletePause = 20
+
+export interface Settings {
+  /** Undefined if the layer runs on a driver, which has no tracked transactions. */
+  readonly sql: SqlClient.SqlClient | undefined
+  readonly targets: ReadonlyArray<Target>
+  readonly watch: Watch
+  readonly notes: () => Notes.Notes
+  readonly health: Health
+  /** With replicas the notes stay, to be applied again when the replicas have them. */
+  readonly hasReplicas: boolean
+  /** Tells the loop that drains the outbox that notes are left to it. */
+  readonly leave: Effect.Effect<unknown>
+}
+
+type Listed = readonly [rule: string, id: string, data: unknown]
+
+interface OwnNote {
+  readonly key: Notes.Key | Notes.Own
+  readonly rows: ReadonlyArray<string>
+}
+
+/** One layer, as the query before a commit sees it. */
+interface Follower {
+  /**
+   * The schemas that the layer's outbox may be in. A migration may have moved the outbox since the layer last looked.
+   */
+  readonly homes: ReadonlyArray<string>
+  readonly apply: (lists: ReadonlyMap<string, string>, xid: string, isCommitted: boolean) => Effect.Effect<void>
+}
+
+/** The layers of each client, which share one query. */
+const followers = /* @__PURE__ */ new WeakMap<SqlClient.SqlClient, Set<Follower>>()
+
+const follow = (sql: SqlClient.SqlClient, follower: Follower) =>
+  Effect.gen(function* () {
+    const all = followers.get(sql) ?? new Set()
+    followers.set(sql, all)
+    yield* Effect.acquireRelease(
+      Effect.sync(() => all.add(follower)),
+      () => Effect.sync(() => all.delete(follower))
+    )
+    const step = Effect.gen(function* () {
+      const current = [...all]
+      if (current[0] !== follower) return undefined
+      const homes = [...new Set(current.flatMap(({ homes }) => homes))]
+      const settings = homes.map((home, at) => `current_setting('${Names.ownNotes(home)}', true) as list${at}`)
+      const [row] = yield* sql
+        .withoutTransforms()
+        .unsafe<Readonly<Record<string, string | null>>>(
+          `select txid_current_if_assigned()::text as xid, ${settings.join(", ")}`
+        ).unprepared
+      const xid = row?.xid
+      if (!xid) return undefined
+      const lists = new Map(homes.map((home, at) => [home, row[`list${at}`] ?? ""]))
+      return (isCommitted: boolean) =>
+        Effect.forEach(current, ({ apply }) => apply(lists, xid, isCommitted), { discard: true })
+    })
+    // The query fails only in a transaction that has failed already, which its commit reports.
+    yield* BeforeCommit.add(
+      sql,
+      Effect.orElseSucceed(step, () => undefined)
+    )
+  })
+
+/** Splits notes into batches by their numbers of rows. */
+const batchesOf = (notes: ReadonlyArray<Notes.Key & { readonly size: string }>) => {
+  const batches: Array<Array<Notes.Key>> = []
+  let rows = Infinity
+  for (const note of notes) {
+    if (rows >= Notes.batchSize) {
+      batches.push([])
+      rows = 0
+    }
+    batches.at(-1)?.push(note)
+    rows += Number(note.size)
+  }
+  return batches
+}
+
+/**
+ * Applies the notes of tracked transactions until the scope closes. Whatever it fails to do is left to the loop that
+ * drains the outbox. It gives an effect that deletes the notes which have been applied so far.
+ */
+export const start = (settings: Settings): Effect.Effect<Effect.Effect<void>, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { hasReplicas, health, leave, notes, sql, targets, watch } = settings
+    const applied: Array<OwnNote["key"]> = []
+    const hasApplied = yield* Effect.makeLatch(false)
+
+    /**
+     * Applies a rule's notes, and tells whether the cache could be reached. Unless `isFinal`, the notes stay in the
+     * table, to be applied again.
+     */
+    const applyAll = (target: Target, own: ReadonlyArray<OwnNote>, isFinal: boolean) =>
+      Effect.gen(function* () {
+        const { outage, rejected, waiting } = yield* apply(
+          target,
+          own.flatMap(({ rows }) => rows)
+        )
+        const done = own.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
+        for (const { key } of done) applied.push(key)
+        if (done.length > 0) yield* hasApplied.open
+        if (done.length < own.length) yield* leave
+        yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
+        return outage === undefined
+      })
+
+    const fromList = (list: string) => {
+      const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
+      return (target: Target, isFinal: boolean) => {
+        const own = listed.flatMap(([rule, id, data]) =>
+          rule === target.rule.name ? [{ key: { id, rule, data }, rows: Notes.rowsOf(data) }] : []
+        )
+        return own.length === 0 ? Effect.succeed(true) : applyAll(target, own, isFinal)
+      }
+    }
+
+    /**
+     * Reads a transaction's notes from the table and applies them. A note that is gone has been applied by another
+     * process. It stops at an outage, in which each batch would wait for the deadline.
+     */
+    const fromTable = (xid: string) => (target: Target, isFinal: boolean) =>
+      Effect.gen(function* () {
+        const rule = target.rule.name
+        for (const batch of batchesOf(yield* notes().writtenBy(xid, rule))) {
+          const own = (yield* notes().read(batch)).map(({ id, noted, rows }) => ({ key: { id, noted }, rows }))
+          if (!(yield* applyAll(target, own, isFinal))) return false
+        }
+        return true
+      })
+
+    const deleteApplied = Effect.suspend(() => {
+      const own = applied.splice(0)
+      return own.length === 0 ? Effect.void : Effect.asVoid(notes().remove(own))
+    }).pipe(Effect.catchAllCause((cause) => health.failed("applied notes cannot be deleted", cause)))
+
+    yield* Effect.addFinalizer(() => deleteApplied)
+    yield* Effect.all([hasApplied.await, hasApplied.close, deleteApplied, Effect.sleep(deletePause)]).pipe(
+      Effect.forever,
+      Effect.withTracerEnabled(false),
+      Fibers.forkScoped
+    )
+
+    const giveUp = (cause: Cause.Cause<unknown>) =>
+      Effect.as(
+        Effect.zipRight(health.failed("a transaction's own notes are left to the next poll", cause), leave),
+        false
+      )
+
+    /**
+     * Applies the notes of a transaction that has ended. If its commit has failed, the notes stay, since the commit may
+     * still happen.
+     */
+    const applyOwn: Follower["apply"] = (lists, xid, isCommitted) =>
+      Effect.gen(function* () {
+        yield* watch.used
+        if (watch.homes.some((home) => home !== watch.current().schema && lists.get(home))) yield* watch.follow
+        const list = lists.get(watch.current().schema)
+        if (!list) return
+        const applyTo: (target: Target, isFinal: boolean) => Effect.Effect<boolean, unknown> = list.startsWith(tooMany)
+          ? fromTable(xid)
+          : fromList(list)
+        yield* inOrder(targets, (target, isInOrder) =>
+          Effect.catchAllCause(applyTo(target, isInOrder && isCommitted && !hasReplicas), giveUp)
+        )
+      }).pipe(Effect.catchAllCause(giveUp), Effect.asVoid)
+    if (sql !== undefined) yield* follow(sql, { homes: watch.homes, apply: applyOwn })
+    return deleteApplied
+  })

@@ -1,0 +1,129 @@
+/**
+ * Finds the lanes that have notes. One glance does that while the notes are few. A backlog needs a survey, which asks
+ * each lane for its first notes, and whose cost grows with the rules times the open transactions.
+ */
+import * as Effect from "effect/Effect"
+import type { Query } from "../connection/Session.js"
+import * as Cursor from "./Cursor.js"
+import type { Seen } from "./Glance.js"
+import * as Notes from "./Notes.js"
+
+/** The notes that a writer waits for. */
+export interface Window extends Notes.Span {
+  /** Whether the writer also waits for notes that have been applied, but stay until a replica has them. */
+  readonly awaitsReplicas: boolean
+}
+
+/** Where notes may still be. */
+export interface Cursors {
+  /** The cursor of a glance. Its places are the transactions that wrote the notes, even for postponed notes. */
+  readonly ofAll: Cursor.Cursor
+  readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
+  /**
+   * True if `ofAll` may be far behind. A poll then begins with a survey, because a glance from there would step over all
+   * the notes of other programs.
+   */
+  readonly isBehind: boolean
+  /**
+   * The last glance, if it saw no note and no transaction had ended since the search before. Until a transaction ends,
+   * neither the notes nor the catalog can change, so a poll first asks only for a snapshot.
+   */
+  readonly still?: Notes.Moment | undefined
+}
+
+export const start: Cursors = { ofAll: Cursor.start, ofLane: () => Cursor.start, isBehind: true }
+
+export interface Settings {
+  readonly notes: Notes.Notes
+  readonly lanes: ReadonlyArray<Notes.Queue>
+  readonly cursors: Cursors
+  /** Undefined for a look that only finds the lanes with notes. */
+  readonly window: Window | undefined
+  /** Whether the notes that a writer takes get a lease. */
+  readonly isLeased: boolean
+}
+
+export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
+  /** The first notes of a lane, among those that were not taken. */
+  readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
+  /** False if the notes of `headsOf` are few and new, so that a glance can take the free ones by itself. */
+  readonly needsWork: boolean
+  /** Whether the search has met the notes of several transactions. A survey always counts as busy. */
+  readonly isBusy: boolean
+  /** The cursors for the next search. They stay as they were if this search has left a part of the notes out. */
+  readonly cursors: Cursors
+}
+
+const placesOf = (heads: ReadonlyArray<Notes.Head>) => heads.map(({ place }) => place)
+
+const headsAmong =
+  (seen: ReadonlyArray<Seen>): Result["headsOf"] =>
+  (lane) =>
+    seen
+      .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
+      .map(({ age = 0, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
+
+/** Asks each lane for its first notes. This also works on the table of 0.2.0. */
+export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
+  const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+  const parts = lanes.map((lane) => ({
+    ...lane,
+    cursor: Cursor.since(cursors.ofLane(lane), since),
+    before,
+    since: awaitsReplicas ? undefined : since
+  }))
+  return Effect.map(notes.heads(parts), ({ heads, ...moment }) => {
+    const found = new Map(lanes.map((lane, at) => [lane, heads[at] ?? []]))
+    const headsOf = (lane: Notes.Queue) => found.get(lane) ?? []
+    const result = { ...moment, taken: [], headsOf, needsWork: true, isBusy: true, cursors }
+    if (!awaitsReplicas || since > 0 || before !== undefined) return result
+
+    const advanced = (lane: Notes.Queue) =>
+      Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
+    const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
+    // `ofAll` cannot pass a postponed note, whose place is not its writer's id. Nor can it pass a restored note whose
+    // transaction id this server has not reached.
+    const isBehind = lanes.some((lane) =>
+      headsOf(lane).some(({ xid }) => lane.isPostponed || xid >= moment.snapshot.next)
+    )
+    const ofAll = isBehind ? cursors.ofAll : Cursor.union(moment.snapshot, [...next.values()])
+    return { ...result, cursors: { ofAll, ofLane: (lane) => next.get(lane) ?? Cursor.start, isBehind } }
+  })
+}
+
+/** Finds the notes by a glance, or by a survey if they are too many for a glance. */
+export const search = (settings: Settings): Query<Result> =>
+  Effect.gen(function* () {
+    const { cursors, isLeased, lanes, notes, window } = settings
+    if (window === undefined && cursors.isBehind) return yield* survey(settings)
+    const still = window === undefined ? cursors.still : undefined
+    if (still !== undefined && Cursor.equals(Cursor.only(yield* notes.snapshot(), []), cursors.ofAll)) {
+      return { ...still, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
+    }
+    const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+    const rules = [...new Set(lanes.map(({ rule }) => rule))]
+    const cursor = Cursor.since(cursors.ofAll, since)
+    const { seen, ...glanced } = yield* notes.glance(rules, cursor, window && { since, before, isLeased })
+    const { snapshot, taken } = glanced
+    if (seen === undefined) return { ...(yield* survey(settings)), taken }
+
+    const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
+    const isTaken = ({ xid }: Seen) => taken.some((note) => Number(note.xid) === xid)
+    const writers = seen.map(({ xid }) => xid)
+    const ofAll = Cursor.only(snapshot, writers)
+    const next: Cursors = {
+      ofAll,
+      still: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? glanced : undefined,
+      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(seen)(lane))),
+      isBehind: false
+    }
+    return {
+      ...glanced,
+      headsOf: headsAmong(
+        awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))
+      ),
+      needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
+      isBusy: new Set(awaited.map(({ xid }) => xid)).size > 1,
+      cursors: since === 0 ? next : cursors
+    }
+  })

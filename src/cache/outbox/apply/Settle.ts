@@ -1,0 +1,104 @@
+/** Applies one batch of taken notes, and removes, postpones or sets aside each of them. */
+import * as Effect from "effect/Effect"
+import type { NoMoreServers } from "../../../core/model/GhostDBError.js"
+import { quoted } from "../../../core/model/shown.js"
+import type { Health } from "../check/Health.js"
+import type { Query } from "../connection/Session.js"
+import { apply, inOrder, type Target } from "./Apply.js"
+import type { Kept, Note, Notes, Taken } from "./Notes.js"
+import type * as Replicas from "./Replicas.js"
+
+/**
+ * Whether to apply a note now. A note that has been applied is applied again only when a further replica has got it,
+ * and when it waits for nothing any more. Applying it more often would only cost loads.
+ */
+const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
+  before === null ||
+  (!isEarly && !now.includes("0")) ||
+  [...now].some((digit, at) => digit === "1" && before[at] !== "1")
+
+/** The digits of the replicas that have the note, or had it when it was applied before. */
+const merged = ({ replicas: before }: Note, now: string) =>
+  [...now].map((digit, at) => (before?.[at] === "1" ? "1" : digit)).join("")
+
+export interface Settled {
+  /** Whether any note has got further. */
+  readonly hasProgressed: boolean
+  /** Whether any note stays to be applied again. */
+  readonly hasPostponed: boolean
+  /** Whether a note without a lease could not be deleted, because another process has leased, locked or deleted it. */
+  readonly isContested: boolean
+  readonly outage: NoMoreServers | undefined
+}
+
+/** The taken notes of one rule. */
+export interface Share {
+  readonly target: Target
+  readonly taken: ReadonlyArray<Taken>
+}
+
+/** Settles the notes of some rules, in the rules' order. One query removes all notes that are done. */
+export const settle = (
+  { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
+  shares: ReadonlyArray<Share>,
+  isUrgent: boolean
+): Query<Settled> =>
+  Effect.gen(function* () {
+    const present = yield* ask(
+      shares.flatMap(({ taken }) => taken),
+      isUrgent
+    )
+    const done: Array<Taken> = []
+    const kept: Array<Kept> = []
+    const reports: Array<Effect.Effect<void>> = []
+    /** The transactions that have a note which is postponed now. */
+    const unfinished = new Set<string>()
+    let hasProgressed = false
+    let firstOutage: NoMoreServers | undefined
+
+    yield* inOrder(shares, ({ taken: given, target }, isInOrder) =>
+      Effect.gen(function* () {
+        const { name } = target.rule
+        const taken = given.map((note) => (isInOrder && !unfinished.has(note.xid) ? note : { ...note, isEarly: true }))
+        const wanted = new Set(taken.filter((note) => isWanted(note, present(note))))
+        const { outage, rejected, waiting } = yield* apply(
+          target,
+          [...wanted].flatMap(({ rows }) => rows)
+        )
+
+        const counts = { applied: 0, postponed: 0, rejected: 0 }
+        for (const note of taken) {
+          const isFinal = wanted.has(note) && !note.isEarly && !merged(note, present(note)).includes("0")
+          const isApplied = wanted.has(note) && !note.rows.some((row) => waiting.has(row))
+          const left = isFinal ? note.rows.filter((row) => waiting.has(row) || rejected.has(row)) : note.rows
+          const error = isFinal && isApplied ? rejected.get(left[0] ?? "") : undefined
+          hasProgressed ||= isApplied
+          counts.applied += note.rows.length - left.length
+          counts[error === undefined ? "postponed" : "rejected"] += left.length
+          if (left.length === 0) done.push(note)
+          else {
+            const rows = left.length < note.rows.length ? left : undefined
+            const replicas = isApplied && error === undefined ? merged(note, present(note)) : note.replicas
+            kept.push({ id: note.id, noted: note.noted, rows, replicas, error })
+            if (error === undefined) unfinished.add(note.xid)
+          }
+        }
+
+        firstOutage ??= outage
+        if (outage !== undefined) reports.push(health.warn("notes wait for the cache", outage.message))
+        const [reason] = rejected.values()
+        if (reason !== undefined) {
+          reports.push(health.warn(`the rule ${quoted(name)} cannot apply some notes, which are set aside`, reason))
+        }
+        for (const outcome of ["applied", "postponed", "rejected"] as const) {
+          reports.push(health.count(name, outcome, counts[outcome]))
+        }
+        return outage === undefined
+      })
+    )
+    const removed = done.length > 0 ? yield* notes.remove(done) : 0
+    const isContested = removed < done.length && done.some(({ isUnleased }) => isUnleased)
+    if (kept.length > 0) yield* notes.keep(kept)
+    yield* Effect.all(reports)
+    return { hasProgressed, hasPostponed: unfinished.size > 0, isContested, outage: firstOutage }
+  })

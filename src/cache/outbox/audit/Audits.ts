@@ -1,0 +1,42 @@
+/** What an outbox adds to the audits of its cache. None of it runs unless the client comes from `GhostDB.audited`. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Service from "../../../core/backend/Service.js"
+import { warnOnce } from "../../../core/backend/WarningLog.js"
+import { type GhostDB, tag } from "../../../GhostDB.js"
+import * as AuditAll from "../../audit/AuditAll.js"
+import * as UndeclaredTables from "../../audit/UndeclaredTables.js"
+import type { Pool } from "../connection/Pool.js"
+import * as Names from "../declare/Names.js"
+import type { Rule } from "../declare/Rule.js"
+import * as Callers from "../driver/Callers.js"
+import * as TablesRead from "./TablesRead.js"
+import * as Transformer from "./Transformer.js"
+
+const blind =
+  "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Node.js 20.16 or newer"
+
+/**
+ * Connects the outbox's database to the audits. This is a separate layer so that it closes before the outbox, whose
+ * scope takes no more work once it is closing.
+ */
+export const layer = <R>(
+  rules: ReadonlyArray<Rule>,
+  database: Effect.Effect<{ readonly pool: Pool }, never, R>
+): Layer.Layer<never, never, GhostDB | R> =>
+  Layer.scopedDiscard(
+    Effect.gen(function* () {
+      if (rules.length === 0) return
+      const [{ pool }, { context }] = [yield* database, Service.backendOf(yield* tag)]
+      const listed = rules.filter(({ kinds }) => kinds !== undefined).map(Names.table)
+      yield* UndeclaredTables.watch(context, {
+        observe: (load, onStatement) =>
+          Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, blind)),
+        ask: TablesRead.make(pool, listed),
+        hasTables: listed.length > 0,
+        stores: rules.flatMap(({ store }) => store ?? [])
+      })
+      // Once the outbox has closed, nothing applies the notes of a test's last writes, and its pool may close too.
+      yield* AuditAll.checkAtClose(context)
+    })
+  )

@@ -1,0 +1,113 @@
+/**
+ * Asks PostgreSQL which tables some statements read, for audits in tests. The statements run again in a read-only
+ * transaction, whose locks then name the tables, including tables behind views, policies and functions.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
+import type { Answer, Database, Statements } from "../../audit/UndeclaredTables.js"
+import type { Connection, Failure, Pool } from "../connection/Pool.js"
+import * as RealTime from "../connection/RealTime.js"
+import * as KeptAnswers from "./KeptAnswers.js"
+
+/** The time limits of one statement and of all, in milliseconds. A statement that takes longer is only planned. */
+const limits = { statement: 2000, all: 15_000 }
+
+const oidsOf = (names: string) =>
+  `array(select to_regclass(name)::oid from json_array_elements_text(${names}::text::json) as name)::text`
+
+/** Finds the named tables before a statement can change the `search_path`. */
+const prepare = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
+  set_config('statement_timeout', '${limits.statement}', true), set_config('jit', 'off', true)`
+
+/**
+ * The tables that are locked for reading, except PostgreSQL's own. A table's triggers cover its partitions and
+ * children, so a partition or child counts as its ancestors do. Before PGlite 0.4, the only backend has the id 0, and
+ * its locks have no `pid`.
+ */
+const locked = `with recursive read(member) as (
+    select relation from pg_locks where coalesce(pid, 0) = pg_backend_pid() and locktype = 'relation' and relation >= 16384
+      and mode in ('AccessShareLock', 'RowShareLock')),
+  family(member, ancestor) as (
+    select member, member from read union select member, inhparent from family join pg_inherits on inhrelid = ancestor)
+select member::regclass::text as name, coalesce(bool_or(ancestor = any($2::text::oid[])), false)::text as listed
+  from family join pg_class on oid = member and relkind in ('r', 'p', 'm', 'f') and relpersistence <> 't'
+  group by member having not bool_or(
+    coalesce(ancestor = any($1::text::oid[]), false) or ancestor <> member and ancestor in (select member from read))`
+
+/** The ways to have a statement take its locks, the best first. Planning alone does not look into functions. */
+const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyArray<string> => {
+  // A text without parameters may have several statements, and the later statements would run without `explain`.
+  if (parameters.length === 0 && /;.*(\b(commit|end|rollback|abort|prepare)\b|advisory)/is.test(text)) return []
+  if (/^\s*set\s/i.test(text)) return [text]
+  // A rollback does not release a session's advisory lock.
+  return [...(/advisory/i.test(text) ? [] : [`explain (analyze, timing off) ${text}`]), `explain ${text}`]
+}
+
+/**
+ * The codes of bad data, raised exceptions and syntax errors. Their messages may quote a value, which may be a secret.
+ */
+const quotesValues = /^(?:22|P0|42601)/
+
+/** The message of the driver's own error. */
+const reasonOf = (error: unknown): string => {
+  if (Predicate.hasProperty(error, "cause") && error.cause !== undefined) return reasonOf(error.cause)
+  const code = Predicate.hasProperty(error, "code") ? String(error.code) : ""
+  return quotesValues.test(code) ? `it fails with PostgreSQL's error ${code}` : String(error)
+}
+
+/**
+ * Whether a statement may read a table. Other statements, such as `lock` and `show`, cannot be planned, and give no
+ * rows of a table. An unknown text is empty, and counts as a read.
+ */
+const mayRead = (text: string) => /^$|\bselect\b|^\s*(?:copy|execute)\b/i.test(text)
+
+const inTransaction = (
+  { run }: Connection,
+  statements: Statements,
+  names: { readonly declared: ReadonlyArray<string>; readonly listed: ReadonlyArray<string> }
+): Effect.Effect<Answer, Failure> =>
+  Effect.gen(function* () {
+    yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
+    const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
+    const [oids] = yield* run<Record<keyof typeof names, string>>(prepare, lists)
+    const unknown = new Map<string, string>()
+    for (const [text, parameters] of statements) {
+      let reason: string | undefined = "its text may have several statements, of which one outlasts the transaction"
+      for (const attempt of attemptsOf(text, parameters)) {
+        yield* run("savepoint attempt")
+        reason = yield* Effect.match(run(attempt, parameters), { onFailure: reasonOf, onSuccess: () => undefined })
+        if (reason === undefined) break
+        yield* run("rollback to savepoint attempt")
+      }
+      if (reason !== undefined && mayRead(text)) unknown.set(text, reason)
+    }
+    const rows = yield* run<{ name: string; listed: string }>(locked, [oids?.declared, oids?.listed])
+    return { tables: rows.map(({ listed, name }) => ({ name, isListed: listed === "true" })), unknown }
+  }).pipe(Effect.scoped)
+
+/**
+ * Makes the function that asks which tables a load's statements read. `listed` are the outbox's tables and `declared`
+ * the load's tables, by their quoted names.
+ */
+export const make = (pool: Pool, listed: ReadonlyArray<string>): Database["ask"] => {
+  const kept = KeptAnswers.make()
+  return Effect.fnUntraced(function* (statements, declared) {
+    const without = (reason: string): Answer => ({
+      tables: [],
+      unknown: new Map(Array.from(statements.keys(), (text) => [text, reason]))
+    })
+    const asked = pool.pipe(
+      Effect.flatMap((own) =>
+        kept(own, { statements, declared }, inTransaction(own, statements, { declared, listed }))
+      ),
+      Effect.scoped,
+      Effect.catchAll((error) => Effect.succeed(without(reasonOf(error))))
+    )
+    // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
+    const fiber = yield* Effect.forkDaemon(asked)
+    const answer = yield* RealTime.timeoutOption(Fiber.join(fiber), limits.all)
+    return Option.getOrElse(answer, () => without("the database has not answered in time"))
+  })
+}

@@ -1,0 +1,38 @@
+/** Tells cheaply whether the catalog has changed since `Inspection.ts` has read it. */
+
+import * as Names from "../declare/Names.js"
+import { literal } from "../declare/Quote.js"
+import * as PartitionMoves from "../install/PartitionMoves.js"
+
+/**
+ * The condition that an oid belongs to a user's object. Triggers with one of PostgreSQL's own functions, as for foreign
+ * keys, are of no interest.
+ */
+const isOfUser = (column: string) => `${column} >= 16384`
+
+/**
+ * A sum over some rows of a catalog. A row's `xmin` is the transaction that last wrote it, so the sum also shows a
+ * change that was undone, and an `UPDATE` of the catalog itself.
+ */
+const sum = (rows: string, text = "xmin::text") => `(select sum(hashtextextended(${text}, 0)) from ${rows})`
+
+/**
+ * An expression whose text changes with each row that an inspection may read. `tables` is a query for the oids of the
+ * rules' tables. Two servers may give the same text for different catalogs, since each counts its own transactions.
+ */
+export const of = (tables: string): string => {
+  const withTriggers = `array(select tgrelid from pg_trigger where tgname ^@ ${literal(Names.trigger("row", ""))})`
+  const parts = [
+    "md5(roots::text)",
+    // A table's row is hashed by its columns and not by `xmin`, since each `TRUNCATE` also writes that row.
+    sum(`pg_class where oid = any (roots || ${withTriggers})`, "concat_ws(' ', oid, relname, relnamespace, relkind)"),
+    sum("pg_attribute where attrelid = any (roots)"),
+    sum(`pg_trigger where ${isOfUser("tgfoid")}`),
+    sum(`pg_proc where ${isOfUser("oid")}`),
+    sum("pg_type where typtype in ('d', 'e')"),
+    sum("pg_collation where not collisdeterministic"),
+    ...["pg_inherits", "pg_subscription_rel", "pg_namespace", "pg_language"].map((catalog) => sum(catalog)),
+    PartitionMoves.arePossible
+  ]
+  return `(select json_build_array(${parts.join(", ")})::text from (select array(${tables}) as roots offset 0) as tables)`
+}

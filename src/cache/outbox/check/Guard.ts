@@ -1,0 +1,149 @@
+/**
+ * Protects the readers of declared tables, by what the catalog says. Readers rely only on triggers that work, on notes
+ * that no other program takes, and on columns of the declared kinds. Their entries are invalidated when a change may
+ * have left no note.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import { quoted } from "../../../core/model/shown.js"
+import * as Sha256 from "../../keys/Sha256.js"
+import * as TableTagPrefix from "../../tags/TableTagPrefix.js"
+import * as ColumnKinds from "../declare/ColumnKinds.js"
+import * as Names from "../declare/Names.js"
+import type { Rule } from "../declare/Rule.js"
+import * as Secrets from "../declare/Secrets.js"
+import * as TableTags from "../declare/TableTags.js"
+import type { Health } from "./Health.js"
+import type { Installation } from "./Installation.js"
+import * as Marks from "./Marks.js"
+import * as SharedQueues from "./SharedQueues.js"
+
+export interface Settings {
+  readonly rules: ReadonlyArray<Rule>
+  /** The strict back end of the layer's client. */
+  readonly backend: Backend
+  readonly health: Health
+  /** What the layer has found at its start. */
+  readonly installation: Installation
+}
+
+export interface Guard extends Pick<Marks.Marks, "start"> {
+  /** The tables whose changes reach the cache, each with the columns by which readers can narrow it. */
+  readonly tables: () => ReadonlyMap<string, ReadonlySet<string>>
+  readonly onChecked: (installation: Installation) => Effect.Effect<void>
+}
+
+const isReliable = ({ name }: Rule, { broken, shared }: Installation) => !broken.includes(name) && !shared.has(name)
+
+const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
+  const tables = new Map<string, ReadonlySet<string>>()
+  for (const rule of rules.filter((rule) => isReliable(rule, installation))) {
+    const id = Names.table(rule)
+    const { exact = [] } = installation.declared.get(rule.name) ?? {}
+    const columns = exact.map((column) => ColumnKinds.nameOf(column, rule.kinds?.get(column)))
+    tables.set(id, new Set([...(tables.get(id) ?? []), ...columns]))
+  }
+  return tables
+}
+
+const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
+
+/**
+ * A table has two marks. The first covers the database's history, the last lost note and the partitions, and all
+ * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
+ * columns does not change it.
+ */
+const findingsOf = (rules: ReadonlyArray<Rule>, installation: Installation): ReadonlyArray<Marks.Finding> => {
+  const { declared, history, lastLoss } = installation
+  const members = new Map<string, ReadonlyArray<string>>()
+  for (const { name } of rules) {
+    const all = [...(members.get(Names.queue(name)) ?? []), declared.get(name)?.members ?? ""]
+    members.set(Names.queue(name), [...new Set(all)].sort())
+  }
+  return rules.map((rule) => {
+    const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
+    const kinds = rule.columns.map((column) => rule.kinds?.get(column))
+    return {
+      tags: TableTagPrefix.ofAllReaders(TableTags.ofTable(rule.schema, rule.table)).map(ReservedKeys.tag),
+      marks: [
+        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue)]) },
+        {
+          key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
+          value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
+        }
+      ],
+      isReliable: isReliable(rule, installation)
+    }
+  })
+}
+
+/**
+ * The warnings about columns that seem to hold secrets. A column gets one warning, however many declarations name it.
+ */
+const ofExposed = (rules: ReadonlyArray<Rule>) =>
+  new Set(
+    rules.flatMap((rule) =>
+      [...(rule.kinds ?? [])]
+        .filter(([column, kind]) => Secrets.isExposed(column, kind))
+        .map(
+          ([column]) =>
+            `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} seems to hold secrets, and its values appear in the cache's keys. Give it the kind "secret" in Outbox.table, which hashes them`
+        )
+    )
+  )
+
+/** Logs what the user should change. */
+const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
+  Effect.gen(function* () {
+    for (const warning of ofExposed(rules)) yield* Effect.logWarning(warning)
+    const own = new Set(rules.map(({ name }) => name))
+    for (const rule of rules) {
+      const { exact = [], rules: installed = [] } = declared.get(rule.name) ?? {}
+      for (const [column, kind] of rule.kinds ?? []) {
+        if (exact.includes(column)) continue
+        yield* Effect.logWarning(
+          `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} does not have a type of the kind ${quoted(kind)}, or has a nondeterministic collation, so its readers depend on the whole table`
+        )
+      }
+      for (const other of installed.filter((name) => !own.has(name))) {
+        own.add(other)
+        yield* Effect.logInfo(
+          `GhostDB outbox: ${Names.table(rule)} also has triggers for other columns or kinds. When no process uses them, run the SQL of Outbox.removal(${quoted(other)})`
+        )
+      }
+    }
+  })
+
+/** Warns of the rules that share their queues, unless they already did at the previous check. */
+const warnOfShared = (rules: ReadonlyArray<Rule>, { shared }: Installation, before?: Installation) =>
+  Effect.forEach(rules, (rule) => {
+    const others = shared.get(rule.name)
+    return others === undefined || before?.shared.has(rule.name) === true
+      ? Effect.void
+      : Effect.logWarning(SharedQueues.warning(rule, others))
+  })
+
+/** Makes the guard, which works until the scope closes. */
+export const make = ({
+  backend,
+  health,
+  installation,
+  rules: all
+}: Settings): Effect.Effect<Guard, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const rules = all.filter(({ kinds }) => kinds !== undefined)
+    yield* advise(rules, installation)
+    yield* warnOfShared(all, installation)
+    let [latest, tables] = [installation, tablesOf(rules, installation)]
+    const { start, update } = yield* Marks.make({ backend, health, findings: findingsOf(rules, installation) })
+    const onChecked = (checked: Installation) =>
+      Effect.suspend(() => {
+        const warned = warnOfShared(all, checked, latest)
+        latest = checked
+        tables = tablesOf(rules, checked)
+        return Effect.zipRight(warned, update(findingsOf(rules, checked)))
+      })
+    return { start, tables: () => tables, onChecked }
+  })

@@ -1,0 +1,139 @@
+/**
+ * The outbox's metrics and alarms. The gauges are worked out from how long ago the loops last reported, by a fiber that
+ * waits for nothing but the clock. So they go bad by themselves when a loop hangs.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Metric from "effect/Metric"
+import { quoted } from "../../../core/model/shown.js"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import * as Instrument from "../../../core/runtime/Instrument.js"
+import * as Names from "../declare/Names.js"
+import type { Installation } from "./Installation.js"
+
+/** The shortest pause between two checks of the installation, in milliseconds. */
+export const checkInterval = 5000
+
+/** A rule with a greater lag is unhealthy, in milliseconds. */
+const longestLag = 5000
+
+/** For how many milliseconds a note that is lost or set aside keeps the alarm on, so that a scrape sees it. */
+const alarmTime = 60_000
+
+/**
+ * A process that starts within this many milliseconds of a loss reports it: no process may have been running at the
+ * time.
+ */
+const lossMemory = 86_400_000
+
+export interface Health {
+  /** A poll has ended, and found the oldest note of each rule to have this age in seconds. */
+  readonly polled: (ages: ReadonlyMap<string, number>) => Effect.Effect<void>
+  readonly checked: (installation: Installation) => Effect.Effect<void>
+  readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
+  readonly failed: (message: string, cause: Cause.Cause<unknown>) => Effect.Effect<void>
+  readonly warn: (message: string, detail: unknown) => Effect.Effect<void>
+  /** Keeps the gauges up to date until it is interrupted. */
+  readonly watch: Effect.Effect<never>
+}
+
+const metricsOf = (rule: string) => {
+  const labels = { "ghostdb.outbox.rule": rule }
+  const notes = (outcome: string) =>
+    Instrument.counter("ghostdb.outbox.notes", "Noted rows that this process has taken, by outcome", {
+      ...labels,
+      outcome
+    })
+  return {
+    healthy: Instrument.gauge("ghostdb.outbox.healthy", "1 while all changes are noted and applied in time", labels),
+    lag: Instrument.gauge("ghostdb.outbox.lag", "The age of the oldest note that is not applied, in seconds", labels),
+    applied: notes("applied"),
+    postponed: notes("postponed"),
+    rejected: notes("rejected")
+  }
+}
+
+export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect.Effect<Health> =>
+  Effect.map(Effect.clock, (clock) => {
+    const now = () => Fibers.now(clock)
+    const metrics = new Map(rules.map((rule) => [rule, metricsOf(rule)]))
+    const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
+    const alarmEnds = new Map<string, number>()
+    let poll = { at: now(), ages: new Map() as ReadonlyMap<string, number> }
+    let check = { at: now(), broken: [] as ReadonlyArray<string> }
+    let hasChecked = false
+    let reportedLoss: number | undefined
+
+    const nextLog = new Map<string, number>()
+    /** Logs each message at most once a minute. */
+    const throttled = (log: typeof Effect.logWarning) => (message: string, detail: unknown) =>
+      Effect.suspend(() => {
+        if (now() < (nextLog.get(message) ?? -Infinity)) return Effect.void
+        nextLog.set(message, now() + 60_000)
+        return log(`GhostDB outbox: ${message}:`, detail)
+      })
+    const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
+    const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
+
+    /**
+     * Updates the gauges. The time by which a poll is overdue counts as lag, since a note may have waited that long.
+     */
+    const publish = (at: number) =>
+      Effect.gen(function* () {
+        for (const [rule, { healthy, lag }] of metrics) {
+          const age = poll.ages.get(rule)
+          const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
+          const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
+          const isWell = millis <= longestLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
+          yield* Metric.update(lag, millis / 1000)
+          yield* Metric.update(healthy, isWell ? 1 : 0)
+          if (millis > longestLag)
+            yield* warn(`the rule ${quoted(rule)} is late`, `${Math.round(millis / 1000)} seconds`)
+        }
+      })
+
+    return {
+      warn,
+      polled: (ages) =>
+        Effect.suspend(() => {
+          poll = { at: now(), ages }
+          return publish(poll.at)
+        }),
+      checked: ({ broken, lastLoss, outdated }) =>
+        Effect.gen(function* () {
+          check = { at: now(), broken: broken.map(Names.queue) }
+          const names = (some: ReadonlyArray<string>) => some.map(quoted).join(", ")
+          if (broken.length > 0) {
+            const remedy = "mend the rule or run the SQL of Outbox.migration, then flush the cache"
+            yield* alarm(`changes are not noted for ${names(broken)}: a table, column or trigger is missing`, remedy)
+          }
+          for (const [release, some] of Object.entries(outdated)) {
+            yield* warn(`${release} has installed triggers for ${names(some)}`, "run the SQL of Outbox.migration")
+          }
+          if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossMemory) {
+            reportedLoss = lastLoss.at
+            // With a long `pollInterval`, a running process may learn of a loss long after it.
+            for (const rule of rules) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
+            const when = new Date(lastLoss.at).toISOString()
+            yield* alarm("a write has left no note", `it was at ${when}. PostgreSQL's log says why. Flush the cache`)
+          }
+          hasChecked = true
+          yield* publish(now())
+        }),
+      count: (rule, outcome, rows) =>
+        Effect.suspend(() => {
+          const counter = metrics.get(rule)?.[outcome]
+          if (outcome === "rejected" && rows > 0) raise(rule, now() + alarmTime)
+          return counter === undefined ? Effect.void : Metric.incrementBy(counter, rows)
+        }),
+      // PostgreSQL's reason is the cause of an `SqlError`, whose own message is always the same.
+      failed: (message, cause) =>
+        Effect.zipRight(Metric.increment(errors), warn(message, Cause.pretty(cause, { renderErrorCause: true }))),
+      watch: Effect.forever(
+        Effect.zipRight(
+          Effect.sleep(500),
+          Effect.suspend(() => publish(now()))
+        )
+      )
+    }
+  })

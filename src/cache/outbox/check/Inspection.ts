@@ -1,0 +1,176 @@
+/**
+ * Reads from the catalog whether the rules' triggers work. One query does that for a list of rules, since planning it
+ * costs many times as much as running it for one rule.
+ *
+ * The query's answer is kept while the fingerprint stays the same. So the query may read only the rows that
+ * `Fingerprint.ts` covers, and only in its own snapshot. Functions such as `to_regprocedure` see the catalog at another
+ * moment. The tables' names need such a function because of the `search_path`, so the fingerprint includes its results.
+ */
+import * as Effect from "effect/Effect"
+import * as WriteDetection from "../connection/WriteDetection.js"
+import * as ColumnKinds from "../declare/ColumnKinds.js"
+import * as Names from "../declare/Names.js"
+import { literal } from "../declare/Quote.js"
+import type { Rule } from "../declare/Rule.js"
+import * as Compat from "../install/Compat.js"
+import * as TriggerFunction from "../install/TriggerFunction.js"
+import * as Triggers from "../install/Triggers.js"
+import * as Fingerprint from "./Fingerprint.js"
+import type * as LostCommits from "./LostCommits.js"
+import * as SharedQueues from "./SharedQueues.js"
+
+/** What the catalog says of a declared table. */
+export interface Declared {
+  /** The columns whose types are of the declared kinds. */
+  readonly exact: ReadonlyArray<string>
+  /** A text that changes whenever one of the table's triggers is made, dropped, disabled or enabled. */
+  readonly triggers: string
+  /** A text that changes when the table is replaced, or gains or loses a partition. */
+  readonly members: string
+  /** The names of all the table's installed rules, including the rules of other deploys. */
+  readonly rules: ReadonlyArray<string>
+}
+
+export interface Inspection {
+  /** The value of `Fingerprint.of` in the same snapshot. */
+  readonly fingerprint: string
+  /** The names of the rules for which a change may leave no note. */
+  readonly broken: ReadonlyArray<string>
+  /** The other tables whose programs may take a rule's notes, by the names of the rules that have any. */
+  readonly shared: ReadonlyMap<string, ReadonlyArray<SharedQueues.Installed>>
+  /** The names of the rules whose triggers are out of date, by the release that has installed them. */
+  readonly outdated: Readonly<Record<string, ReadonlyArray<string>>>
+  /** The names of the rules whose triggers work and send no `NOTIFY`. */
+  readonly silent: ReadonlyArray<string>
+  /** The declared tables, by the names of their rules. */
+  readonly declared: ReadonlyMap<string, Declared>
+  /** The functions that may write, as `WriteDetection.ts` knows them. */
+  readonly functions: ReadonlySet<string>
+}
+
+/** A rule as a row of `given`. */
+const rowOf = (rule: Rule) => ({
+  name: rule.name,
+  table_name: Names.table(rule),
+  noter_name: Names.functions(rule.name)[0],
+  former_name: Names.functions(rule.name)[1],
+  columns: rule.columns,
+  marks: TriggerFunction.marksOf(rule),
+  of_row: Names.trigger("row", rule.name),
+  of_truncate: Names.trigger("truncate", rule.name),
+  of_update: Names.trigger("update", rule.name),
+  of_merge: Names.trigger("merge", rule.name),
+  of_statements: Triggers.statementTriggers(rule),
+  kinds: rule.kinds && [...rule.kinds].map(([column_name, kind]) => ({ column_name, kind }))
+})
+
+const given = `select *, to_regclass(table_name) as root from jsonb_to_recordset($1::text::jsonb) as rules (
+    name text, table_name text, noter_name name, former_name name, columns name[], marks text[],
+    of_row name, of_truncate name, of_update name, of_merge name, of_statements name[], kinds jsonb)`
+
+/** One rule's row in the answer. */
+interface State {
+  readonly name: string
+  readonly root: string | null
+  readonly works: boolean | null
+  readonly notifies: boolean
+  readonly installed_by: string | null
+  readonly declared: Omit<Declared, "rules"> | null
+}
+
+/**
+ * A query for the {@link State} of each rule. A rule works if its table has its columns, its function notes them, and
+ * each write fires a trigger. `Triggers.ts` explains the letters.
+ */
+const statesIn = (home: string) => {
+  // The source is copied, so that it is unpacked only once.
+  const lookUp = (name: string) =>
+    `left join lateral (select oid, prosrc || '' from pg_proc where proname = ${name} and pronamespace = ${home} and pronargs = 0 offset 0)`
+  const notesColumns = (source: string) =>
+    `${source} is not null and not exists (select from unnest(marks) as mark where strpos(${source}, mark) = 0)`
+  const count = (names: string, states: string) =>
+    `(select count(*) from pg_trigger where tgrelid = member and tgfoid = noter and tgname = ${names} and tgenabled in (${states}))`
+  const notifies = (noter: string, source: string) => `tgfoid = ${noter} and strpos(${source}, 'pg_notify(') > 0`
+  const installedBy = Compat.installedBy({
+    table: "root",
+    source: "source",
+    formerName: "former_name",
+    ofUpdate: "of_update",
+    ofMerge: "of_merge"
+  })
+  return `
+    select name, root::oid::text as root, (
+      columns <@ array(select attname from pg_attribute where attrelid = root and attgenerated <> 'v') and (
+        ${notesColumns("source")} and (
+          select bool_or(member = root and on_truncate) and bool_and(on_replicated or not is_subscribed)
+            and (bool_and(on_rows) or ${Triggers.canPack("root")}
+            and bool_or(member = root and on_statements) and bool_and(on_rows or on_statements and on_replicated))
+          from (${Triggers.membersOf("root")}) as members, lateral (select
+            ${count("of_row", "'O', 'A'")} = 1 as on_rows, ${count("of_row", "'R', 'A'")} = 1 as on_replicated,
+            exists (select from pg_subscription_rel where srrelid in (root, member)) as is_subscribed,
+            ${count("of_truncate", "'O', 'A'")} = 1 as on_truncate,
+            ${count("any (of_statements)", "'O', 'A'")} = 3 as on_statements offset 0) as fires
+        ) or ${notesColumns("former_source")} and ${Compat.hasTriggers("root", "former")}
+      )
+    ) as works, ${installedBy} as installed_by, exists (
+      select from pg_trigger where tgrelid = root and (${notifies("noter", "source")} or ${notifies("former", "former_source")})
+    ) as notifies, (
+      select json_build_object('exact', array(
+          select column_name from jsonb_to_recordset(kinds) as declared (column_name name, kind text)
+          where ${ColumnKinds.holds("root", "column_name", "kind")}),
+        'triggers', md5(string_agg(oid || ':' || xmin, ' ' order by oid)), 'members', md5(array_agg(distinct tgrelid)::text))
+      from pg_trigger where tgfoid = noter and tgrelid = any (array(${Triggers.membersOf("root")})) having kinds is not null
+    ) as declared
+    from given ${lookUp("noter_name")} as of_today (noter, source) on true
+      ${lookUp("former_name")} as of_before (former, former_source) on true`
+}
+
+type Row = Readonly<Record<"fingerprint" | "functions" | "installed" | "states", string>>
+
+/** Inspects the rules of the outbox in a schema. */
+export const run = <E>(
+  query: LostCommits.Query<E>,
+  schema: string,
+  rules: ReadonlyArray<Rule>
+): Effect.Effect<Inspection, E> =>
+  Effect.gen(function* () {
+    const names = rules.map(({ name }) => name)
+    const home = `(select oid from pg_namespace where nspname = ${literal(schema)})`
+    const [row] = yield* query<Row>(
+      `with given as materialized (${given})
+       select ${Fingerprint.of("select root::oid from given")} as fingerprint, ${WriteDetection.functions} as functions,
+         ${SharedQueues.installed(home, names)}::text as installed,
+         (select json_agg(state)::text from (${statesIn(home)}) as state) as states`,
+      JSON.stringify(rules.map(rowOf))
+    )
+    const states: ReadonlyArray<State> = JSON.parse(row?.states ?? "[]")
+    const installed: ReadonlyArray<SharedQueues.Installed> = JSON.parse(row?.installed ?? "[]")
+    const working = new Set(states.filter(({ works }) => works).map(({ name }) => name))
+    const outdated: Record<string, ReadonlyArray<string>> = {}
+    for (const { installed_by: release, name } of states) {
+      if (release) outdated[release] = [...(outdated[release] ?? []), name]
+    }
+    const byQueue = new Map<string, ReadonlyArray<SharedQueues.Installed>>()
+    const inQueueOf = (name: string) => byQueue.get(Names.queue(name)) ?? []
+    for (const one of installed) byQueue.set(Names.queue(one.rule), [...inQueueOf(one.rule), one])
+    const ownTables = new Set(states.map(({ name, root }) => `${Names.queue(name)} ${root}`))
+    const othersOf = (rule: Rule) =>
+      inQueueOf(rule.name).filter(
+        (one) => !ownTables.has(`${Names.queue(rule.name)} ${one.oid}`) && SharedQueues.mayBeTaken(rule, one)
+      )
+    const rulesOn = (root: string | null, name: string) =>
+      inQueueOf(name).flatMap(({ oid, rule }) => (oid === root ? rule : []))
+    return {
+      fingerprint: row?.fingerprint ?? "",
+      broken: names.filter((name) => !working.has(name)),
+      shared: new Map(rules.map((rule) => [rule.name, othersOf(rule)] as const).filter(([, { length }]) => length > 0)),
+      outdated,
+      silent: states.filter(({ notifies, works }) => works && !notifies).map(({ name }) => name),
+      declared: new Map(
+        states.flatMap(({ declared, name, root }) =>
+          declared ? [[name, { ...declared, rules: rulesOn(root, name) }]] : []
+        )
+      ),
+      functions: WriteDetection.wordsOf(row?.functions ?? "[]")
+    }
+  })

@@ -1,0 +1,90 @@
+/**
+ * Finds the outbox in the database, and what is wrong with it. It reads only the catalog, so it works however damaged
+ * the outbox is.
+ */
+import * as Effect from "effect/Effect"
+import * as Names from "../declare/Names.js"
+import { array, literal } from "../declare/Quote.js"
+import type { Rule } from "../declare/Rule.js"
+import * as Compat from "../install/Compat.js"
+import * as NoteColumns from "../install/NoteColumns.js"
+import * as Fingerprint from "./Fingerprint.js"
+import * as Inspection from "./Inspection.js"
+import * as LostCommits from "./LostCommits.js"
+import * as Stamps from "./Stamps.js"
+
+export interface Installation extends Inspection.Inspection {
+  readonly schema: string
+  /** The values of `Stamps.exact` and `Stamps.rough` from before the rules were inspected. */
+  readonly stamp: string
+  readonly roughStamp: string
+  /** A text that changes when commits or their notes may have been lost. */
+  readonly history: string
+  /** No transaction with this id or a higher id had ended when the installation was read. */
+  readonly horizon: number
+  readonly layout: NoteColumns.Layout
+  /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
+  readonly lastLoss: { readonly at: number; readonly age: number } | undefined
+}
+
+type OfDatabase = "stamp" | "rough" | "fingerprint" | "history" | "horizon" | "now"
+
+type Row = Readonly<Record<OfDatabase | "schema" | "file" | "is_upgraded" | "lost", string | null>>
+
+/**
+ * A query for everything in an {@link Installation} but the inspection. `history` is the expression of `LostCommits.ts`.
+ */
+const summary = (option: string | undefined, rules: ReadonlyArray<Rule>, history: string) => {
+  const names = rules.map(({ name }) => name)
+  const schema =
+    option === undefined ? `coalesce((${Names.findSchema(names)}), ${literal(Names.ownSchema)})` : literal(option)
+  const object = (nameIn: (schema: string) => string) => {
+    const cases = Names.homes(option).map((home) => `when ${literal(home)} then ${literal(nameIn(home))}`)
+    return `to_regclass(case schema ${cases.join(" ")} end)`
+  }
+  const tables = `select to_regclass(name)::oid from unnest(${array(rules.map(Names.table), "text")}) as name`
+  return `select ${Stamps.exact(option, names)} as stamp, ${Stamps.rough(option)} as rough,
+      ${Fingerprint.of(tables)} as fingerprint, ${history} as history,
+      txid_snapshot_xmax(txid_current_snapshot())::text as horizon, (extract(epoch from clock_timestamp()) * 1000)::text as now,
+      schema, pg_relation_filenode(${object(Names.notes)})::text as file,
+      (${object(Names.newNotes)} is not null)::text as is_upgraded, pg_sequence_last_value(${object(Names.lastLoss)})::text as lost
+    from (select ${schema}::text as schema offset 0) as outbox`
+}
+
+/** Reads the installation from the catalog. */
+export type Reader = <E>(query: LostCommits.Query<E>) => Effect.Effect<Installation, E>
+
+/**
+ * Makes a reader that inspects the rules only if the catalog has changed since its last inspection. `rules` must not be
+ * empty.
+ */
+export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>): Reader => {
+  const withHistory = LostCommits.make()
+  /** The last inspection. `place` identifies the server and the schema that were inspected. */
+  let last: { readonly place: string; readonly inspection: Inspection.Inspection } | undefined
+  return (query) =>
+    withHistory(query, (history) =>
+      Effect.gen(function* () {
+        const [row] = yield* query<Row>(summary(option, rules, history))
+        const schema = row?.schema ?? Names.ownSchema
+        const place = `${row?.history} ${schema}`
+        const inspection =
+          last?.place === place && last.inspection.fingerprint === row?.fingerprint
+            ? last.inspection
+            : yield* Inspection.run(query, schema, rules)
+        last = { place, inspection }
+        return {
+          ...inspection,
+          ...(row?.file ? {} : { broken: rules.map(({ name }) => name), silent: [] }),
+          schema,
+          stamp: row?.stamp ?? "",
+          roughStamp: row?.rough ?? "",
+          // The table of notes gets another file when it is truncated or made anew.
+          history: `${row?.history} ${row?.file}`,
+          horizon: Number(row?.horizon),
+          layout: row?.is_upgraded === "true" ? NoteColumns.current : Compat.layout,
+          lastLoss: row?.lost ? { at: Number(row.lost), age: Number(row.now) - Number(row.lost) } : undefined
+        }
+      })
+    )
+}

@@ -1,0 +1,216 @@
+/**
+ * Invalidates a declared table when its marks change. A mark is a text that changes when a change of the table may have
+ * left no note. The cache keeps the marks under which its entries were made, since no process may have seen the change.
+ *
+ * A process compares with the cache only at its start, and afterwards with what it has seen itself. So processes that
+ * disagree, as those of two databases do, cannot keep invalidating each other.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type * as Scope from "effect/Scope"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as Batch from "../../../core/backend/Batch.js"
+import { fromEither } from "../../../core/model/fromEither.js"
+import { ttlForServer } from "../../../core/model/Ttl.js"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import * as PendingRemovals from "../../flight/PendingRemovals.js"
+import * as TagVersions from "../../tags/TagVersions.js"
+import * as RealTime from "../connection/RealTime.js"
+import type { Health } from "./Health.js"
+
+/** For how many milliseconds a mark outlives the last process. */
+const lifetime = 30 * 86_400_000
+
+/** The pause between renewals, in milliseconds. It is short because a server may also evict or lose a mark. */
+const renewalPause = 60_000
+
+/** The pause after the cache has failed, in milliseconds. */
+const retryDelay = 200
+
+const otherState =
+  "GhostDB outbox: declared tables are invalidated, because the database or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
+
+export interface Mark {
+  readonly key: string
+  readonly value: string
+}
+
+/** What a check has found of a table. */
+export interface Finding {
+  /** The keys of the table's tags. Each reader of the table has one of these tags. */
+  readonly tags: ReadonlyArray<string>
+  readonly marks: ReadonlyArray<Mark>
+  /** False while the table's changes may not reach this cache. */
+  readonly isReliable: boolean
+}
+
+export interface Settings {
+  /** The back end of the cache, which must not fail open. */
+  readonly backend: Backend
+  readonly health: Health
+  /** What the layer has found at its start. */
+  readonly findings: ReadonlyArray<Finding>
+}
+
+export interface Marks {
+  /** Ends when the cache has no entry from before a change of the marks. `backlog` runs before reads may hit again. */
+  readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
+  /** Takes later findings of the same tables, and tries once to invalidate the tables that need it. */
+  readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
+}
+
+/**
+ * A declared table. While its entries may be old, its tags are listed in `Unsent`, so this process's reads of these
+ * entries miss.
+ */
+interface Table extends PendingRemovals.Sender {
+  finding: Finding
+  /** What is to be done next. */
+  step: "compare" | "invalidate" | "record" | "done"
+}
+
+const isSame = (one: Finding, other: Finding) => one.marks.every(({ value }, at) => value === other.marks[at]?.value)
+
+/** Makes the keeper of the marks, which works until the scope closes. */
+export const make = ({ backend, findings, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const unsent = PendingRemovals.of(backend.context)
+    const tables = findings.map(
+      (finding): Table => ({
+        finding,
+        step: finding.isReliable ? "compare" : "invalidate",
+        // No write has this place, so no write takes the table's tags out of `Unsent`.
+        place: "\0outbox",
+        cancel: () => {}
+      })
+    )
+    let phase: "starting" | "running" | "closed" = "starting"
+    const isCompared = yield* Effect.makeLatch(false)
+    const publish = () => {
+      if (tables.every(({ step }) => step === "record" || step === "done")) isCompared.unsafeOpen()
+      for (const table of tables) {
+        const isDoubted = phase === "starting" || table.step === "invalidate" || !table.finding.isReliable
+        for (const key of table.finding.tags) unsent[isDoubted && phase !== "closed" ? "add" : "delete"](key, table)
+      }
+    }
+    yield* Effect.acquireRelease(Effect.sync(publish), () =>
+      Effect.sync(() => {
+        phase = "closed"
+        publish()
+      })
+    )
+
+    /** The values that the cache has under the keys of these marks. */
+    const read = (marks: ReadonlyArray<Mark>) =>
+      Effect.gen(function* () {
+        const keys = [...new Set(marks.map(({ key }) => key))]
+        const reads = yield* fromEither(Either.all(yield* backend.getMany(keys, { fresh: true })))
+        return Batch.zip(
+          keys,
+          reads.map((read) => (read._tag === "Hit" ? read.value : undefined))
+        )
+      })
+
+    const write = (marks: ReadonlyArray<Mark>) => {
+      const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
+      return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Either.all(answers)))
+    }
+
+    const marksOf = (some: ReadonlyArray<Finding>) => some.flatMap(({ marks }) => marks)
+    const tagsOf = (some: ReadonlyArray<Finding>) => [...new Set(some.flatMap(({ tags }) => tags))]
+
+    /**
+     * Runs `work` for the tables that are at `step`. A table whose finding `update` has replaced meanwhile keeps its
+     * new step.
+     */
+    const take = <A, E>(
+      step: Table["step"],
+      work: (some: ReadonlyArray<Finding>) => Effect.Effect<A, E>,
+      next: (finding: Finding, result: A) => Table["step"]
+    ) =>
+      Effect.gen(function* () {
+        const due = tables.filter((table) => table.step === step).map((table) => [table, table.finding] as const)
+        if (due.length === 0) return
+        const result = yield* work(due.map(([, finding]) => finding))
+        for (const [table, finding] of due) if (table.finding === finding) table.step = next(finding, result)
+        publish()
+      })
+
+    const compare = take(
+      "compare",
+      // Another process may just have invalidated the table, and a near cache would hear of that too late.
+      (some) =>
+        read(marksOf(some)).pipe(
+          Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
+          Effect.tap((stored) => {
+            const differs = marksOf(some).some(({ key, value }) => (stored.get(key) ?? value) !== value)
+            return differs ? Effect.logInfo(otherState) : Effect.void
+          })
+        ),
+      ({ marks }, stored) => (marks.every(({ key, value }) => stored.get(key) === value) ? "record" : "invalidate")
+    )
+    const invalidate = take(
+      "invalidate",
+      (some) => TagVersions.expire(backend, tagsOf(some)),
+      () => "record"
+    )
+    const record = take(
+      "record",
+      (some) => write(marksOf(some)),
+      () => "done"
+    )
+
+    const isUnfinished = yield* Effect.makeLatch(false)
+    const turns = Effect.unsafeMakeSemaphore(1)
+    const warn = (cause: Cause.Cause<unknown>) =>
+      health.warn(
+        "the cache cannot be compared with the database, so values that read a table may miss",
+        Cause.pretty(cause)
+      )
+    const settle = turns.withPermits(1)(
+      Effect.catchAllCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
+        Effect.zipRight(warn(cause), isUnfinished.open)
+      )
+    )
+
+    /**
+     * Renews the marks in the cache. A mark that another process has replaced is left alone, since that process may
+     * know better.
+     */
+    const renew = Effect.gen(function* () {
+      const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ finding }) => finding))
+      if (marks.length === 0) return
+      const stored = yield* read(marks)
+      const own = marks.filter(({ key, value }) => (stored.get(key) ?? value) === value)
+      if (own.length > 0) yield* write(own)
+    })
+
+    const loops: ReadonlyArray<Effect.Effect<unknown>> = [
+      Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
+      // A renewal that fails costs a miss at most.
+      Effect.all([Effect.sleep(renewalPause), Effect.exit(turns.withPermits(1)(renew))])
+    ]
+    for (const loop of tables.length === 0 ? [] : loops) {
+      yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
+    }
+
+    return {
+      start: (backlog) =>
+        Effect.gen(function* () {
+          yield* Effect.all([settle, isCompared.await, backlog])
+          if (phase === "starting") phase = "running"
+          publish()
+        }),
+      update: (later) =>
+        Effect.suspend(() => {
+          // Other processes may still store values of a table that is not reliable, until their next check.
+          const changed = [...Batch.zip(tables, later)].filter(
+            ([{ finding }, next]) => !next.isReliable || !isSame(finding, next)
+          )
+          for (const [table, finding] of changed) Object.assign(table, { finding, step: "invalidate" })
+          publish()
+          return changed.length === 0 ? Effect.void : settle
+        })
+    }
+  })

@@ -1,0 +1,33 @@
+/**
+ * Expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They need no
+ * rights.
+ */
+import * as Names from "../declare/Names.js"
+import { array, identifier, literal } from "../declare/Quote.js"
+
+/**
+ * An expression whose text changes when the table of notes, or the function of one of these rules, is made, dropped or
+ * renamed.
+ */
+export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
+  const homes = array(Names.homes(option), "name")
+  const inHome = `in (select oid from pg_namespace where nspname = any (${homes}))`
+  return `array(
+    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new') and relnamespace ${inHome}
+    union all select oid from pg_proc where proname = any (${array(rules.flatMap(Names.functions), "name")}) and pronamespace ${inHome}
+    order by 1)::text`
+}
+
+/**
+ * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
+ * It names no rule and has one subquery, so it is cheap enough for each look at the notes. The names of the rules'
+ * functions and of the outbox's own lie in one range of the index on `pg_proc`.
+ */
+export const rough = (option: string | undefined): string => {
+  const namespace = (home: string) => `to_regnamespace(${literal(identifier(home))})`
+  const tables = (home: string) => `case when has_schema_privilege(${namespace(home)}, 'usage') then
+    concat(to_regclass(${literal(Names.notes(home))})::oid, '/', to_regclass(${literal(Names.newNotes(home))})::oid) end`
+  const [homes, [first, last]] = [Names.homes(option), Names.functions("")]
+  return `concat_ws(' ', ${homes.map(tables).join(", ")}, (select sum(hashtext(xmin::text)) from pg_proc
+    where proname > ${literal(first)} and proname < ${literal(last.replace(/_$/, "`"))} and pronamespace in (${homes.map(namespace).join(", ")})))`
+}

@@ -1,0 +1,66 @@
+/**
+ * Keeps what the layer knows of its installation up to date. It sends no queries to an idle database, so that the
+ * database can sleep.
+ */
+import * as Effect from "effect/Effect"
+import type { Query, Session } from "../connection/Session.js"
+import * as Names from "../declare/Names.js"
+import type { Rule } from "../declare/Rule.js"
+import { checkInterval, type Health } from "./Health.js"
+import type * as Installation from "./Installation.js"
+import * as Stamps from "./Stamps.js"
+
+export interface Settings {
+  readonly query: Session
+  /** The option `schema`. */
+  readonly option: string | undefined
+  readonly rules: ReadonlyArray<Rule>
+  readonly read: Installation.Reader
+  readonly health: Health
+  /** Runs after each check. */
+  readonly onChecked: (installation: Installation.Installation) => Effect.Effect<void>
+  /** What the layer has found at its start. */
+  readonly installation: Installation.Installation
+}
+
+export interface Watch {
+  readonly current: () => Installation.Installation
+  /** The schemas that the outbox may be in. */
+  readonly homes: ReadonlyArray<string>
+  /** The expression of `Stamps.rough`. */
+  readonly roughStamp: string
+  /** Reads the installation at once. */
+  readonly check: Query<void>
+  /** Reads the installation at once if its stamp has changed. */
+  readonly follow: Query<void>
+  /** Tells that the database is awake, so that a check follows. */
+  readonly used: Effect.Effect<unknown>
+  /** Checks until it is interrupted. */
+  readonly run: Effect.Effect<never>
+}
+
+export const make = ({ health, installation, onChecked, option, query, read, rules }: Settings): Effect.Effect<Watch> =>
+  Effect.gen(function* () {
+    let current = installation
+    yield* health.checked(current)
+    const isUsed = yield* Effect.makeLatch(false)
+    const names = rules.map(({ name }) => name)
+    const [stamp, roughStamp] = [Stamps.exact(option, names), Stamps.rough(option)]
+    const check = Effect.gen(function* () {
+      current = yield* read(query)
+      yield* health.checked(current)
+      yield* onChecked(current)
+    })
+    const follow = Effect.gen(function* () {
+      const [row] = yield* query<Record<"stamp" | "rough", string>>(`select ${stamp} as stamp, ${roughStamp} as rough`)
+      if (row?.stamp === current.stamp) current = { ...current, roughStamp: row.rough }
+      else yield* check
+    })
+    const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
+      Effect.catchAllCause((cause) =>
+        Effect.zipRight(health.failed("its triggers cannot be checked", cause), isUsed.open)
+      ),
+      Effect.forever
+    )
+    return { current: () => current, homes: Names.homes(option), roughStamp, check, follow, used: isUsed.open, run }
+  })

@@ -1,0 +1,63 @@
+/** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
+// biome-ignore-all lint/suspicious/noTsIgnore: the error occurs only in the declarations, beside no @effect/sql
+/** @ts-ignore: A program with a driver need not have this package. */
+import type * as SqlClient from "@effect/sql/SqlClient"
+/** @ts-ignore: A program with a driver need not have this package. */
+import type * as SqlError from "@effect/sql/SqlError"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
+import * as SilentConnection from "./SilentConnection.js"
+
+/**
+ * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.
+ *
+ * @category errors
+ * @since 0.6.0
+ */
+export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb/DriverError")("DriverError", {
+  cause: Schema.Unknown
+}) {
+  override get message(): string {
+    const { cause } = this
+    // A connection that each address of a name has refused fails with an error that has only a code.
+    const reason = cause instanceof Error ? cause.message || Reflect.get(cause, "code") : cause
+    return `a query of the outbox has failed: ${String(reason)}`
+  }
+}
+
+export type Failure = SqlError.SqlError | DriverError
+
+export interface Connection {
+  /**
+   * Runs a statement without preparing it, because a prepared statement would keep the plan that was made for an empty
+   * table.
+   */
+  readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
+  /**
+   * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, it is
+   * used instead of `begin`.
+   */
+  readonly atOnce?:
+    | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
+    | undefined
+  /**
+   * Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end.
+   */
+  readonly abandon: () => "leave" | "interrupt"
+}
+
+/** Reserves a connection until the scope closes. */
+export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
+
+/**
+ * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped
+ * driver, the hook ignores them, so that the outbox does not wait for itself.
+ */
+export const signature = "\n/* ghostdb outbox */"
+
+export const ofClient = (sql: SqlClient.SqlClient): Pool =>
+  Effect.map(sql.reserve, (connection) => ({
+    run: (text, parameters = []) => connection.executeUnprepared(text + signature, [...parameters], undefined),
+    abandon: () => SilentConnection.abandon(connection)
+  }))

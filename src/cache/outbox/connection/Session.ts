@@ -1,0 +1,186 @@
+/**
+ * Runs one query of the outbox on the user's pool. Each query has a short transaction of its own, so that the defaults
+ * of the user's sessions do not apply to it, and the outbox holds no connection and no lock while it waits for the
+ * cache. The frequent queries, of polls and of writers who wait, are sent bare, in one round trip, as long as that
+ * works.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Compat from "../install/Compat.js"
+import type { Connection, Failure, Pool } from "./Pool.js"
+import * as RealTime from "./RealTime.js"
+
+/** For how many milliseconds a query may wait for its connection and its answer. */
+const timeout = 5000
+
+export class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly message: string }> {}
+
+export type Query<A> = Effect.Effect<A, Failure | NoAnswer>
+
+/** Runs a query. Parameters and results are texts, which no driver's type parsers change. */
+type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<ReadonlyArray<Row>>
+
+export interface Session extends Run {
+  /**
+   * Runs a query that needs no settings for its plan. It must touch the notes only where {@link hasLevel} holds, and
+   * give that as the text column `is_fit` of its first row. If it writes, it must also evaluate {@link isFit}, which
+   * makes the settings for its commit.
+   */
+  readonly bare: Run
+}
+
+/**
+ * The level of a query's transaction. It is set explicitly, because under `SERIALIZABLE` a read of the notes would
+ * abort transactions that write notes.
+ */
+const level = "isolation level read committed"
+
+/**
+ * The settings that a query can also make for itself. `synchronous_commit` is off, since a note that comes back after a
+ * crash is only applied once more.
+ */
+const lateSettings = { ...Compat.settings, synchronous_commit: "off" }
+
+const settings = {
+  ...lateSettings,
+  // The statistics of a queue say nothing of its next moment, and only an index scan steps over its dead rows.
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  jit: "off"
+}
+
+/**
+ * The server's timeouts. The server gives up before the client, so that no backend is left waiting for a client that
+ * has gone.
+ */
+const limits = { statement_timeout: timeout - 500, idle_in_transaction_session_timeout: timeout }
+
+const calls = (all: object) =>
+  Object.entries(all)
+    .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+    .join(", ")
+
+/** Settings in two forms: as one query, and as statements without rows for the start of a text. */
+const configure = (all: object) => ({
+  query: `select ${calls(all)}`,
+  statements: Object.entries(all).reduce(
+    (text, [name, value]) => `${text} set local ${name} = '${value}';`,
+    `set transaction ${level};`
+  )
+})
+
+type Configuration = ReturnType<typeof configure>
+
+/** The condition that a query runs at that {@link level}. */
+export const hasLevel = "current_setting('transaction_isolation') = 'read committed'"
+
+/** The condition {@link hasLevel}, in a form that also applies `lateSettings`. */
+export const isFit = `(${hasLevel} and concat(${calls(lateSettings)}) <> '')`
+
+const [unlimited, limited] = [configure(settings), configure({ ...settings, ...limits })]
+
+/** The failure of a transaction that could not even be rolled back, because its connection is gone. */
+class Broken extends Data.TaggedError("Broken")<{ readonly error: Failure }> {}
+
+/** Runs the query, and tells which connection it has got. Without a configuration, it is sent bare. */
+const transaction = <Row>(
+  pool: Pool,
+  configuration: Configuration | undefined,
+  text: string,
+  parameters: ReadonlyArray<string>,
+  onConnected: (connection: Connection) => void
+) =>
+  Effect.gen(function* () {
+    // An interrupted wait for the pool would lose its connection.
+    const connection = yield* pool
+    onConnected(connection)
+    const { atOnce, run } = connection
+    const statements = Effect.gen(function* () {
+      if (configuration === undefined) return yield* run<Row>(text, parameters)
+      if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
+      yield* run(`begin ${level}`)
+      yield* run(configuration.query)
+      const rows = yield* run<Row>(text, parameters)
+      yield* run("commit")
+      return rows
+    })
+    let isBroken = false
+    return yield* Effect.interruptible(statements).pipe(
+      Effect.onError(() =>
+        Effect.map(Effect.exit(run("rollback")), (exit) => {
+          isBroken = Exit.isFailure(exit)
+        })
+      ),
+      Effect.mapError((error) => (isBroken ? new Broken({ error }) : error))
+    )
+  }).pipe(Effect.scoped, Effect.uninterruptible)
+
+const unwrap = (failure: Failure | Broken) => (failure._tag === "Broken" ? failure.error : failure)
+
+/** A session without a timeout, for the start of the layer. It fails only with the driver's errors. */
+export const patient =
+  (pool: Pool) =>
+  <Row>(text: string, ...parameters: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Row>, Failure> =>
+    transaction<Row>(pool, unlimited, text, parameters, () => {}).pipe(Effect.mapError(unwrap))
+
+/**
+ * Makes a session whose queries have a timeout. An interruption waits for the query, which leaves its connection fit
+ * for use. A pool may hand out a connection that the server has just ended, so a query whose connection breaks is sent
+ * once more, within the same time. The first attempt may have committed, so each query must be safe to repeat.
+ */
+export const make = (pool: Pool): Session => {
+  /** Whether the user's sessions have another isolation level, so that no query is sent bare. */
+  let isUnfit = false
+  /**
+   * Whether a query has got no answer, and no query that may be bare has got an answer since. No query is then sent
+   * bare: the server has no timeout for bare queries, so their backends would pile up while the table of notes is
+   * locked.
+   */
+  let isStalled = false
+
+  const send = <Row>(mayBeBare: boolean, text: string, parameters: ReadonlyArray<string>) =>
+    Effect.gen(function* () {
+      let connection = undefined as Connection | undefined
+      let isOverdue = false
+      const attempt = (configuration?: Configuration) =>
+        Effect.suspend(() => {
+          connection = undefined
+          return transaction<Row>(pool, configuration, text, parameters, (own) => {
+            connection = own
+          })
+        })
+      const isBare = mayBeBare && !isUnfit && !isStalled
+      const first = isBare
+        ? Effect.flatMap(attempt(), (rows) => {
+            if (Reflect.get(Object(rows[0]), "is_fit") === "true") return Effect.succeed(rows)
+            isUnfit = true
+            return attempt(limited)
+          })
+        : attempt(limited)
+      const fiber = yield* Effect.forkDaemon(
+        first.pipe(
+          // A bare query may also have failed by a timeout of the user's.
+          Effect.catchAll((failure) =>
+            (isBare || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
+          ),
+          Effect.mapError(unwrap)
+        )
+      )
+      const rows = yield* RealTime.timeoutOption(Fiber.join(fiber), timeout)
+      isStalled = Option.isNone(rows) || (isStalled && !mayBeBare)
+      if (Option.isSome(rows)) return rows.value
+      isOverdue = true
+      if (connection === undefined || connection.abandon() === "interrupt")
+        yield* Effect.forkDaemon(Fiber.interrupt(fiber))
+      return yield* Effect.fail(new NoAnswer({ message: `the database has not answered in ${timeout / 1000} seconds` }))
+    }).pipe(Effect.uninterruptible)
+
+  const runner =
+    (mayBeBare: boolean): Run =>
+    (text, ...parameters) =>
+      send(mayBeBare, text, parameters)
+  return Object.assign(runner(false), { bare: runner(true) })
+}

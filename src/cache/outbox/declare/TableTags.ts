@@ -1,0 +1,66 @@
+/**
+ * The tags of a declared table, which are a stored format. A note names its own columns, so any process can apply it,
+ * whichever columns that process has declared.
+ *
+ * | tag                           | recorded by           | expired by                                   |
+ * | ----------------------------- | --------------------- | -------------------------------------------- |
+ * | `outbox-table:todos`          | `all`                 | each change                                  |
+ * | `outbox-table:todos/org_id=7` | `where` of that value | a change of a row that had or has the value  |
+ * | `outbox-table:todos/org_id`   | `where` of the column | a change of rows with many different values  |
+ * | `outbox-table:todos/`         | each `where`          | a change of unknown rows, such as `TRUNCATE` |
+ *
+ * A secret column has the name and the values of `Secrets.ts`, as in `outbox-table:sessions/sha256(token)=9f86…`.
+ */
+
+import type { Json } from "../../../core/model/Json.js"
+import { isRecord } from "../../../core/model/JsonCodec.js"
+import { ofAllReaders, prefix } from "../../tags/TableTagPrefix.js"
+
+/** If a change has more values in a column than this, it expires the column's tag instead of the values' tags. */
+export const mostValues = 200
+
+/** The JSON of a note for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
+export const unknownRows = "null"
+
+/** Longer values are cut, so that a tag stays short. Values that begin alike then share a tag. */
+const longestValue = 200
+
+/** The tag of the whole table. It is the same whether or not a declaration names the schema `public`. */
+export const ofTable = (schema: string | undefined, table: string): string =>
+  `${prefix}${(schema === undefined || schema === "public" ? [table] : [schema, table]).map(encodeURIComponent).join(":")}`
+
+const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
+
+const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, longestValue) ?? "\\N"}`
+
+/** The tags of a reader of the rows that have one of these values. */
+export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
+  const column = ofColumn(table, name)
+  return [`${table}/`, column, ...values.map((value) => ofValue(column, value))]
+}
+
+/**
+ * The tags that one row of a note expires. The triggers of another deploy may have noted the plain value of one of the
+ * columns `secrets`. Such a value counts as unknown, which reaches that deploy's readers and keeps the value out of the
+ * cache.
+ */
+export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>): ReadonlyArray<string> => {
+  if (!isRecord(row)) return ofAllReaders(table)
+  const tags = Object.entries(row).map(([name, value]) => {
+    const column = ofColumn(table, name)
+    return value === null || (typeof value === "string" && !secrets.includes(name)) ? ofValue(column, value) : column
+  })
+  return [table, ...tags]
+}
+
+/** Replaces the tags of a column's values by the column's tag, if they are many. It also works on the tags' keys. */
+export const fewer = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const byColumn = new Map<string, Array<string>>()
+  for (const tag of tags) {
+    const [column = tag] = tag.split("=", 1)
+    const some = byColumn.get(column) ?? []
+    byColumn.set(column, some)
+    some.push(tag)
+  }
+  return [...byColumn].flatMap(([column, some]) => (some.length > mostValues || some.includes(column) ? column : some))
+}

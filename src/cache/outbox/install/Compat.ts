@@ -1,0 +1,68 @@
+/**
+ * COMPAT(0.2.0, data): Reads and removes an outbox that 0.2.0 has installed. Its table has a note for each row and no
+ * transaction ids, and each rule has two triggers. A layer works on it until the migration has run.
+ */
+
+import * as Names from "../declare/Names.js"
+import { literal, qualified } from "../declare/Quote.js"
+import type { Layout } from "./NoteColumns.js"
+import * as PartitionMoves from "./PartitionMoves.js"
+import * as TriggerFunction from "./TriggerFunction.js"
+
+/** The table of 0.2.0, which is read as one queue. It has no transaction ids, so each poll reads it from the start. */
+export const layout: Layout = {
+  hasTransactions: false,
+  size: "1",
+  xid: "0",
+  replicas: "null::text",
+  queue: (isPostponed) => ({
+    place: "0",
+    filter: String(!isPostponed),
+    order: "due, id",
+    headFilter: "true",
+    headOrder: "noted"
+  }),
+  postpone: []
+}
+
+/** A rule's trigger function of 0.2.0. `TriggerFunction.marksOf` recognizes its source as it does the current function's. */
+export const noter = (schema: string, rule: string): string => `${qualified(schema, Names.functions(rule)[1])}()`
+
+/**
+ * The function that a rule may have in `public`, outside its outbox. Without the option `schema`, the migration of
+ * 0.2.0 installed the rule there even beside a newer outbox.
+ */
+export const strayNoters = (option: string | undefined, rule: string): ReadonlyArray<string> =>
+  option === undefined ? [noter("public", rule)] : []
+
+/** The condition that a table has both triggers of 0.2.0, and that they are enabled. The arguments are expressions. */
+export const hasTriggers = (table: string, noter: string): string =>
+  `(select count(*) from pg_trigger where tgrelid = ${table} and tgfoid = ${noter} and tgenabled in ('O', 'A')) = 2`
+
+const has = (table: string, trigger: string) =>
+  `exists (select from pg_trigger where tgrelid = ${table} and tgname = ${trigger})`
+
+/**
+ * Expressions for a rule's table, the source of its function, the function's name in 0.2.0, and two triggers' names.
+ */
+type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" | "ofMerge", string>>
+
+/**
+ * COMPAT(0.5.0, data): An expression for the earliest release whose triggers a rule still has, or null if it is up to
+ * date.
+ */
+export const installedBy = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
+      when exists (select from pg_trigger where tgrelid = ${table}
+        and (select proname from pg_proc where oid = tgfoid) = ${formerName}) then '0.2.0'
+      when strpos(${source}, ${literal(TriggerFunction.markOfRelease)}) = 0 then '0.3.0'
+      when (select relkind from pg_class where oid = ${table}) = 'p' and ${PartitionMoves.arePossible}
+        and ${has(table, ofUpdate)} and not ${has(table, ofMerge)}
+        then '0.5.0 or an earlier release'
+    end`
+
+/**
+ * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. That
+ * trigger splits an updated note of many rows into a note for each row. Dropping it would lock the table against
+ * writers.
+ */
+export const settings = { "ghostdb.reads_packs": "on" }

@@ -1,0 +1,152 @@
+/** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
+
+import * as Names from "../declare/Names.js"
+import { array, body, identifier, literal } from "../declare/Quote.js"
+import type { Rule } from "../declare/Rule.js"
+import * as TableTags from "../declare/TableTags.js"
+import * as Compat from "./Compat.js"
+import * as LockRetries from "./LockRetries.js"
+import * as NotesTable from "./NotesTable.js"
+import * as TriggerFunction from "./TriggerFunction.js"
+import * as Triggers from "./Triggers.js"
+import * as WrongNames from "./WrongNames.js"
+
+const block = (code: string) =>
+  `do ${body(`declare
+  root regclass;
+  packs boolean;
+  step record;
+begin${code}
+end`)}`
+
+/**
+ * Makes one statement of a migration's steps. Without a schema, the statement finds it, and puts it into the texts of
+ * its steps.
+ */
+const statement = (
+  schema: string | undefined,
+  rules: ReadonlyArray<string>,
+  stepsOf: (schema: string) => ReadonlyArray<{ readonly locks: string; readonly code: string }>
+) => {
+  const own = literal(Names.ownSchema)
+  const found = `coalesce((${Names.findSchema(rules)}
+  ), case when has_database_privilege(current_database(), 'create') or has_schema_privilege(to_regnamespace(${own}), 'create')
+    then ${own} else 'public' end)`
+  const text = (sql: string) =>
+    schema === undefined
+      ? `format(${body(sql.replaceAll("%", "%%").replaceAll(Names.unknownSchema, "%1$s"))}, home)`
+      : body(sql)
+  return LockRetries.statement({
+    home: schema === undefined ? found : literal(schema),
+    // A layer looks for all its rules in one schema, so they move together.
+    isIndivisible: `exists (
+    select from unnest(${array(rules, "text")}) as rule, lateral (
+      select bool_or(nspname = home) as is_home from pg_proc join pg_namespace on pg_namespace.oid = pronamespace
+      where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
+        and nspname in (${own}, 'public', home)
+    ) as functions where not is_home)`,
+    steps: stepsOf(schema ?? Names.unknownSchema).map(({ code, locks }) => ({
+      locks: text(locks),
+      work: text(block(code))
+    }))
+  })
+}
+
+/**
+ * Creates the schema if it is missing. Everybody gets `USAGE` on the schema, as on `public`. The table has rights of
+ * its own.
+ */
+const createSchema = (schema: string) => `
+  if to_regnamespace(${literal(identifier(schema))}) is null then
+    create schema ${identifier(schema)};
+    grant usage on schema ${identifier(schema)} to public;
+  end if;`
+
+/**
+ * A statement that writes nothing, but fails if a column or a right is missing. PostgreSQL checks its unused query
+ * without planning it. Planning would run a row security policy, which may need a writer's setting.
+ */
+const probe = (schema: string, rule: Rule) =>
+  `with unused as (select ${TriggerFunction.dataOf("r", rule)} from ${Names.table(rule)} as r)
+  insert into ${Names.notes(schema)} (data) select null where false`
+
+const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`
+
+/**
+ * Checks a rule. A wrong column, or a missing right, fails the migration in its first step, when nothing is committed
+ * yet.
+ */
+const check = (schema: string, rule: Rule) =>
+  `${WrongNames.check(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}`
+
+/** Writes a note that invalidates all readers of a declared table. */
+const noteAllRows = (schema: string, name: string) =>
+  `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
+
+/**
+ * Writes a note for all rows if a declared table lacks triggers, since the table may have had changes that left no
+ * note. Even a new outbox may meet old entries, as when a database is made anew and its cache stays.
+ */
+const noteGap = (schema: string, rule: Rule) => `
+  if exists (${Triggers.changes(rule)}) then
+    ${noteAllRows(schema, rule.name)}
+  end if;`
+
+const install = (schema: string, rule: Rule, notifies: boolean) =>
+  setRoot(rule) +
+  (rule.kinds ? noteGap(schema, rule) : "") +
+  TriggerFunction.create(schema, rule, notifies) +
+  Triggers.replaceOthers(schema, rule) +
+  Triggers.create(schema, rule)
+
+/** Creates what is missing of the table of notes, and then of each rule's triggers. */
+export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notifies: boolean): string =>
+  statement(
+    schema,
+    rules.map(({ name }) => name),
+    (home) => [
+      {
+        locks: NotesTable.locks(home),
+        code: [
+          createSchema(home),
+          NotesTable.create(home),
+          ...rules.map((rule) => check(home, rule)),
+          NotesTable.upgrade(home)
+        ].join("")
+      },
+      ...rules.map((rule) => ({ locks: Triggers.locks(home, rule), code: install(home, rule, notifies) }))
+    ]
+  )
+
+/**
+ * Deletes a rule's notes. The notes of a declared table stay while it has other triggers. Entries may be narrowed by a
+ * column that only the dropped triggers have noted, so all of the table's entries are invalidated.
+ */
+const dropNotes = (schema: string, name: string) => {
+  const queue = Names.queue(name)
+  const remove = `delete from ${Names.notes(schema)} where rule = ${literal(queue)}`
+  if (queue === name) return `${remove};`
+  return `${remove} and not exists (${Names.rulesOfQueue(queue)});\n    ${noteAllRows(schema, name)}`
+}
+
+const drop = (schema: string, name: string) => `
+  drop function if exists ${Names.noter(schema, name)}, ${Compat.noter(schema, name)} cascade;
+  if to_regclass(${literal(Names.notes(schema))}) is not null then
+    ${dropNotes(schema, name)}
+  end if;`
+
+/** Drops the triggers and the notes of a rule. */
+export const down = (schema: string | undefined, name: string): string =>
+  statement(schema, [name], (home) => {
+    const second = Compat.strayNoters(schema, name)
+    const noters = [Names.noter(home, name), Compat.noter(home, name), ...second]
+    const locks = `
+  select tgrelid::regclass as member, true as is_exclusive from pg_trigger join pg_class on pg_class.oid = tgrelid
+  where tgfoid in (${noters.map((noter) => `to_regprocedure(${literal(noter)})`).join(", ")}) order by relispartition`
+    const dropSecond = second.map(
+      (noter) => `
+  if to_regprocedure(${literal(noter)}) is not null then${drop("public", name)}
+  end if;`
+    )
+    return [{ locks, code: drop(home, name) + dropSecond.join("") }]
+  })

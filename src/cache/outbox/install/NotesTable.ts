@@ -1,0 +1,65 @@
+/**
+ * The SQL that makes the table of notes.
+ *
+ * COMPAT(0.2.0, data): `create` makes the table of 0.2.0 and `upgrade` completes it, so that new and old tables take
+ * the same path.
+ *
+ * | column      | meaning                                                                                            |
+ * | ----------- | -------------------------------------------------------------------------------------------------- |
+ * | `id`        | with `noted`, the key: notes that come from another database, or from a dump, have ids of their own |
+ * | `data`      | the rule's columns of one row, or an array of them, which is a packed note                         |
+ * | `size`      | how many rows that is                                                                              |
+ * | `due`       | when a process may take the note: at once, when its lease has ended, or never                      |
+ * | `xid`       | the transaction that wrote the note, which is its place in the queue of new notes                  |
+ * | `postponed` | the transaction that last postponed it, which is its place in the queue of postponed notes         |
+ * | `replicas`  | once it has been applied: a digit for each replica, 1 if that had the note by then                 |
+ * | `error`     | why it is set aside                                                                                |
+ */
+import * as Names from "../declare/Names.js"
+import { literal, qualified } from "../declare/Quote.js"
+
+export const create = (schema: string): string => `
+  if to_regclass(${literal(Names.notes(schema))}) is null then
+    create table ${Names.notes(schema)} (
+      id bigint generated always as identity,
+      rule text not null,
+      data jsonb not null,
+      noted timestamptz not null default clock_timestamp(),
+      due timestamptz not null default '-infinity',
+      error text
+    );
+  end if;`
+
+/** A query for the table if it must be upgraded, as `Attempts.Step` describes it. */
+export const locks = (schema: string): string => `
+  select member, true as is_exclusive from to_regclass(${literal(Names.notes(schema))}) as member
+  where member is not null and to_regclass(${literal(Names.newNotes(schema))}) is null`
+
+/**
+ * Adds the columns, indexes and sequence that are missing. A table that is up to date is not locked. Truncation by
+ * vacuums is off because it would lock the table, and compression because it would cost a large statement more than it
+ * saves.
+ */
+export const upgrade = (schema: string): string => {
+  const notes = Names.notes(schema)
+  return `
+  if to_regclass(${literal(Names.newNotes(schema))}) is null then
+    alter table ${notes}
+      drop constraint if exists ghostdb_outbox_pkey,
+      add primary key (id, noted),
+      add if not exists size int not null default 1,
+      add if not exists xid bigint not null default 0,
+      add if not exists postponed bigint,
+      add if not exists replicas text,
+      set (vacuum_truncate = false);
+    alter table ${notes} alter xid set default txid_current(), alter data set storage external;
+    drop index if exists ${["due", "noted", "postponed", "rejected"].map((name) => qualified(schema, `ghostdb_outbox_${name}`)).join(", ")};
+    create index ghostdb_outbox_new on ${notes} (rule, xid, id) where error is null and postponed is null;
+    create index ghostdb_outbox_postponed on ${notes} (rule, postponed, id) where error is null and postponed is not null;
+    create index ghostdb_outbox_rejected on ${notes} (rule) where error is not null;
+  end if;
+  if to_regclass(${literal(Names.lastLoss(schema))}) is null then
+    create sequence ${Names.lastLoss(schema)};
+    grant select on ${Names.lastLoss(schema)} to public;
+  end if;`
+}

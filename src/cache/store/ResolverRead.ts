@@ -1,0 +1,160 @@
+/**
+ * The read of a cached resolver. It is a batch like that of `getOrElseMany`, except that each request has a result of
+ * its own, that hits are answered before the misses are loaded, and that no other caller shares the load.
+ */
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { zip } from "../../core/backend/Batch.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import type { Ttl } from "../../core/model/Ttl.js"
+import * as Sample from "../audit/Sample.js"
+import * as Entries from "../entry/Entries.js"
+import * as Load from "../load/Load.js"
+import type { Source, Wanted } from "../load/Source.js"
+import type { Caller } from "../lookup/Caller.js"
+import * as Lookup from "../lookup/Lookup.js"
+import type { Verdict } from "../lookup/Verdict.js"
+import * as Settings from "../options/Settings.js"
+import * as InTransactions from "../read/InTransactions.js"
+import { Reader } from "../read/Reader.js"
+import type { Ingredient } from "../tags/Dependencies.js"
+import * as EnclosingLoads from "../tags/EnclosingLoads.js"
+import * as Warnings from "../Warnings.js"
+import { ReadAccess } from "./Access.js"
+import * as Internals from "./Internals.js"
+
+/** A batch whose requests succeed with `A` and fail with `F`. Their keys are distinct. */
+export interface Batch<A, F, K> {
+  /** With 0, successes are not stored. Undefined stands for the store's TTL. */
+  readonly ttl: Ttl | undefined
+  readonly keys: ReadonlyArray<K>
+  /** True if requests come from inside loads, which take nothing from a near cache. */
+  readonly isInLoad: boolean
+  /** Resolves the requests that are not in the store, as part of these loads. */
+  readonly ask: (
+    keys: ReadonlyArray<K>,
+    loads: EnclosingLoads.Loads
+  ) => Effect.Effect<ReadonlyArray<readonly [key: K, Exit.Exit<A, F>]>>
+  /** Receives the result of a key. */
+  readonly finish: (key: K, result: Resolved<A, F>) => void
+}
+
+/** The result of a request, with what it depends on. */
+export interface Resolved<A, F> {
+  readonly exit: Exit.Exit<A, F>
+  readonly ingredient: Ingredient | undefined
+}
+
+/**
+ * Answers a batch. Its requests may come from many callers, so each key that cannot be encoded is resolved separately,
+ * and the other keys still use the cache.
+ */
+export const run = <A, F, R, K>(
+  service: GhostDBService,
+  caller: Caller,
+  store: Internals.Internals<A, R, K>,
+  batch: Batch<A, F, K>
+): Effect.Effect<void, never, R> => {
+  const resolve = (keys: ReadonlyArray<K>) => {
+    const access = new ReadAccess(service, caller, Internals.viewsOf(store), store.transactional)
+    access.readOptions = { ...access.readOptions, fresh: batch.isInLoad }
+    const source = new Requests(access, keys, batch)
+    const settings = Settings.ofResolver<A, F, R>(access.entries.settings, batch.ttl)
+    const sample = Sample.of(settings.audit, caller)
+    return access.warned(read(new Reader(access, settings, source, sample), source, sample))
+  }
+  const unfit = new Set(batch.keys.filter((key) => !Internals.fits(store, key)))
+  if (unfit.size === 0) return resolve(batch.keys)
+  // Nothing tells for sure which of the unfit keys are equal.
+  const groups = [batch.keys.filter((key) => !unfit.has(key)), ...Array.from(unfit, (key) => [key])]
+  return Effect.forEach(groups, resolve, { concurrency: "unbounded", discard: true })
+}
+
+const read = Effect.fnUntraced(function* <A, F, R, K>(
+  reader: Reader<A, F, R>,
+  requests: Requests<A, F, R, K>,
+  sample: Sample.Sample | undefined
+) {
+  const { backend, entries } = reader
+  const looked = Effect.catchAllDefect(
+    Effect.suspend(() => Lookup.many(reader, requests.keys)),
+    (defect) =>
+      Effect.as(
+        Warnings.notRead(backend.context, defect),
+        requests.keys.map((key): Verdict<A, F> => ({ _tag: "Miss", key, reason: "undecodable" }))
+      )
+  )
+  const verdicts: ReadonlyArray<Verdict<A, F>> = yield* sample?.after(reader, looked) ?? looked
+  for (const verdict of verdicts) {
+    if (verdict._tag !== "Hit") continue
+    requests.finish(verdict.found.key, Exit.succeed(verdict.value), Lookup.ingredientOf(backend, verdict.found))
+  }
+  // A request whose lookup has failed, for any reason, is passed on to the resolver.
+  const missing = verdicts.filter((verdict) => verdict._tag === "Miss")
+  if (missing[0] === undefined) return
+  // The misses are counted here too, because a lookup that has died has counted nothing.
+  for (const { key, reason } of missing) reader.countMiss(key, reason)
+  yield* InTransactions.warn(reader, missing[0].key)
+  for (const [{ key }, outcome] of zip(missing, yield* Load.unshared(reader, missing))) {
+    const cause = requests.failureOf(key)
+    if (cause !== undefined) requests.finish(key, Exit.failCause(cause), outcome.ingredient)
+    if (outcome._tag !== "Loaded") continue
+    const value = yield* Entries.delivered(backend, entries, outcome.value, outcome.json)
+    requests.finish(key, Exit.succeed(value), outcome.ingredient)
+  }
+})
+
+/** The resolver behind the store, as the source of its loads. */
+class Requests<A, F, R, K> implements Source<A, F, R> {
+  readonly way = "resolver"
+  readonly isOwnFailure = false
+  readonly keys: ReadonlyArray<string>
+  /** Each key as its request has given it, and the copy of the key for the store's options. */
+  readonly #byKey = new Map<string, { readonly given: K; readonly id: K }>()
+  readonly #failures = new Map<string, Cause.Cause<F>>()
+
+  constructor(
+    access: ReadAccess<A, R, K>,
+    all: ReadonlyArray<K>,
+    private readonly batch: Batch<A, F, K>
+  ) {
+    for (const given of all) {
+      const { id, key } = access.fix(given)
+      this.#byKey.set(key, { given, id })
+    }
+    this.keys = [...this.#byKey.keys()]
+  }
+
+  idOf(key: string): unknown {
+    return this.#byKey.get(key)?.id
+  }
+
+  failureOf(key: string): Cause.Cause<F> | undefined {
+    return this.#failures.get(key)
+  }
+
+  load(wanted: ReadonlyArray<Wanted>): Effect.Effect<ReadonlyMap<string, A>> {
+    const keys = new Map(wanted.map(({ key }) => [this.#given(key), key]))
+    const results = Effect.flatMap(EnclosingLoads.current, (loads) => this.batch.ask([...keys.keys()], loads))
+    return Effect.map(results, (results) => {
+      const values = new Map<string, A>()
+      for (const [given, exit] of results) {
+        const key = keys.get(given) ?? ""
+        this.#failures.delete(key)
+        if (Exit.isSuccess(exit)) values.set(key, exit.value)
+        else this.#failures.set(key, exit.cause)
+      }
+      return values
+    })
+  }
+
+  finish(key: string, exit: Exit.Exit<A, F>, ingredient: Ingredient | undefined): void {
+    this.batch.finish(this.#given(key), { exit, ingredient })
+  }
+
+  #given(key: string): K {
+    // Only keys from `#byKey` are looked up, so the map has this key.
+    return this.#byKey.get(key)?.given as K
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Finds the load in whose effect a fiber runs, so that reads and `dependsOn` can give it tags. Only the innermost load
+ * counts, and it hands its tags outwards when it ends. A batch that runs for several loads is part of them all.
+ */
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Frames from "../context/Frames.js"
+import * as Owners from "../context/Owners.js"
+import * as Traversals from "../context/Traversals.js"
+import type { Dependencies, Ingredient } from "./Dependencies.js"
+
+export type Loads = ReadonlyArray<Dependencies>
+
+export const none: Loads = []
+
+const isRunning = (load: Dependencies) => load.isRunning
+
+export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
+  // Only this module puts loads into a frame.
+  const loads = Frames.innermost.of(fiber)?.loads as Loads | undefined
+  return loads?.some(isRunning) === true ? loads : none
+}
+
+export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
+
+/** The loads that have made a request in a traversal. For any other request it gives the resolver's own `loads`. */
+export const ofRequest = (request: object, loads: Loads): Loads =>
+  (Traversals.loadsOf(request) as Loads | undefined) ?? loads
+
+/** Runs an effect as part of these loads and their flights, whichever fiber runs it. */
+export const within = <A, E, R>(
+  loads: Loads,
+  effect: Effect.Effect<A, E, R>,
+  flights: ReadonlyArray<Frames.Framed> = []
+): Effect.Effect<A, E, R> => Frames.enter(loads, flights, effect)
+
+/** Runs the user's effect as a load, which counts as running from this call on. `onEnd` also sees an interruption. */
+export const run = <A, E, R>(
+  load: Dependencies,
+  effect: Effect.Effect<A, E, R>,
+  flights: ReadonlyArray<Frames.Framed> = [],
+  onEnd?: (exit: Exit.Exit<A, E>) => void
+): Effect.Effect<A, E, R> => {
+  load.isRunning = true
+  const loads = [load]
+  return Effect.onExit(within(loads, Traversals.asPartOf({ loads, flights }, effect), flights), (exit) =>
+    Effect.sync(() => {
+      load.end()
+      onEnd?.(exit)
+    })
+  )
+}
+
+/** Tells the loads that they have used a value. */
+export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
+  if (ingredient !== undefined) for (const load of loads) load.use(ingredient)
+}
+
+/** Gives tags to the entries that are being loaded, for a caller who works for this owner. */
+export const dependsOn = (loads: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> =>
+  declare(loads.filter(isRunning), caller, tags)
+
+/**
+ * Gives tags to several loads, which may be of different stores and tenants. Loads with the same back end and owner
+ * read the versions together.
+ */
+const declare = ([first, ...others]: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> => {
+  if (first === undefined) return Effect.void
+  const isAlike = ({ backend, holder }: Dependencies) =>
+    backend === first.backend && holder.holdsTags === first.holder.holdsTags && holder.owner === first.holder.owner
+  const unlike = others.filter((load) => !isAlike(load))
+  // If the caller is in another namespace than the entry, the tags may belong to either namespace.
+  const owner = (first.holder.owner ?? Owners.nobody) === caller ? caller : Owners.everybody
+  const keys = Owners.recorded(owner, tags).map(ReservedKeys.tag)
+  return Effect.flatMap(first.declare(keys, others.filter(isAlike)), () => declare(unlike, caller, tags))
+}

@@ -1,0 +1,66 @@
+/**
+ * What a load knows of its tags before it begins: which ones are expected, and the versions that its lookups have read.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Lifetimes } from "./Lifetimes.js"
+import type { Compared } from "./SeenVersions.js"
+import type { TagState } from "./TagState.js"
+import type { States } from "./TagVersions.js"
+
+/** The keys of the versions that an entry will probably record. `entry/ExpectedTags.ts` says where they come from. */
+export interface Expected {
+  readonly named: ReadonlyArray<string>
+  readonly guessed: ReadonlyArray<string>
+}
+
+/** A key whose data a load is about to read, with what its lookup has learned. */
+export interface Target {
+  readonly expected: Expected
+  readonly compared?: Compared | undefined
+}
+
+export const noStates: States = /* @__PURE__ */ new Map()
+
+/** The states that the lookups have read for the expected tags, and for the tags of the entries that were found. */
+export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): States => {
+  // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
+  if (backend.isNear) return noStates
+  let states: Map<string, TagState> | undefined
+  for (const { compared, expected } of targets) {
+    if (compared === undefined) continue
+    for (const key of [...expected.named, ...expected.guessed, ...(compared.entry?.tagKeys ?? [])]) {
+      const state = compared.states.get(key)
+      if (state !== undefined && state._tag !== "Unknown") states = (states ?? new Map()).set(key, state)
+    }
+  }
+  return states ?? noStates
+}
+
+/** The keys of the versions that are only guessed for a target, and that its lookup has found missing. */
+export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<string> => {
+  const isCertain = (key: string) => expected.named.includes(key) || compared?.entry?.tagKeys.includes(key) === true
+  return expected.guessed.filter((key) => compared?.states.get(key)?._tag === "Missing" && !isCertain(key))
+}
+
+/**
+ * Makes the missing versions, except the `skipped` ones, while `load` takes its claims, so that both share a round trip.
+ * `load` gets the effect that waits for the new states. The versions are provisional, so a version for a wrong guess is
+ * shortened when the load ends.
+ */
+export const makingMissing = <A, E, R>(
+  lifetimes: Lifetimes,
+  states: States,
+  { skipped, entryLifetime }: { readonly skipped: ReadonlySet<string>; readonly entryLifetime: number },
+  load: (made: Effect.Effect<States>) => Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  const missing = new Map([...states].filter(([key, { _tag }]) => _tag === "Missing" && !skipped.has(key)))
+  if (missing.size === 0) return load(Fibers.succeed(states))
+  return Effect.acquireUseRelease(
+    Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),
+    (fiber) => load(Effect.map(Fibers.stay(Fiber.join(fiber)), (made) => new Map([...states, ...made]))),
+    (fiber) => Fiber.interrupt(fiber)
+  )
+}

@@ -1,0 +1,47 @@
+/**
+ * The tags of declared tables. Their writers invalidate nothing by hand, so a store that drops such a tag stays
+ * outdated.
+ */
+import type * as Effect from "effect/Effect"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { warnOnce } from "../../core/backend/WarningLog.js"
+import { shown } from "../../core/model/shown.js"
+import * as Sha256 from "../keys/Sha256.js"
+
+/**
+ * Each tag of a declared table begins with this prefix, which no user is likely to choose. `outbox/declare/TableTags.ts` has
+ * the rest of their format.
+ */
+export const prefix = "outbox-table:"
+
+/**
+ * The tags to expire in order to reach all readers of a tag. The tag of a whole table gives two, and each reader of the
+ * table has one of them. Any other tag gives only itself.
+ */
+export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
+  tag.startsWith(prefix) && !tag.includes("/") ? [tag, `${tag}/`] : [tag]
+
+export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
+
+/** The spellings that PostgreSQL takes for a uuid. */
+const anyUuid = /^\{?(?:[\da-f]{4}-?){8}\}?$/i
+
+const asUuid = (text: string) =>
+  text
+    .toLowerCase()
+    .replace(/[{}-]/g, "")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
+
+/**
+ * The hashes that a trigger may give for a reader's value of a secret column. The column may be a `uuid`, which has one text for all
+ * spellings.
+ */
+export const hashesOf = (text: string): ReadonlyArray<string> =>
+  [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)
+
+export const warnOfDropped = (context: ClientContext, store: string): Effect.Effect<void> =>
+  warnOnce(
+    context,
+    `GhostDB: the store ${shown(store)} does not inherit the tags of the cached values that it is made of, so a change of their tables leaves it outdated; give it expiry: "exact" and inheritTags: true, or false if you mean that`
+  )

@@ -1,0 +1,73 @@
+/**
+ * A node in a process of its own, which `ghostdb serve` starts. It gets its settings as a message, sends its port or
+ * why it cannot serve, and ends in order when its parent says so or has ended, or at SIGTERM.
+ */
+import { writeSync } from "node:fs"
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as StandaloneNode from "../../../server/StandaloneNode.js"
+import { withLog } from "./log.js"
+import { type NodeSettings, optionsOf } from "./settings.js"
+
+/** What the parent sends: first the settings. */
+export type ParentMessage =
+  | { readonly _tag: "Start"; readonly settings: NodeSettings; readonly isLogJson: boolean }
+  | { readonly _tag: "Renew"; readonly credentials: StandaloneNode.Credentials }
+  | { readonly _tag: "Ask" }
+
+/** What the node sends: whether it serves, and then an answer to each `Ask`. */
+export type NodeMessage =
+  | { readonly _tag: "Started"; readonly port: number }
+  | { readonly _tag: "Failed"; readonly problem: string }
+  | { readonly _tag: "Here" }
+
+/** Sends a message to the parent, and ignores the error if that has ended. */
+const send = (message: NodeMessage): void => void process.send?.(message, undefined, undefined, () => {})
+
+const ended = Effect.async<void>((resume) => {
+  const end = () => resume(Effect.void)
+  process.on("disconnect", end)
+  process.on("SIGTERM", end)
+})
+
+const log = (line: string) => {
+  try {
+    writeSync(2, line)
+  } catch {
+    // Nobody reads it, or the disk is full: the node serves on.
+  }
+}
+
+const renewals = Effect.runSync(Queue.unbounded<StandaloneNode.Credentials>())
+
+/** Serves until the node is told to end. */
+const serve = (settings: NodeSettings, isLogJson: boolean) =>
+  StandaloneNode.make(optionsOf(settings)).pipe(
+    Effect.matchEffect({
+      onFailure: ({ message }) => Effect.sync(() => send({ _tag: "Failed", problem: message })),
+      onSuccess: ({ port, renew }) => {
+        send({ _tag: "Started", port })
+        // A renewal should not fail here, since the parent has already checked the certificates.
+        return Effect.forever(Effect.flatMap(Queue.take(renewals), (next) => Effect.orDie(renew(next))))
+      }
+    }),
+    Effect.scoped,
+    Effect.raceFirst(ended),
+    withLog(isLogJson, log)
+  )
+
+// A terminal sends these signals to the parent too. They are ignored here, because the parent stops this process.
+for (const signal of ["SIGINT", "SIGHUP", "SIGQUIT"] as const) process.on(signal, () => {})
+
+process.on("message", (message: ParentMessage) => {
+  switch (message._tag) {
+    case "Start":
+      Effect.runCallback(serve(message.settings, message.isLogJson), { onExit: () => process.exit() })
+      break
+    case "Renew":
+      Queue.unsafeOffer(renewals, message.credentials)
+      break
+    case "Ask":
+      send({ _tag: "Here" })
+  }
+})

@@ -1,0 +1,90 @@
+/** The client of a command that works on nodes and on Redis alike. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import { isRedisUrl } from "../../core/model/NodeAddress.js"
+import { GhostDB } from "../../GhostDB.js"
+import { defaultPrefix, warnings } from "../../redis/RedisOptions.js"
+import { prefixVariable } from "../line/values.js"
+import { UsageError } from "../terminal/exit.js"
+import { forCommandLine } from "../terminal/faults.js"
+import { printNote, toJson } from "../terminal/output.js"
+import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacingClient } from "./nodeClient.js"
+import * as Redis from "./redisClient.js"
+import type { Noting } from "./ringNotes.js"
+
+/** The options of such a command. */
+export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
+
+/** What names the Redis servers, if the cache is on Redis. Their URL may also stand in place of the nodes. */
+export const redisUrlsOf = ({ nodes, store }: CacheOptions): string | undefined =>
+  Option.getOrElse(store, () => (isRedisUrl(nodes) ? nodes : undefined))
+
+const namesOf = (options: Readonly<Record<string, boolean>>): ReadonlyArray<string> =>
+  Object.entries(options).flatMap(([name, isGiven]) => (isGiven ? `--${name}` : []))
+
+/** Fails if an option for Redis is given for nodes, since its user may believe that the command reaches Redis. */
+export const refuseRedisOptions = ({ prefix, sentinel }: CacheOptions): Effect.Effect<void, UsageError> => {
+  const [name] = namesOf({ prefix: Option.isSome(prefix), sentinel: Option.isSome(sentinel) })
+  return name === undefined ? Effect.void : new UsageError({ message: `${name} is for Redis, and needs --store URL` })
+}
+
+const tlsOf = Effect.fnUntraced(function* (options: CacheOptions, urls: ReadonlyArray<string>) {
+  if (!Redis.isEncrypted(urls)) {
+    // `--ca` may come from the environment, where it is meant for nodes.
+    const [name] = namesOf({ tls: options.tls, insecure: options.insecure, cert: Option.isSome(options.cert) })
+    if (name === undefined) return {}
+    return yield* new UsageError({ message: `${name} does not encrypt on Redis: begin the URL with rediss://` })
+  }
+  const { ca, cert, key } = yield* readCertificates(options)
+  return {
+    ...(yield* Redis.trusting(ca)),
+    ...(Option.isSome(cert) && Option.isSome(key) ? { cert: cert.value, key: Redacted.make(key.value) } : {}),
+    ...(options.insecure ? { rejectUnauthorized: false } : {})
+  }
+})
+
+/** Runs an effect with a client of Redis. */
+export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: Effect.Effect<A, E, R | GhostDB>) =>
+  Effect.gen(function* () {
+    const { header, port, replicas, timeout } = options
+    const urls = yield* Redis.urlsIn(store)
+    const prepared = yield* Redis.prepare(options, urls, yield* tlsOf(options, urls))
+    const unused = namesOf({
+      port: Option.isSome(port),
+      replicas: Option.isSome(replicas),
+      header: Option.isSome(header)
+    })
+    for (const note of [...unused.map((name) => `${name} has no effect on Redis`), ...warnings(prepared.options)]) {
+      yield* printNote(`ghostdb: ${forCommandLine(note)}`)
+    }
+    return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
+  }).pipe(Effect.scoped)
+
+/** Runs an effect with a client. A command that names no key is `keyless`, and need not be given the whole ring. */
+export const withClient = <A, E, R>(
+  options: CacheOptions,
+  self: Effect.Effect<A, E, R | GhostDB>,
+  { keyless = false, role }: { readonly keyless?: boolean; readonly role?: Noting } = {}
+) =>
+  Effect.gen(function* () {
+    const store = redisUrlsOf(options)
+    if (store !== undefined) return yield* withRedis(options, store, self)
+    yield* refuseRedisOptions(options)
+    return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self, { role })
+  })
+
+/**
+ * Words for an answer that has found nothing on Redis, where another prefix is the usual cause. They are empty on
+ * nodes.
+ */
+export const underPrefix = (options: CacheOptions): Effect.Effect<string> =>
+  redisUrlsOf(options) === undefined
+    ? Effect.succeed("")
+    : Effect.map(
+        Redis.prefixOf(options),
+        Option.match({
+          onNone: () => ` under the prefix ${toJson(defaultPrefix)} (--prefix or $${prefixVariable} gives another)`,
+          onSome: (prefix) => ` under the prefix ${toJson(prefix)}`
+        })
+      )

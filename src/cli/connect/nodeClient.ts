@@ -1,0 +1,326 @@
+/** Makes a client, a probe or a monitor of nodes from the options that the commands share. */
+
+import type * as FileSystem from "@effect/platform/FileSystem"
+import * as Arr from "effect/Array"
+import * as Clock from "effect/Clock"
+import * as Config from "effect/Config"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as Order from "effect/Order"
+import * as Redacted from "effect/Redacted"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import * as Client from "../../client/Client.js"
+import type * as NodesFile from "../../client/discovery/NodesFile.js"
+import { checkName } from "../../client/operator/checkName.js"
+import { compareRing } from "../../client/operator/compareRing.js"
+import * as Monitor from "../../client/operator/Monitor.js"
+import * as Probe from "../../client/operator/Probe.js"
+import * as SocketTransport from "../../client/transport/SocketTransport.js"
+import type { Connections } from "../../client/transport/Transport.js"
+import { defaults, type GhostDBOptions, resolve, resolveOrDie } from "../../core/model/GhostDBConfig.js"
+import * as NodeList from "../../core/model/NodeList.js"
+import type { Topology } from "../../core/model/Topology.js"
+import * as Ring from "../../core/ring/Ring.js"
+import { GhostDB } from "../../GhostDB.js"
+import { readText } from "../line/fileOptions.js"
+import { headersVariable } from "../line/values.js"
+import { NegativeAnswer, UsageError } from "../terminal/exit.js"
+import { noteUnusedPort, portOf, watchNodes } from "./nodeList.js"
+import { indifferent, type Noting, noteOverride, noting } from "./ringNotes.js"
+
+/** The options that all commands on a cluster share. */
+export interface ConnectionOptions {
+  /** A path, a URL, `-` for standard input, or addresses separated by commas. */
+  readonly nodes: string
+  /** The port of addresses that have none. */
+  readonly port: Option.Option<number>
+  /** It overrides the number of the nodes file. */
+  readonly replicas: Option.Option<number>
+  /** For one command, all retries and failovers included. */
+  readonly timeout: Duration.Duration
+  /** Whether to speak HTTPS. The certificates and `insecure` imply it. */
+  readonly tls: boolean
+  /** Paths of PEM files. */
+  readonly ca: Option.Option<string>
+  readonly cert: Option.Option<string>
+  readonly key: Option.Option<string>
+  /** Whether to trust any certificate. */
+  readonly insecure: boolean
+  /** A `Name: value` on each line, or `@` and the name of a file with such lines. */
+  readonly header: Option.Option<string>
+}
+
+/** The points of each node, by the command line and the nodes file. */
+export const replicasOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): number =>
+  NodeList.replicasOf(nodes, Option.getOrUndefined(connection.replicas))
+
+/** The ring of all these nodes. */
+export const ringOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): Ring.Ring =>
+  Ring.make(nodes, { replicas: replicasOf(connection, nodes) })
+
+const readPem = (option: string, path: Option.Option<string>) =>
+  Effect.transposeMapOption(path, (path) => readText(option, path))
+
+type SecretHeaders = Readonly<Record<string, Redacted.Redacted<string>>>
+
+/** The headers in a text, one a line. The errors do not show them. */
+const parseHeaders = (source: string, text: string): Effect.Effect<SecretHeaders, UsageError> =>
+  Effect.map(
+    Effect.forEach(
+      text.split("\n").filter((line) => line.trim() !== ""),
+      (line) => {
+        const colon = line.indexOf(":")
+        return colon > 0
+          ? Effect.succeed([line.slice(0, colon).trim(), Redacted.make(line.slice(colon + 1).trim())] as const)
+          : new UsageError({ message: `${source} is a name, a colon and a value, such as 'X-Tenant: a'` })
+      }
+    ),
+    Object.fromEntries<Redacted.Redacted<string>>
+  )
+
+/** The headers of a `--header`, which may name a file with them. */
+const headersOf = (given: string): Effect.Effect<SecretHeaders, UsageError, FileSystem.FileSystem> => {
+  if (!given.startsWith("@")) return parseHeaders("--header", given)
+  const file = given.slice(1)
+  return Effect.flatMap(readText("--header", file), (text) => parseHeaders(`--header: each line of ${file}`, text))
+}
+
+/** Those of the command line replace those of the environment with the same name, in any case. */
+const readHeaders = Effect.fnUntraced(function* (given: Option.Option<string>) {
+  const fromEnvironment = yield* Effect.orElseSucceed(Config.string(headersVariable), () => "")
+  const all = [
+    yield* parseHeaders(`${headersVariable}: each line`, fromEnvironment),
+    ...(yield* Effect.forEach(Option.isSome(given) ? given.value.split("\n") : [], headersOf))
+  ]
+  const byName = new Map(
+    all.flatMap((headers) => Object.entries(headers).map((header) => [header[0].toLowerCase(), header] as const))
+  )
+  return Object.fromEntries(byName.values())
+})
+
+/** The contents of the files that `--ca`, `--cert` and `--key` name. */
+export const readCertificates = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const ca = yield* readPem("--ca", connection.ca)
+  const cert = yield* readPem("--cert", connection.cert)
+  const key = yield* readPem("--key", connection.key)
+  if (Option.isSome(cert) !== Option.isSome(key)) {
+    return yield* new UsageError({ message: "--cert and --key go together" })
+  }
+  return { ca, cert, key }
+})
+
+/** The connection settings from the options. */
+const connectionSettings = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const { ca, cert, key } = yield* readCertificates(connection)
+  const tls = connection.tls || connection.insecure || Option.isSome(ca) || Option.isSome(cert)
+  const settings: Pick<GhostDBOptions, "port" | "protocol" | "headers" | "tls"> = {
+    port: portOf(connection.port),
+    protocol: tls ? "https" : "http",
+    headers: yield* readHeaders(connection.header),
+    ...(tls
+      ? {
+          tls: {
+            ...(Option.isSome(ca) ? { ca: ca.value } : {}),
+            ...(Option.isSome(cert) ? { cert: cert.value } : {}),
+            ...(Option.isSome(key) ? { key: Redacted.make(key.value) } : {}),
+            rejectUnauthorized: !connection.insecure
+          }
+        }
+      : {})
+  }
+  yield* Either.mapLeft(resolve(settings), (message) => new UsageError({ message }))
+  return settings
+})
+
+/** Reads the nodes and the settings; `left` is the rest of the timeout after that, in milliseconds. */
+const prepare = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const start = yield* Clock.currentTimeNanos
+  const settings = yield* connectionSettings(connection)
+  const watched = yield* watchNodes(connection.nodes, connection.timeout)
+  yield* noteUnusedPort(watched.nodes, connection.port)
+  const took = Number((yield* Clock.currentTimeNanos) - start) / 1e6
+  return { settings, watched, left: Math.max(Duration.toMillis(connection.timeout) - took, 1) }
+})
+
+/** Reports a certificate or key that cannot be used, which a Transport finds out only when it connects. */
+const orUnusable = <A, E, R>(self: Effect.Effect<A, E, R>) =>
+  Effect.catchAllDefect(self, (defect) =>
+    defect instanceof Error &&
+    (("code" in defect && String(defect.code).startsWith("ERR_OSSL")) || defect.message.startsWith("tls."))
+      ? Effect.fail(new UsageError({ message: `the certificate or the key cannot be used: ${defect.message}` }))
+      : Effect.die(defect)
+  )
+
+const clientOptions = (connection: ConnectionOptions) =>
+  Effect.map(prepare(connection), ({ left, settings, watched }) => ({
+    ...settings,
+    ...watched,
+    deadline: Duration.millis(left),
+    attemptTimeout: Duration.millis(Math.min(left, defaults.attemptTimeout))
+  }))
+
+/** A client that places keys, and says so if programs or the nodes file place them differently. */
+const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions, role = noting()) =>
+  Layer.scoped(
+    GhostDB,
+    Effect.zipRight(
+      noteOverride(options.nodes, replicas),
+      Client.makeAs(role, { ...options, replicas: Option.getOrUndefined(replicas) })
+    )
+  )
+
+/** {@link withPlacingClient} for a command that names no key, and so may be given any of the nodes. */
+export const withKeylessClient = <A, E, R>(connection: ConnectionOptions, self: Effect.Effect<A, E, R | GhostDB>) =>
+  Effect.flatMap(clientOptions(connection), (options) =>
+    Effect.provide(self, Layer.scoped(GhostDB, Client.makeAs(indifferent, options)))
+  ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
+
+/** Runs an effect with a client of the cluster. The timeout covers reading the nodes and the first command together. */
+export const withPlacingClient = <A, E, R>(
+  connection: ConnectionOptions,
+  self: Effect.Effect<A, E, R | GhostDB>,
+  { role, ...options }: Pick<GhostDBOptions, "revive" | "connections"> & { readonly role?: Noting | undefined } = {}
+) =>
+  Effect.flatMap(clientOptions(connection), (own) =>
+    Effect.provide(self, placing(connection, { ...options, ...own }, role))
+  ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
+
+/** {@link withPlacingClient}, and connections for requests that are not commands. */
+export const withConnections = <A, E, R>(
+  connection: ConnectionOptions,
+  use: (connections: Connections, nodes: NodeList.NodeList) => Effect.Effect<A, E, R | GhostDB>
+) =>
+  Effect.gen(function* () {
+    const options = yield* clientOptions(connection)
+    const connections = yield* SocketTransport.connect(
+      yield* resolveOrDie({ ...options, attemptTimeout: options.deadline })
+    )
+    return yield* Effect.provide(use(connections, options.nodes), placing(connection, options))
+  }).pipe(Effect.scoped, Effect.provide(SocketTransport.layer), orUnusable)
+
+/** Asks some of the nodes whether their programs have the command's ring, and notes a difference. */
+type CompareRing = (asked: ReadonlyArray<string>) => Effect.Effect<void>
+
+/** Runs an effect with a probe and the nodes; each request may take the rest of the timeout. */
+export const withProbe = <A, E, R>(
+  connection: ConnectionOptions,
+  use: (probe: Probe.Probe, watched: NodesFile.Watched, compare: CompareRing) => Effect.Effect<A, E, R>
+) =>
+  Effect.scoped(
+    Effect.gen(function* () {
+      const { left, settings, watched } = yield* prepare(connection)
+      const probe = yield* Effect.provide(
+        Probe.make({ ...settings, timeout: Duration.millis(left) }),
+        SocketTransport.layer
+      )
+      const compare: CompareRing = (asked) =>
+        resolveOrDie(settings).pipe(
+          Effect.flatMap((resolved) => SocketTransport.connect(resolved)),
+          Effect.flatMap((connections) =>
+            compareRing(connections, ringOf(connection, watched.nodes), asked, noting().onDifference)
+          ),
+          Effect.scoped
+        )
+      return yield* use(probe, watched, compare)
+    })
+  ).pipe(orUnusable)
+
+/** Gives a function that says what is wrong with a node's name. Its connections stay, so it sees when a name moves. */
+export const nameCheck = Effect.fnUntraced(function* (connection: ConnectionOptions) {
+  const settings = yield* resolveOrDie(yield* connectionSettings(connection))
+  const limit = Duration.toMillis(connection.timeout)
+  const connections = yield* SocketTransport.connect({
+    ...settings,
+    attemptTimeout: Math.min(limit / 4, defaults.attemptTimeout)
+  })
+  return (node: string) => Effect.map(Effect.timeoutOption(checkName(connections, node), limit), Option.getOrUndefined)
+})
+
+/** Runs an effect with a monitor of the cluster. The timeout applies to each request to a node. */
+export const withMonitor = <A, E, R>(
+  connection: ConnectionOptions,
+  options: Pick<Monitor.MonitorOptions, "interval" | "metrics">,
+  use: (monitor: Monitor.Monitor) => Effect.Effect<A, E, R>
+) =>
+  Effect.scoped(
+    Effect.gen(function* () {
+      const { settings, watched } = yield* prepare(connection)
+      const timeout = connection.timeout
+      const monitor = Monitor.make({ ...options, ...settings, ...watched, timeout })
+      return yield* use(yield* Effect.provide(monitor, SocketTransport.layer))
+    })
+  ).pipe(orUnusable)
+
+/** Runs an effect with all three: a client, a monitor and a probe of the cluster. `listed` follows the nodes file. */
+export const withCluster = <A, E, R>(
+  connection: ConnectionOptions,
+  options: Pick<Monitor.MonitorOptions, "interval" | "metrics">,
+  use: (
+    monitor: Monitor.Monitor,
+    probe: Probe.Probe,
+    listed: () => NodeList.NodeList,
+    role: Noting
+  ) => Effect.Effect<A, E, R | GhostDB>
+) =>
+  Effect.scoped(
+    Effect.gen(function* () {
+      const { settings, watched } = yield* prepare(connection)
+      const { timeout } = connection
+      const role = noting()
+      let latest = watched.nodes
+      const changes = Stream.tap(watched.changes, (nodes) =>
+        Effect.sync(() => {
+          latest = nodes
+          role.forget()
+        })
+      )
+      const monitor = yield* Monitor.make({ ...options, ...settings, ...watched, timeout })
+      const probe = yield* Probe.make({ ...settings, timeout })
+      const client = placing(
+        connection,
+        { ...settings, ...watched, changes, revive: Schedule.spaced("1 second") },
+        role
+      )
+      return yield* Effect.provide(
+        use(monitor, probe, () => latest, role),
+        client
+      )
+    })
+  ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
+
+/** The cluster as the client sees it now. */
+export const topologyNow: Effect.Effect<Topology, never, GhostDB> = Effect.orDie(
+  Effect.flatten(Stream.runHead(GhostDB.topology))
+)
+
+/** Every configured node. In the order of the nodes file while all are live. */
+export const configuredNodes: Effect.Effect<ReadonlyArray<string>, never, GhostDB> = Effect.map(
+  topologyNow,
+  ({ dead, live }) => [...live, ...dead].map(({ node }) => node)
+)
+
+/**
+ * The number of entries in the cluster, from those of its nodes; raft members all hold the same ones. Undefined if no
+ * node reports its number.
+ */
+export const totalEntries = ({ placement }: Topology, entries: ReadonlyArray<number>): number | undefined => {
+  if (entries.length === 0) return undefined
+  return placement === "replicated" ? Math.max(...entries) : entries.reduce((sum, count) => sum + count, 0)
+}
+
+/** Fails if some nodes have not answered. Used after printing the answers of the others. */
+export const allAnswered = (silent: ReadonlyArray<string>, asked: number): Effect.Effect<void, NegativeAnswer> =>
+  silent.length === 0
+    ? Effect.void
+    : new NegativeAnswer({ message: `${silent.length} of ${asked} nodes do not answer: ${silent.join(", ")}` })
+
+/** Sorts by the order of the given addresses; all others come last. */
+export const inOrderOf = (addresses: ReadonlyArray<string>) => {
+  const place = new Map(addresses.map((address, i) => [address, i]))
+  return <A extends { readonly node: string }>(items: ReadonlyArray<A>): ReadonlyArray<A> =>
+    Arr.sortWith(items, ({ node }) => place.get(node) ?? addresses.length, Order.number)
+}

@@ -1,0 +1,104 @@
+/** Where the addresses of the nodes come from: a file, a URL, standard input, or the command line itself. */
+import { isIP } from "node:net"
+import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as NodeStream from "@effect/platform-node/NodeStream"
+import type * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { misspellings, sameServer } from "../../client/discovery/Lines.js"
+import { watchLocal } from "../../client/discovery/LocalFile.js"
+import * as NodesFile from "../../client/discovery/NodesFile.js"
+import { decodeText } from "../../client/discovery/PathOrUrl.js"
+import { defaults } from "../../core/model/GhostDBConfig.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import { parseAddress } from "../../core/model/NodeAddress.js"
+import { UsageError } from "../terminal/exit.js"
+import { printNote } from "../terminal/output.js"
+import { Standard } from "../terminal/Standard.js"
+
+/** Standard input as the source of the nodes. */
+export const standardInput = "-"
+
+/** Whether the text is an address, or several separated by commas, rather than a file. */
+const isList = (source: string): boolean =>
+  source.includes(",") ||
+  isIP(source) !== 0 ||
+  /^(?:[\w.-]+|\[[\da-fA-F:.]+\]):\d+$/.test(source) ||
+  source.startsWith("[")
+
+const unchanging = ({ nodes }: NodesFile.Parsed): NodesFile.Watched => ({ nodes, changes: Stream.empty })
+
+/** Says on standard error if the line for `replicas` is misspelled. */
+const onWarnings = (warnings: ReadonlyArray<NodesFile.Warning>) =>
+  Effect.forEach(misspellings(warnings), (text) => printNote(`ghostdb: nodes file, line ${text}`), { discard: true })
+
+const fromInput = Effect.gen(function* () {
+  const { input } = yield* Standard
+  if (input.isTTY === true)
+    return yield* new UsageError({ message: "--nodes - reads a nodes file from standard input" })
+  const bytes = yield* NodeStream.toUint8Array(() => input, {
+    maxBytes: 1024 * 1024,
+    onFailure: () => new UsageError({ message: "standard input cannot be read, or is over 1 MiB" })
+  })
+  const parsed = yield* NodesFile.parse("standard input", decodeText(bytes))
+  yield* onWarnings(parsed.warnings)
+  return unchanging(parsed)
+})
+
+const firstSteps =
+  "--nodes or GHOSTDB_NODES names a file, a URL or host:port,host:port; ghostdb serve starts embedded nodes and writes ./gdb.conf"
+
+/** What was probably meant by the name of a file that does not exist. */
+const meant = (source: string): string => {
+  const addresses = source.trim().split(/\s+/)
+  const areNodes = Either.isRight(NodesFile.validate(addresses))
+  if (addresses.length > 1 && areNodes) return `; for these nodes, write ${addresses.join(",")}`
+  return areNodes ? `; for a node of that name, write ${source.trim()}:${defaults.port}` : ""
+}
+
+const fromFile = (file: string, timeout: Duration.Duration) =>
+  Effect.gen(function* () {
+    const fs = yield* FileSystem.FileSystem
+    const exists = yield* Effect.orElseSucceed(fs.exists(file), () => true)
+    return exists
+      ? yield* watchLocal(file, { timeout, onWarnings })
+      : yield* new UsageError({
+          message: `there is no nodes file ${file === "" ? '""' : NodesFile.redact(file)}${meant(file)}: ${firstSteps}`
+        })
+  })
+
+/** The nodes of a source, and their changes if it can change. A file or a URL must answer within the timeout. */
+export const watchNodes = (
+  source: string,
+  timeout: Duration.Duration
+): Effect.Effect<NodesFile.Watched, NodesFileError | UsageError, FileSystem.FileSystem> => {
+  if (source === standardInput) return fromInput
+  if (NodesFile.isUrl(source)) {
+    return Effect.provide(NodesFile.watchUrl(source, { timeout, onWarnings }), FetchHttpClient.layer)
+  }
+  return isList(source)
+    ? Effect.map(NodesFile.validate(source.split(","), "--nodes"), unchanging)
+    : fromFile(source, timeout)
+}
+
+/** {@link watchNodes} without the changes. */
+export const readNodes = (source: string, timeout: Duration.Duration) =>
+  Effect.map(watchNodes(source, timeout), ({ nodes }) => nodes)
+
+/** The value of `--port`, or the default port. */
+export const portOf = (port: Option.Option<number>): number => Option.getOrElse(port, () => defaults.port)
+
+/** Says on standard error if `--port` was given, but no node is reached on that port. */
+export const noteUnusedPort = (nodes: ReadonlyArray<string>, port: Option.Option<number>) =>
+  Option.exists(port, (port) => nodes.every((node) => parseAddress(node, port).port !== port))
+    ? printNote("ghostdb: --port has no effect: each node's address has a port of its own")
+    : Effect.void
+
+/** Says on standard error which of the addresses are one server: its share and its entries are then counted twice. */
+export const noteSameServer = (nodes: ReadonlyArray<string>, port: Option.Option<number>) => {
+  const same = sameServer(nodes, portOf(port))
+  return same === undefined ? Effect.void : printNote(`ghostdb: ${same}`)
+}

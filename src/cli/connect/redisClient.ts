@@ -1,0 +1,97 @@
+/** The client of Redis or Valkey that a command line describes, for the commands and for the gateway. */
+import { rootCertificates } from "node:tls"
+import * as Config from "effect/Config"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { defaults, type TlsOptions } from "../../core/model/GhostDBConfig.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import type { RedisOptions } from "../../redis/Redis.js"
+import * as ServerUrl from "../../redis/ServerUrl.js"
+import { problemIn } from "../../server/production/Certificates.js"
+import { secretOf } from "../line/fileOptions.js"
+import { passwordVariable, prefixVariable } from "../line/values.js"
+import { NoAnswer, UsageError } from "../terminal/exit.js"
+import { forCommandLine } from "../terminal/faults.js"
+
+/** The options that name a cache on Redis. */
+export interface StoreOptions {
+  /** One or more URLs, or `@` and the name of a file with them. */
+  readonly store: Option.Option<string>
+  readonly prefix: Option.Option<string>
+  readonly sentinel: Option.Option<string>
+}
+
+/** An empty variable counts as unset, as it does for the other options. */
+const variable = (name: string) =>
+  Effect.map(
+    Effect.option(Config.string(name)),
+    Option.filter((text) => text !== "")
+  )
+
+/** The prefix of the command line, or else that of the environment. */
+export const prefixOf = ({ prefix }: StoreOptions): Effect.Effect<Option.Option<string>> =>
+  Option.isSome(prefix) ? Effect.succeed(prefix) : variable(prefixVariable)
+
+export const urlsIn = (store: string) =>
+  Effect.map(secretOf("--store", store), (text) => text.split(/[\s,]+(?=rediss?:)/))
+
+export const isEncrypted = (urls: ReadonlyArray<string>): boolean => urls.some((url) => url.startsWith("rediss:"))
+
+/** Trusts an authority in addition to the public ones. */
+export const trusting = (ca: Option.Option<string>): Effect.Effect<TlsOptions, UsageError> => {
+  if (Option.isNone(ca)) return Effect.succeed({})
+  const message = problemIn("--ca", ca.value, "certificate")
+  return message === undefined ? Effect.succeed({ ca: [ca.value, ...rootCertificates] }) : new UsageError({ message })
+}
+
+const needsPackage = new UsageError({
+  message: "Redis needs the package ioredis beside this one: npm install ioredis"
+})
+
+/** Loads the Redis client, which needs the optional `ioredis`, and checks the options. A password in the URL wins over that of the environment. */
+export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: ReadonlyArray<string>, tls: TlsOptions) {
+  const hasPassword = Either.getOrUndefined(ServerUrl.parse(urls[0]))?.password !== undefined
+  const password = hasPassword ? Option.none() : yield* variable(passwordVariable)
+  const prefix = yield* prefixOf(given)
+  const options: RedisOptions = {
+    url: urls.map((url) => Redacted.make(url)),
+    cluster: urls.length > 1 && Option.isNone(given.sentinel),
+    prefix: Option.getOrUndefined(prefix),
+    sentinel: Option.getOrUndefined(given.sentinel),
+    password: Option.getOrUndefined(Option.map(password, Redacted.make)),
+    ...(Object.keys(tls).length === 0 ? {} : { tls })
+  }
+  const Redis = yield* Effect.tryPromise({ try: () => import("../../redis/Redis.js"), catch: () => needsPackage })
+  const problem = Redis.problemOf(options)
+  if (problem !== undefined) return yield* new UsageError({ message: `--store: ${forCommandLine(problem)}` })
+  /** A single URL may name a node of a Cluster, which only that server can tell. */
+  const isCluster =
+    urls.length > 1 || Option.isSome(given.sentinel)
+      ? Effect.succeed(options.cluster === true)
+      : Redis.belongsToCluster(options)
+  return { Redis, options, isCluster }
+})
+
+/** Waits until a new client knows its servers. A ping does not say why none answers, but a read of any key does. */
+const reach = (db: GhostDBService) =>
+  Effect.flatMap(db.ping, (servers) => (servers.length > 0 ? Effect.void : db.get(ReservedKeys.report(""))))
+
+/** A client that has reached its server. Each of its commands may take `timeout`. */
+export const connect = Effect.fnUntraced(function* (
+  { isCluster, options: given, Redis }: Effect.Effect.Success<ReturnType<typeof prepare>>,
+  timeout: Duration.Duration
+) {
+  const options = { ...given, deadline: timeout, attemptTimeout: Duration.min(timeout, defaults.attemptTimeout) }
+  // `isCluster` waits for ever for a server that does not answer. So it races with a client that fails, and says why.
+  const failure = Effect.gen(function* () {
+    yield* Effect.flatMap(Redis.make(options), reach)
+    yield* Effect.sleep(timeout)
+    return yield* new NoAnswer({ message: "the server does not say in time whether it belongs to a Cluster" })
+  })
+  const cluster = yield* Effect.raceFirst(isCluster, Effect.scoped(failure))
+  return yield* Effect.tap(Redis.make({ ...options, cluster }), reach)
+})

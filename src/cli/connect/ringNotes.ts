@@ -1,0 +1,46 @@
+/** What the command says if it places keys differently from programs. Scripts parse standard output, so it is a note. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as NodeList from "../../core/model/NodeList.js"
+import * as RingId from "../../core/model/RingId.js"
+import { printNote } from "../terminal/output.js"
+
+/** Notes that `--replicas` contradicts the nodes file. */
+export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<number>): Effect.Effect<void> =>
+  Option.isSome(replicas) && NodeList.isOverridden(nodes, replicas.value)
+    ? printNote(
+        `ghostdb: --replicas or $GHOSTDB_REPLICAS is ${replicas.value}, and overrides the ${nodes.replicas} of the nodes file`
+      )
+    : Effect.void
+
+/**
+ * The role of a command that places no keys. Commands never announce their ring to the nodes, so that a wrong option
+ * causes no warnings in running programs.
+ */
+export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
+
+/** The role of a command that places keys. */
+export interface Noting extends RingId.Role {
+  /** Whether a node has told of programs with another ring. */
+  readonly hasNoted: () => boolean
+  /** Forgets the differences, because the command's ring has changed. */
+  readonly forget: () => void
+}
+
+/** It notes each difference once. */
+export const noting = (): Noting => {
+  const noted = new Set<string>()
+  return {
+    claims: false,
+    hasNoted: () => noted.size > 0,
+    forget: () => noted.clear(),
+    onDifference: (node, own, others) => {
+      const difference = RingId.difference(own, others)
+      if (noted.has(difference)) return Effect.void
+      noted.add(difference)
+      return printNote(
+        `ghostdb: the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
+      )
+    }
+  }
+}

@@ -1,0 +1,70 @@
+/** An entry as the terminal and the page show it: as a document, and as lines of words. */
+import * as Owners from "../../cache/context/Owners.js"
+import { span, toJson } from "../terminal/output.js"
+import type * as InspectEntry from "./InspectEntry.js"
+
+/**
+ * An entry as `--json` prints it. Null is unknown, and the time left is below 0 when the TTL is over. `keptFor` is how long
+ * the server keeps the key, which is the time left of an entry that does not record its own end.
+ */
+export const documentOf = (explained: InspectEntry.Explained, keptFor: number | undefined, now: number) => {
+  const { endedBy, entry, isExact, state, version } = explained
+  const left = isExact ? entry.expiresAt - now : keptFor
+  return {
+    version,
+    kind: entry._tag.toLowerCase(),
+    state,
+    ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
+    leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
+    tags: Owners.given(entry.tags),
+    endedBy,
+    value: entry.json
+  }
+}
+
+export type Line = readonly [name: string, text: string]
+
+const states = {
+  fresh: "fresh",
+  stale: "stale: served during a reload for as long as its store's staleFor allows, otherwise a miss",
+  ended: "ended: a miss for its store"
+}
+
+const causeOf = (cause: InspectEntry.EndedBy, now: number, hint: string | undefined): Line => {
+  const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
+  const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
+  const when =
+    cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
+  const doubt = "prefix" in cause && hint !== undefined ? ` (if the entry is of another store, ${hint})` : ""
+  return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
+}
+
+const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>): string => {
+  if (left === null) return "unknown: neither the entry nor this server tells"
+  if (left !== "forever" && left <= 0) return `none: its TTL ended ${span(-left)} ago`
+  if (left === "forever") return endedBy.length > 0 ? "none" : "forever"
+  return endedBy.length > 0 ? `none; its TTL would have lasted ${span(left)} more` : span(left)
+}
+
+/**
+ * All that there is to say of an entry. `hint` says how to name the entry's store, if that was guessed, and `indent` is that of
+ * the value's JSON.
+ */
+export const linesOf = (
+  entry: ReturnType<typeof documentOf>,
+  now: number,
+  { hint, indent }: { readonly hint: string | undefined; readonly indent?: number }
+): ReadonlyArray<Line> => {
+  const lines: ReadonlyArray<Line> = [
+    ["version", entry.version ?? ""],
+    [entry.kind, entry.kind === "absence" ? "the loader had no value for this key" : toJson(entry.value, indent)],
+    ["state", states[entry.state]],
+    ...entry.endedBy.map((cause) => causeOf(cause, now, hint)),
+    ["age", entry.ageMillis === null ? "unknown: the entry does not record it" : span(entry.ageMillis)],
+    ["time left", timeLeft(entry)],
+    ["tags", entry.tags.map((tag) => toJson(tag)).join(", ")]
+  ]
+  return lines.filter(([, text]) => text !== "")
+}
+
+export const missing = "missing: never stored, or deleted, expired or evicted"

@@ -1,0 +1,105 @@
+/** Expires tags and clears stores for operators, who do not have the store, and finds out whether that ended anything. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import * as Owners from "../../cache/context/Owners.js"
+import { prefixOfName } from "../../cache/options/Defaults.js"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
+import * as TagUse from "../../cache/tags/TagUse.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Service from "../../core/backend/Service.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import { UsageError } from "../terminal/exit.js"
+import { toJson } from "../terminal/output.js"
+
+/** The invalidation was written in each case. The result says whether it is known to have ended entries. */
+export interface Outcome {
+  readonly result: "EXPIRED" | "CLEARED" | "NOT_FOUND" | "UNCONFIRMED"
+  /** What the operator should know besides, in a sentence without its full stop. A failure always has one. */
+  readonly note: string | null
+}
+
+export const isSuccess = ({ result }: Outcome): boolean => result === "EXPIRED" || result === "CLEARED"
+
+/** The entries that an operator means. */
+export interface Scope {
+  readonly namespace: Option.Option<string>
+  readonly owner: Owners.Owner
+  /** Words that name the prefix on Redis, for a note. They are empty on nodes. */
+  readonly underPrefix: string
+  /** Whether a node has told of programs that keep keys on other nodes than the command does. */
+  readonly hasOtherRing: () => boolean
+}
+
+const within = ({ namespace, underPrefix }: Scope): string =>
+  `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${underPrefix}`
+
+/** The outcome for one tag or store. It has a version for each owner, and `uses` says which of them were in use. */
+const outcomeOf = Effect.fnUntraced(function* (
+  db: GhostDBService,
+  scope: Scope,
+  uses: ReadonlyArray<TagUse.Use | undefined>,
+  words: { readonly success: Outcome["result"]; readonly done: string; readonly unused: string }
+) {
+  if (scope.hasOtherRing()) {
+    const note = `${words.done}, but programs with another ring may not notice: check --nodes and --replicas`
+    return { result: "UNCONFIRMED", note } satisfies Outcome
+  }
+  if (uses.includes("used")) return { result: words.success, note: null } satisfies Outcome
+  // A fallback node has not got the versions of a dead one, which programs may still reach.
+  const dead = Option.match(yield* Stream.runHead(db.topology), {
+    onNone: () => [],
+    onSome: ({ dead, placement }) => (placement === "replicated" ? [] : dead.map(({ node }) => node))
+  })
+  if (dead.length === 0 && !uses.includes("unknown")) {
+    return { result: "NOT_FOUND", note: words.unused } satisfies Outcome
+  }
+  const why =
+    dead.length === 0
+      ? "the server does not tell whether that ended an entry"
+      : `${dead.join(", ")} does not answer, and programs that still reach it have not noticed`
+  return { result: "UNCONFIRMED", note: `${words.done}, but ${why}` } satisfies Outcome
+})
+
+/** Does what `GhostDB.expireTags` does. The tag of a declared table also stands for the readers of some of its rows. */
+export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {
+  if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
+  const tags = [...new Set(given)]
+  const uses = yield* TagUse.expire(Service.backendOf(db), [
+    ...new Set(Owners.expired(scope.owner, tags.flatMap(TableTagPrefix.ofAllReaders)))
+  ])
+  return yield* Effect.forEach(
+    tags,
+    Effect.fnUntraced(function* (tag) {
+      const versions = TableTagPrefix.ofAllReaders(tag).map((one) =>
+        Owners.expired(scope.owner, [one]).map((key) => uses.get(key))
+      )
+      const unused = `no valid entry had the tag ${toJson(tag)}${within(scope)}`
+      const done = `the tag ${toJson(tag)} was expired`
+      const outcome: Outcome = yield* outcomeOf(db, scope, versions.flat(), { success: "EXPIRED", done, unused })
+      // The first version is the tenant's own. Without this note, common entries would hide a misspelled namespace.
+      const isOnlyCommon = isSuccess(outcome) && versions.every(([own]) => own === "unused")
+      return { tag, ...outcome, ...(isOnlyCommon ? { note: `${unused}, but entries of a "common" store had` } : {}) }
+    })
+  )
+})
+
+/**
+ * Does what a store's `clear` does. `name` is that of a `GhostDB.store`, or the prefix of any store, whose last colon
+ * may be left out, as it is in the statistics.
+ */
+export const store = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, name: string) {
+  if (name === "") return yield* new UsageError({ message: "the store's name is empty" })
+  const prefixes = new Set([prefixOfName(name), `${name}:`, name])
+  const keys = new Set(Array.from(prefixes, (prefix) => ReservedKeys.prefix(Owners.keyOf(scope.owner, prefix))))
+  const uses = yield* TagUse.expire(Service.backendOf(db), [...keys])
+  const hintForCommon = Owners.isTenant(scope.owner)
+    ? ', and one with namespace: "common" only without a namespace'
+    : ""
+  const outcome: Outcome = yield* outcomeOf(db, scope, [...uses.values()], {
+    success: "CLEARED",
+    done: `the store ${toJson(name)} was cleared if it has clearable: true`,
+    unused: `no clearable store ${toJson(name)} had valid entries${within(scope)}. A store can be cleared only if it has clearable: true${hintForCommon}. If it has the option prefix, give that in place of its name`
+  })
+  return outcome
+})

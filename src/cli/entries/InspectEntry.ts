@@ -1,0 +1,134 @@
+/** What a store would make of the JSON under a key, for operators, who do not have the store. Writes nothing. */
+
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Owners from "../../cache/context/Owners.js"
+import * as EntryFormat from "../../cache/entry/EntryFormat.js"
+import * as Freshness from "../../cache/entry/Freshness.js"
+import * as SeenVersions from "../../cache/tags/SeenVersions.js"
+import * as TagState from "../../cache/tags/TagState.js"
+import * as TagUse from "../../cache/tags/TagUse.js"
+import * as TagVersions from "../../cache/tags/TagVersions.js"
+import type { Located } from "../../client/operator/Locate.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Service from "../../core/backend/Service.js"
+import { fromEither } from "../../core/model/fromEither.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import type { Json } from "../../core/model/Json.js"
+
+/** A version that has ended an entry, or made it stale. */
+export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) & {
+  /** In milliseconds since the epoch; null if a server may have lost the version, which counts the same. */
+  readonly at: number | null
+  readonly keepsStale: boolean
+}
+
+/** One of the entries under a key. */
+export interface Explained {
+  readonly version: string | null
+  /** Whether it says itself when it ends. */
+  readonly isExact: boolean
+  readonly entry: EntryFormat.StoredEntry
+  /** A `stale` value is served for as long as its store's `staleFor` allows. */
+  readonly state: "fresh" | "stale" | "ended"
+  readonly endedBy: ReadonlyArray<EndedBy>
+}
+
+const longestPrefix = 200
+
+/**
+ * Guesses the prefix of a clearable store, which its entries do not record. It takes the prefix of the key whose tag
+ * version fits the entry best.
+ */
+const guessPrefix = Effect.fnUntraced(function* (
+  backend: Backend,
+  key: string,
+  version: string | null,
+  { loadedAt, seen, tags }: EntryFormat.StoredEntry
+) {
+  const record = seen[tags.length]
+  // COMPAT(0.2.0, data): Only the entries of those releases belong to a clearable store without recording its version.
+  if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
+  const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
+  const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
+  const longest = (fits: (version: TagState.Version) => boolean) =>
+    prefixes.findLast((prefix) => {
+      const state = states.get(ReservedKeys.prefix(prefix))
+      return state?._tag === "Version" && fits(state)
+    })
+  // `ghostdb clear` writes a version even for a store that is not clearable, but then no entry ever uses it.
+  if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.promisesNothing(state))
+  const later = longest(({ at }) => at >= loadedAt)
+  const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
+  return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
+})
+
+const stateOf = Effect.fnUntraced(function* (
+  backend: Backend,
+  key: string,
+  entry: EntryFormat.StoredEntry,
+  prefixes: ReadonlyArray<string>
+) {
+  const ofStore = (prefix: string, record: string | undefined) => ({
+    of: { prefix: ReservedKeys.outOfNamespace(prefix).text },
+    key: ReservedKeys.prefix(prefix),
+    record
+  })
+  const versions = [
+    ...entry.tags.map((tag, at) => ({
+      of: { tag: ReservedKeys.outOfNamespace(tag).text },
+      key: ReservedKeys.tag(tag),
+      record: entry.seen[at]
+    })),
+    ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
+    ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
+  ]
+  // The first record checks all tag versions together. The others check one each, to find which has ended the entry.
+  const records = [versions, ...versions.map((one) => [one])].map((some) => ({
+    loadedAt: entry.loadedAt,
+    seen: some.map(({ record }) => record),
+    tagKeys: some.map(({ key }) => key)
+  }))
+  const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* fromEither(
+    Either.all(yield* SeenVersions.check(backend, records))
+  )
+  const endedBy = versions.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {
+    const { isInvalidated, compared, staleSince } = each[place] ?? all
+    const state = compared?.states.get(key)
+    const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
+    return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
+  })
+  const found = { ...all, _tag: "Found" as const, key, json: null, entry: Either.right(entry) }
+  const patient = { refreshAhead: 0, staleFor: Infinity }
+  const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
+  return { state: _tag === "Expired" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
+})
+
+/** The entry and its versions. `prefix` is that of the key's store, if that can be cleared. */
+export const explain = Effect.fnUntraced(function* (
+  db: GhostDBService,
+  owner: Owners.Owner,
+  key: string,
+  json: Json,
+  prefix: string | undefined
+) {
+  const backend = Service.backendOf(db)
+  const format = Either.isRight(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.plain
+  const { isExact } = format
+  const versions = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
+  const all: Array<Explained> = []
+  for (const [version, part] of [[null, json] as const, ...versions]) {
+    const entry = Either.getOrUndefined(format.read(part))
+    if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
+    const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
+    const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])
+    all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, prefixes)) })
+  }
+  return all
+})
+
+/** The server of a key on Redis, and how long that keeps it. */
+export const locateOnRedis = (db: GhostDBService, key: string): Effect.Effect<Located> =>
+  Service.backendOf(db).locate?.(key) ?? Effect.succeed({})

@@ -1,0 +1,69 @@
+/** How a command of the CLI is defined. */
+import type * as FileSystem from "@effect/platform/FileSystem"
+import type * as Path from "@effect/platform/Path"
+import type * as Terminal from "@effect/platform/Terminal"
+import * as Cause from "effect/Cause"
+import * as Config from "effect/Config"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import { isRedisUrl } from "../../core/model/NodeAddress.js"
+import { type CliError, UsageError, untilSignal } from "../terminal/exit.js"
+import { printNote } from "../terminal/output.js"
+import { type Given, type Parameter, rowsOf, type Table, type Values, valuesOf } from "./parameters.js"
+
+/** What the commands need from the platform. */
+export type Platform = FileSystem.FileSystem | Path.Path | Terminal.Terminal
+
+export interface Definition {
+  readonly name: string
+  readonly summary: string
+  /** Further explanations, a line each. */
+  readonly details: ReadonlyArray<string>
+  /** Command lines, without `ghostdb`. */
+  readonly examples: ReadonlyArray<string>
+  readonly table: Table
+  readonly arguments: ReadonlyArray<Parameter>
+  readonly options: ReadonlyArray<Parameter>
+  readonly run: (given: Given) => Effect.Effect<void, CliError, Platform>
+}
+
+/** The refusal of a command that is asked to work on Redis. */
+export const onlyForNodes = (command: string): string =>
+  `${command} is only for GhostDB's nodes: on Redis, use get, put, add, delete, expire, clear, flush, size, stores or ui`
+
+export const define = <T extends Table>(
+  self: Omit<Definition, "table" | "arguments" | "options" | "run"> & {
+    readonly table: T
+    /** The command handles signals itself. Default: a signal interrupts it, and the exit code shows that. */
+    readonly endsItself?: boolean
+    /**
+     * Returns a warning if one of the given options does not do what the user will expect. It is not an error, so that
+     * scripts with such an option keep working.
+     */
+    readonly warning?: (given: Given, values: NoInfer<Values<T>>) => string | undefined
+    /** Loads the command's body when it runs, so that other commands start without it. */
+    readonly load: () => Promise<(values: NoInfer<Values<T>>) => Effect.Effect<void, CliError, Platform>>
+  }
+): Definition => ({
+  ...self,
+  arguments: rowsOf(self.table).filter(({ kind }) => kind === "argument"),
+  options: rowsOf(self.table).filter(({ kind }) => kind !== "argument"),
+  run: Effect.fnUntraced(function* (given) {
+    const all = new Map(given)
+    for (const { name, variable } of rowsOf(self.table)) {
+      if (variable === undefined || all.has(name)) continue
+      const text = yield* Effect.orElseSucceed(Config.string(variable), () => "")
+      if (text !== "") all.set(name, text)
+    }
+    if (isRedisUrl(all.get("nodes") ?? "") && !rowsOf(self.table).some(({ name }) => name === "store")) {
+      return yield* new UsageError({ message: onlyForNodes(self.name) })
+    }
+    const values = yield* Either.mapLeft(valuesOf(self.table, all), (message) => new UsageError({ message }))
+    const warning = self.warning?.(given, values)
+    if (warning !== undefined) yield* printNote(`ghostdb: ${warning}`)
+    const body = Effect.flatMap(Effect.promise(self.load), (body) => body(values))
+    yield* Effect.tapErrorCause(self.endsItself ? body : untilSignal(body), (cause) =>
+      Cause.isInterruptedOnly(cause) ? Effect.void : Effect.logDebug("the command failed", cause)
+    )
+  })
+})

@@ -1,0 +1,16 @@
+/** Options that name a file. */
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as Effect from "effect/Effect"
+import { decodeText } from "../../client/discovery/PathOrUrl.js"
+import { UsageError } from "../terminal/exit.js"
+
+/** The text of the file that an option names. It may be in UTF-16, as Windows saves it. */
+export const readText = (option: string, file: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
+  Effect.flatMap(FileSystem.FileSystem, (fs) => fs.readFile(file)).pipe(
+    Effect.map(decodeText),
+    Effect.mapError((error) => new UsageError({ message: `${option}: ${error.message}` }))
+  )
+
+/** The option's text, or the content of the file that it names after an `@`. Other users of a machine can read a command line. */
+export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
+  given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)

@@ -1,0 +1,15 @@
+/** The tenant that an operator means. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Owners from "../../cache/context/Owners.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { UsageError } from "../terminal/exit.js"
+
+/** The owner for `--namespace`. An empty name is refused, since it usually comes from an unset shell variable. */
+export const ownerOf = (namespace: Option.Option<string>): Effect.Effect<Owners.Owner, UsageError> =>
+  Option.contains(namespace, "")
+    ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
+    : Effect.succeed(Option.match(namespace, { onNone: () => Owners.nobody, onSome: Owners.named }))
+
+/** An owner's key as the servers know it. */
+export const keyOf = (owner: Owners.Owner, key: string): string => Owners.keyOf(owner, ReservedKeys.ofUser(key))

@@ -1,0 +1,90 @@
+/** What each reason for a miss or an unstored load means, and the parts into which they divide a store's counts. Pure. */
+import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.js"
+import type { StoreSummary } from "./StoreSummary.js"
+
+const unknown = "the process reports no reasons, as before release 0.5.0" // COMPAT(0.4.0, data): Its reports have none.
+
+const ofReads: Readonly<Record<"hit" | MissReason | "unknown", string>> = {
+  hit: "the cache has answered",
+  absent: "there was no entry: none was stored, or it was deleted, evicted, or dropped after its TTL",
+  expired: "the entry's TTL had passed",
+  invalidated: "a tag of the entry was expired or evicted, the store was cleared, or the key was marked stale",
+  version: "the entry was for another schema or version, or another program had written it",
+  undecodable: "the entry did not fit the schema",
+  key: "a key of the call did not fit the store's schema for keys",
+  transaction: "the read was in a transaction",
+  outage: "no server answered",
+  negative: "the entry was a cached failure or absence for another method",
+  namespace: "the caller might work for several tenants",
+  off: "the cache was turned off",
+  unknown
+}
+
+const ofLoads: Readonly<Record<"stored" | NotStoredReason | "unknown", string>> = {
+  stored: "the load has left an entry",
+  absent: "the loader left the key out",
+  ttl: "the value's TTL was 0",
+  overtaken: "the key was written, or a tag was expired, during the load",
+  too_large: "the value exceeded a limit of the client or the server",
+  unfit: "the value did not fit the schema, or a ttl or tags function threw",
+  failed: "the load failed",
+  bypassed: "the read was in a transaction, or did not ask the cache",
+  outage: "no server answered",
+  interrupted: "the load was interrupted",
+  inner:
+    "the load read a table that no outbox watches, used a cached value that was stale or a tenant's, or gained unknown or too many tags",
+  refused: "the server or a wrapper did not take the entry",
+  unknown
+}
+
+/** The reads or the loads of a store that have ended in one way. */
+export interface Part {
+  readonly name: string
+  readonly count: number
+  /** The share of all reads or all loads, from 0 to 1. */
+  readonly share: number
+  /** This is undefined for a reason of a later release. */
+  readonly meaning: string | undefined
+  /** The number of its colour and pattern on the page, the same in every store. It is 0 for hits and stored loads. */
+  readonly look: number
+}
+
+export const total = (counts: Readonly<Record<string, number>>): number =>
+  Object.values(counts).reduce((sum, count) => sum + count, 0)
+
+/** The parts that are not empty: first the good outcome, then the reasons from the most frequent on. */
+const partsOf = (
+  meanings: Readonly<Record<string, string>>,
+  good: readonly [name: string, count: number],
+  reasons: Readonly<Record<string, number>>
+): ReadonlyArray<Part> => {
+  const names = Object.keys(meanings)
+  const all = good[1] + total(reasons)
+  return [good, ...Object.entries(reasons).sort(([, a], [, b]) => b - a)]
+    .filter(([, count]) => count > 0)
+    .map(([name, count]) => {
+      const look = names.indexOf(name)
+      const known = look < 0 ? { meaning: undefined, look: names.length - 1 } : { meaning: meanings[name], look }
+      return { name, count, share: count / all, ...known }
+    })
+}
+
+type Counts = Pick<StoreSummary, "hits" | "getHits" | "missReasons" | "loads" | "notStored" | "unexplained">
+
+/** All reads of a store, those of `get` included. */
+export const readParts = ({ getHits, hits, missReasons, unexplained }: Counts): ReadonlyArray<Part> =>
+  partsOf(ofReads, ["hit", hits + (getHits ?? 0)], { ...missReasons, unknown: unexplained.misses })
+
+/** All loads of a store. The list is empty if all have stored their values, as far as is known. */
+export const loadParts = ({ loads, notStored, unexplained }: Counts): ReadonlyArray<Part> => {
+  if (total(notStored) === 0) return []
+  // The count `loads` lacks the interrupted loads and the failures of `refresh`.
+  const stored = loads + (notStored.interrupted ?? 0) - unexplained.loads - total(notStored)
+  return partsOf(ofLoads, ["stored", Math.max(stored, 0)], { ...notStored, unknown: unexplained.loads })
+}
+
+/** The meaning of each reason among these parts, once. */
+export const glossary = (parts: ReadonlyArray<Part>): ReadonlyArray<Part & { readonly meaning: string }> =>
+  [...new Map(parts.map((part) => [part.name, part])).values()]
+    .flatMap(({ meaning, ...part }) => (meaning === undefined || part.look === 0 ? [] : [{ ...part, meaning }]))
+    .sort((a, b) => a.look - b.look)

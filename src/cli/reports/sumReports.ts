@@ -1,0 +1,63 @@
+/** Sums the processes' reports for each store. Pure. */
+import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
+import { conclusionOf } from "./conclusion.js"
+import { total } from "./reasons.js"
+import type { StoreSummary } from "./StoreSummary.js"
+
+const byReason = (all: ReadonlyArray<Readonly<Record<string, number>> | undefined>): Record<string, number> => {
+  const sums = new Map<string, number>()
+  for (const [reason, count] of all.flatMap((counts) => Object.entries(counts ?? {}))) {
+    sums.set(reason, (sums.get(reason) ?? 0) + count)
+  }
+  return Object.fromEntries(sums)
+}
+
+const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSummary => {
+  const sumBy = (count: (one: ReportedStore) => number) => own.reduce((sum, one) => sum + count(one), 0)
+  const sum = (name: Exclude<keyof ReportedStore, "store" | "missReasons" | "notStored">) =>
+    sumBy((one) => one[name] ?? 0)
+  const ifReported = (name: "getHits" | "getMisses" | "failedAudits") =>
+    own.some((one) => one[name] !== undefined) ? sum(name) : null
+  const [hits, misses] = [sum("hits"), sum("misses")]
+  const numbers = {
+    store,
+    hits,
+    misses,
+    loads: sum("loads"),
+    loadMillis: sum("loadMillis"),
+    savedMillis: sum("savedMillis"),
+    reloads: sum("reloads"),
+    unchanged: sum("unchanged"),
+    audited: sum("audited"),
+    outdated: sum("outdated"),
+    hitRate: hits + misses === 0 ? null : hits / (hits + misses),
+    processes: own.length,
+    getHits: ifReported("getHits"),
+    getMisses: ifReported("getMisses"),
+    failedAudits: ifReported("failedAudits"),
+    missReasons: byReason(own.map(({ missReasons }) => missReasons)),
+    notStored: byReason(own.map(({ notStored }) => notStored)),
+    unexplained: {
+      misses: sumBy(({ getMisses = 0, misses, missReasons = {} }) =>
+        Math.max(misses + getMisses - total(missReasons), 0)
+      ),
+      loads: sumBy(({ loads, notStored }) => (notStored === undefined ? loads : 0))
+    }
+  }
+  return { ...numbers, conclusion: conclusionOf(numbers) }
+}
+
+/** In the order of their names. */
+export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSummary> => {
+  const all = reports.flatMap(({ stores }) => stores)
+  return [...new Set(all.map(({ store }) => store))].sort().map((store) =>
+    summaryOf(
+      store,
+      all.filter((one) => one.store === store)
+    )
+  )
+}
+
+/** Says that there are no reports. `where` is empty, or words such as those of `underPrefix`. */
+export const noReports = (where: string): string =>
+  `No process reports its stores${where}: add Stats.layer() to your program's layers`

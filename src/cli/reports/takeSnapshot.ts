@@ -1,0 +1,113 @@
+/** Takes a {@link Snapshot} of a monitor's state. Pure. */
+import * as Option from "effect/Option"
+import * as Monitor from "../../client/operator/Monitor.js"
+import type { WatchdogMetrics } from "../../core/model/Metrics.js"
+import { faultText } from "../terminal/faults.js"
+import type { Known, NodeSnapshot, Snapshot } from "./MonitorSnapshot.js"
+
+const known = (value: number | undefined): Known =>
+  value === undefined || Number.isNaN(value) ? null : Math.round(value * 1000) / 1000
+
+/**
+ * A node is slow if its recent round trips exceed `slowFactor` times the cluster's, and also `leastSlow` milliseconds.
+ */
+const slowFactor = 3
+const leastSlow = 5
+
+/**
+ * The number of pings whose median decides whether a node is slow. Three slow answers count, and a single one does not.
+ */
+const recentPings = 5
+
+const recentMillis = ({ roundTrips }: Monitor.NodeView): number =>
+  Monitor.quantile(
+    roundTrips.slice(-recentPings).map(({ millis }) => millis),
+    0.5
+  )
+
+const isSlow = (millis: number, cluster: number): boolean => millis > Math.max(cluster * slowFactor, leastSlow)
+
+const rowsKept = 60
+
+/** How many rows are read to get `rowsKept` rates. A server may write several rows within the same second. */
+const rowsRead = 32 * rowsKept
+
+const nodeSnapshot = (view: Monitor.NodeView, clusterMillis: number, now: number): NodeSnapshot => {
+  const { median, p99 } = Monitor.roundTripSummary(view)
+  const [snitch, watchdog] = [view.snitch.slice(-rowsRead), view.watchdog.slice(-rowsRead)]
+  const rows = snitch.length > 0 ? snitch : watchdog
+  const fault = Option.getOrUndefined(view.failure)
+  const ratesOf = (counter: (row: WatchdogMetrics) => number) =>
+    Monitor.Rates.rates(watchdog, counter).slice(-rowsKept).map(known)
+  const requests = ratesOf(Monitor.Rates.requests)
+  const hits = ratesOf((row) => row.GetRequests - row.CacheMiss)
+  const misses = ratesOf((row) => row.CacheMiss)
+  // A dead node has no current figures, whatever its last row says.
+  const current = (value: Known | undefined): Known => (view.status === "dead" ? null : (value ?? null))
+  return {
+    node: view.node,
+    status: view.status === "live" && isSlow(recentMillis(view), clusterMillis) ? "slow" : view.status,
+    since: view.since,
+    dialect: Option.getOrNull(view.dialect),
+    leads: view.leads,
+    reason: fault?.reason ?? null,
+    detail: fault === undefined ? null : faultText(fault),
+    pings: view.pings,
+    lost: view.lost,
+    lastMillis: known(view.roundTrips.at(-1)?.millis),
+    medianMillis: known(median),
+    p99Millis: known(p99),
+    roundTrips: view.roundTrips.map(({ millis }) => known(millis)),
+    entries: Option.getOrNull(view.entries),
+    requestsPerSecond: current(requests.at(-1)),
+    hitsPerSecond: current(hits.at(-1)),
+    missesPerSecond: current(misses.at(-1)),
+    hitRate: current(known(Monitor.Rates.hitRate(watchdog))),
+    heapBytes: current(known(snitch.at(-1)?.HeapAlloc)),
+    systemBytes: current(known(snitch.at(-1)?.Sys)),
+    rowAgeMillis: known(Math.max(Monitor.Rates.age(rows, now), 0)),
+    rowPeriodMillis: known(Monitor.Rates.period(rows)),
+    requests,
+    hits,
+    misses,
+    heap: snitch.slice(-rowsKept).map(({ HeapAlloc }) => HeapAlloc)
+  }
+}
+
+const sumOf = (values: ReadonlyArray<Known>): Known =>
+  values.reduce((sum, value) => (value === null ? sum : (sum ?? 0) + value), null)
+
+/** The state at a time in epoch milliseconds. */
+export const takeSnapshot = (state: Monitor.MonitorState, now: number): Snapshot => {
+  const totals = Monitor.totals(state, now)
+  const views = [...state.nodes.values()]
+  const clusterMillis = Monitor.quantile(views.filter(({ status }) => status === "live").map(recentMillis), 0.5)
+  const nodes = views.map((view) => nodeSnapshot(view, clusterMillis, now))
+  const hitsPerSecond = sumOf(nodes.map(({ hitsPerSecond }) => hitsPerSecond))
+  const missesPerSecond = sumOf(nodes.map(({ missesPerSecond }) => missesPerSecond))
+  const gets = (hitsPerSecond ?? 0) + (missesPerSecond ?? 0)
+  return {
+    time: now,
+    placement: Monitor.placement(state),
+    live: totals.live,
+    entries: known(totals.entries),
+    requestsPerSecond: known(totals.requests),
+    hitsPerSecond,
+    missesPerSecond,
+    hitRate: gets > 0 ? known((hitsPerSecond ?? 0) / gets) : null,
+    medianMillis: known(totals.millis),
+    nodes,
+    totals: state.totals.map(({ at, entries, live, millis, requests }) => ({
+      at,
+      live,
+      millis: known(millis),
+      entries: known(entries),
+      requests: known(requests)
+    })),
+    events: state.events
+  }
+}
+
+/** Whether each node has either been found dead, or answered and sent its rows. */
+export const isComplete = (state: Monitor.MonitorState): boolean =>
+  [...state.nodes.values()].every(({ rowsDue, status }) => status === "dead" || (status === "live" && rowsDue > 0))

@@ -1,0 +1,109 @@
+/**
+ * Assembles a client's cluster from its parts: the state, handshakes, handoffs, revival and the leader search.
+ */
+import * as Effect from "effect/Effect"
+import type * as Ref from "effect/Ref"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Role } from "../../core/model/RingId.js"
+import type { Topology } from "../../core/model/Topology.js"
+import type { Ring } from "../../core/ring/Ring.js"
+import type { Connections } from "../transport/Transport.js"
+import * as AbsentOwners from "./AbsentOwners.js"
+import * as ClusterState from "./ClusterState.js"
+import * as FailureDetector from "./FailureDetector.js"
+import * as FallbackWrites from "./FallbackWrites.js"
+import * as HandoffClient from "./HandoffClient.js"
+import * as Handshake from "./Handshake.js"
+import * as LeaderSearch from "./LeaderSearch.js"
+import * as RetryDelays from "./RetryDelays.js"
+import * as Revival from "./Revival.js"
+import * as RingCheck from "./RingCheck.js"
+import * as RingRef from "./RingRef.js"
+import * as SharedHostName from "./SharedHostName.js"
+import * as StateRef from "./StateRef.js"
+
+/** The state of a client's cluster, and the operations on it. */
+export interface Cluster
+  extends Handshake.Handshake,
+    Revival.Revival,
+    LeaderSearch.LeaderSearch,
+    FallbackWrites.FallbackWrites,
+    FailureDetector.Suspicion,
+    Pick<RetryDelays.Delays, "delay">,
+    Pick<AbsentOwners.Absences, "answered" | "protocolFor"> {
+  readonly state: StateRef.StateRef
+  readonly ring: Ref.Ref<Ring>
+  /**
+   * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
+   * until it confirms that.
+   */
+  readonly disconnected: (node: string) => Effect.Effect<void>
+  /**
+   * An idle connection to the node was closed. A restart of the node would now go unnoticed, so it is asked again
+   * whether it leads, and for fences.
+   */
+  readonly unwatched: (node: string) => Effect.Effect<void>
+  /** Takes a new list of nodes, and closes the connections to nodes that are not in it. */
+  readonly reload: (nodes: ReadonlyArray<string>, replicas: number) => Effect.Effect<void>
+  /** The current topology, then its changes. A slow consumer gets only the latest. */
+  readonly topology: Stream.Stream<Topology>
+}
+
+/** The cluster of `nodes`. Revival runs until the scope closes. */
+export const make = Effect.fnUntraced(function* (
+  nodes: ReadonlyArray<string>,
+  transport: Connections,
+  settings: Settings,
+  role: Role
+): Effect.fn.Return<Cluster, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  const dialect = settings.dialect === "auto" ? undefined : settings.dialect
+  const ref = yield* StateRef.make(
+    ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.unsafeCurrentTimeMillis() })
+  )
+  const ring = yield* RingRef.make(ref, settings.failover)
+  const { connections, delay } = yield* RetryDelays.make(transport)
+  const rings = yield* RingCheck.make(ref, connections, role)
+  const namesakes = yield* SharedHostName.make(connections, role.onNamesakes)
+  const handshake = yield* Handshake.make(ref, rings, connections, settings)
+  const absences = AbsentOwners.make(ref, settings, clock)
+  const handoff = HandoffClient.make(ref, absences, handshake, connections, settings, clock)
+  const revival = yield* Revival.make(ref, handshake, absences, handoff, connections, settings)
+  const suspicion = yield* FailureDetector.make(ref, handshake, connections, settings)
+  const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)
+  return {
+    state: ref,
+    ring,
+    ...handshake,
+    answered: (node, startedAt) => {
+      absences.answered(node, startedAt)
+      rings.used(startedAt)
+      namesakes.used(node, startedAt)
+    },
+    protocolFor: absences.protocolFor,
+    ...revival,
+    ...leaderSearch,
+    ...suspicion,
+    delay,
+    ...(yield* FallbackWrites.make(ref, connections, settings)),
+    disconnected: (node) =>
+      ref.update((self) => ClusterState.disconnected(ClusterState.mayBeUpgraded(self, node), node)),
+    unwatched: (node) => ref.update((self) => ClusterState.leaderLost(ClusterState.mayBeUpgraded(self, node), node)),
+    reload: Effect.fnUntraced(function* (nodes, replicas) {
+      const { after, before } = yield* ref.update((self, now) =>
+        ClusterState.reloaded(self, nodes, { replicas, dialect, now })
+      )
+      rings.reloaded()
+      for (const node of after.nodes.removedSince(before.nodes)) {
+        namesakes.forget(node)
+        yield* connections.release(node)
+      }
+    }),
+    topology: ref.changes.pipe(
+      Stream.changesWith((before, after) => before.view === after.view),
+      Stream.map(({ view }) => view.topology)
+    )
+  }
+})

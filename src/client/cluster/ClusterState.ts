@@ -1,0 +1,380 @@
+/**
+ * The state of a client's cluster as an immutable record, and all its transitions. Pure: the effects around it are in
+ * `Cluster`.
+ */
+
+import * as DateTime from "effect/DateTime"
+import * as Option from "effect/Option"
+import type { Dialect } from "../../core/model/Dialect.js"
+import * as Fence from "../../core/model/Fence.js"
+import type { FailureReason, Fault, NodeFailure } from "../../core/model/GhostDBError.js"
+import type { DeadNode, LiveNode, Placement, Topology } from "../../core/model/Topology.js"
+import * as Ring from "../../core/ring/Ring.js"
+import { NodeTable } from "./NodeTable.js"
+
+/** The state of one node. */
+export interface NodeState {
+  readonly node: string
+  /** Unknown until the node has answered its first ping. */
+  readonly dialect: Dialect | undefined
+  /** Whether its `put` replaces the old entry; absent until it has said so. */
+  readonly replaces?: boolean
+  /** Whether it has fences; absent until it has said so. */
+  readonly fences?: boolean
+  /** Whether each key has a fence of its own, as behind a gateway. */
+  readonly fencesByKey?: boolean
+  /** Suspect failures in a row, of different commands, without a success in between. */
+  readonly consecutiveFailures: number
+  /** Why the node is dead; absent while it is live. */
+  readonly death: NodeFailure | undefined
+  /** When the node became live or dead, in epoch milliseconds. */
+  readonly since: number
+  /** The {@link ClusterState.epoch} that began when this node was last lost or came back; 0 if it never was. */
+  readonly resetAt: number
+}
+
+/** The number of nodes of each kind. */
+export interface Counts {
+  readonly live: number
+  readonly dead: number
+  /** Live nodes known to be raft members. */
+  readonly raft: number
+  /** Live nodes known to be v1 or v2 nodes. */
+  readonly ring: number
+}
+
+/** The state of a client's cluster. */
+export interface ClusterState {
+  /** Every configured node, in the order of the nodes file. */
+  readonly nodes: NodeTable<NodeState>
+  /** All nodes, including dead ones: a key goes to the first live owner. `ring`'s positions are those of `nodes`. */
+  readonly ring: Ring.Ring
+  /** The live node that leads its raft cluster, if known. */
+  readonly leader: string | undefined
+  /**
+   * The end of the leader's lease, in milliseconds of the monotonic clock: until then, reads go to the leader without a
+   * new check that it leads.
+   */
+  readonly leaderUntil: number
+  /** Grows whenever a raft member may have been restarted empty: it has lost a connection, died or returned. */
+  readonly epoch: number
+  /** The epoch in which the last successful search for a leader began. */
+  readonly leaderEpoch: number
+  readonly counts: Counts
+  /** The total number of deaths. */
+  readonly deaths: number
+  /** The topology, created when first read. The same object as long as its content does not change. */
+  readonly view: TopologyView
+}
+
+/**
+ * `down`: the node cannot be reached. `suspect`: it was reached, but did not answer correctly. `redirect`: the node
+ * works, but another node must be asked. `refusal`: the node lives, and refuses this request. `local`: not the node's
+ * fault. For the last two, nothing is counted against the node, and the command fails.
+ */
+export type FaultClass = "down" | "suspect" | "redirect" | "refusal" | "local"
+
+const classes: { readonly [R in FailureReason]: FaultClass } = {
+  Refused: "down",
+  Unreachable: "down",
+  UnknownHost: "down",
+  ConnectTimeout: "down",
+  Reset: "suspect",
+  AttemptTimeout: "suspect",
+  BadReply: "suspect",
+  NotLeader: "redirect",
+  Deadline: "local",
+  ReplyTooLarge: "local",
+  QueueTimeout: "local",
+  Overloaded: "local"
+}
+
+/** The class of a failure. All other code gets the class from this function. */
+export const classify = ({ reason, status }: Fault): FaultClass => (status === undefined ? classes[reason] : "refusal")
+
+/**
+ * The HTTP statuses of temporary refusals: a request that came too slowly, on the wrong connection, too early, or as
+ * one of too many. Any other refused request would be refused again.
+ */
+const passing: ReadonlySet<number | undefined> = new Set([408, 421, 425, 429])
+
+/** Whether the same request may succeed on the same node later. */
+export const isRepeatable = (fault: Fault): boolean => {
+  const faultClass = classify(fault)
+  return faultClass === "refusal"
+    ? passing.has(fault.status)
+    : faultClass !== "redirect" && fault.reason !== "ReplyTooLarge"
+}
+
+/** The topology of one or more states. */
+export interface TopologyView {
+  /** The first read takes time in proportion to the number of nodes. */
+  readonly topology: Topology
+}
+
+/** The state with a new topology. */
+const viewed = (self: Omit<ClusterState, "view">): ClusterState => {
+  const { counts, leader, nodes } = self
+  let made: Topology | undefined
+  const view = {
+    get topology() {
+      if (made !== undefined) return made
+      const live: Array<LiveNode> = []
+      const dead: Array<DeadNode> = []
+      for (const { death, dialect, node, since } of nodes.states) {
+        const date = DateTime.unsafeMake(since)
+        if (death === undefined) live.push({ node, dialect: Option.fromNullable(dialect), since: date })
+        else dead.push({ node, failure: death, since: date })
+      }
+      made = { live, dead, placement: placement(counts), leader: Option.fromNullable(leader) }
+      return made
+    }
+  }
+  return { ...self, view }
+}
+
+/** How nodes are chosen for keys. */
+export const placement = ({ raft, ring }: Counts): Placement =>
+  raft === 0 ? "ring" : ring === 0 ? "replicated" : "mixed"
+
+const none: Counts = { live: 0, dead: 0, raft: 0, ring: 0 }
+
+/** The counts with one node more, or one less if `by` is -1. */
+const counted = (counts: Counts, { death, dialect }: NodeState, by: 1 | -1): Counts =>
+  death !== undefined
+    ? { ...counts, dead: counts.dead + by }
+    : {
+        ...counts,
+        live: counts.live + by,
+        raft: counts.raft + (dialect === "raft" ? by : 0),
+        ring: counts.ring + (dialect === "v1" || dialect === "v2" ? by : 0)
+      }
+
+const newNode = (node: string, dialect: Dialect | undefined, now: number): NodeState => ({
+  node,
+  dialect,
+  consecutiveFailures: 0,
+  death: undefined,
+  since: now,
+  resetAt: 0
+})
+
+/** The first state, in which all nodes are live. `dialect` is the dialect of all of them, if known. */
+export const make = (
+  nodes: ReadonlyArray<string>,
+  options: { readonly replicas: number; readonly dialect: Dialect | undefined; readonly now: number }
+): ClusterState => {
+  const empty = viewed({
+    nodes: NodeTable.make([]),
+    ring: Ring.make([], options),
+    leader: undefined,
+    leaderUntil: -Infinity,
+    epoch: 0,
+    leaderEpoch: 0,
+    counts: none,
+    deaths: 0
+  })
+  return reloaded(empty, nodes, options)
+}
+
+/** Replaces the state of a node in the cluster, and the topology if that changes. */
+const update = (self: ClusterState, previous: NodeState, next: NodeState): ClusterState => {
+  const nodes = self.nodes.with(next)
+  const died = previous.death === undefined && next.death !== undefined
+  const moved = (previous.death === undefined) !== (next.death === undefined)
+  const shown = moved || (next.death === undefined && previous.dialect !== next.dialect)
+  const leader = self.leader === next.node && !canLead(next) ? undefined : self.leader
+  if (!shown) return { ...self, nodes, leader }
+  const counts = counted(counted(self.counts, previous, -1), next, 1)
+  return viewed({ ...self, nodes, leader, counts, deaths: self.deaths + (died ? 1 : 0) })
+}
+
+const canLead = ({ death, dialect }: NodeState): boolean => death === undefined && dialect === "raft"
+
+/** The node's dialect became known, or changed. */
+export const dialectKnown = (self: ClusterState, node: string, dialect: Dialect): ClusterState => {
+  const state = self.nodes.get(node)
+  return state === undefined || state.dialect === dialect ? self : update(self, state, { ...state, dialect })
+}
+
+/** The node has said whether its `put` replaces the old entry, and whether it has fences. */
+export const greeted = (
+  self: ClusterState,
+  node: string,
+  { fence, replaces }: { readonly replaces: boolean; readonly fence: string | undefined }
+): ClusterState => {
+  const state = self.nodes.get(node)
+  const fences = fence !== undefined
+  const fencesByKey = fence === Fence.byKey
+  return state === undefined ||
+    (state.replaces === replaces && state.fences === fences && state.fencesByKey === fencesByKey)
+    ? self
+    : update(self, state, { ...state, replaces, fences, fencesByKey })
+}
+
+/** A command succeeded on the node. Only this clears its consecutive failures. */
+export const succeeded = (self: ClusterState, node: string): ClusterState => {
+  const state = self.nodes.get(node)
+  return state === undefined || state.consecutiveFailures === 0
+    ? self
+    : update(self, state, { ...state, consecutiveFailures: 0 })
+}
+
+/** The node is down: mark it dead, unless it already is. A dead node keeps the failure that killed it. */
+export const died = (self: ClusterState, node: string, { detail, reason }: Fault, now: number): ClusterState => {
+  const state = self.nodes.get(node)
+  return state === undefined || state.death !== undefined
+    ? self
+    : updateReset(self, state, { ...state, consecutiveFailures: 0, death: { node, reason, detail }, since: now })
+}
+
+/**
+ * An attempt to use a dead node again has failed. The failure is kept if it changes whether the node {@link isDown}.
+ */
+export const stillDead = (self: ClusterState, node: string, { detail, reason }: Fault): ClusterState => {
+  const state = self.nodes.get(node)
+  if (state?.death === undefined) return self
+  const next = { ...state, death: { node, reason, detail } }
+  return isDown(next) === isDown(state) ? self : viewed(update(self, state, next))
+}
+
+/** {@link update} for a node that may have been restarted and lost its entries. */
+const updateReset = (self: ClusterState, previous: NodeState, next: NodeState): ClusterState => {
+  const resetAt = self.epoch + 1
+  return update({ ...self, epoch: resetAt }, previous, { ...next, resetAt })
+}
+
+/**
+ * The connection to the node has ended, so an upgrade of it may go unnoticed. If it had no fences, requests ask for
+ * them again: a server without fences ignores that.
+ */
+export const mayBeUpgraded = (self: ClusterState, node: string): ClusterState => {
+  const state = self.nodes.get(node)
+  // A dead node is greeted when it returns.
+  if (state?.fences !== false || state.death !== undefined) return self
+  const { fences: _, ...unknown } = state
+  return update(self, state, unknown)
+}
+
+/**
+ * A connection to the node was lost, refused or reset, or the node did not answer. A raft member may have been
+ * restarted empty: it no longer counts as the leader until it confirms that.
+ */
+export const disconnected = (self: ClusterState, node: string): ClusterState => {
+  const state = self.nodes.get(node)
+  if (state === undefined || !canLead(state)) return self
+  // Record every loss, even for a follower: a leader search in flight may have asked it before.
+  return leaderLost(updateReset(self, state, state), node)
+}
+
+/** Whether a raft member was reset since a leader was last found, and so may lack entries that the others have. */
+export const mayHaveRestarted = ({ leaderEpoch }: ClusterState, { resetAt }: NodeState): boolean =>
+  resetAt > leaderEpoch
+
+/**
+ * A command failed although the node answers its ping: the node is suspect. After `threshold` such failures in a row it
+ * is dead.
+ */
+export const suspected = (
+  self: ClusterState,
+  node: string,
+  fault: Fault,
+  threshold: number,
+  now: number
+): ClusterState => {
+  const state = self.nodes.get(node)
+  if (state === undefined || state.death !== undefined) return self
+  const consecutiveFailures = state.consecutiveFailures + 1
+  return consecutiveFailures >= threshold
+    ? died(self, node, fault, now)
+    : update(self, state, { ...state, consecutiveFailures })
+}
+
+/**
+ * A dead node is back. It is half-open: one suspect failure before a success kills it again. `dialect` is undefined if
+ * the node refuses to tell it.
+ */
+export const revived = (
+  self: ClusterState,
+  node: string,
+  dialect: Dialect | undefined,
+  threshold: number,
+  now: number
+): ClusterState => {
+  const state = self.nodes.get(node)
+  return state === undefined || state.death === undefined
+    ? self
+    : updateReset(self, state, {
+        ...state,
+        dialect,
+        consecutiveFailures: threshold - 1,
+        death: undefined,
+        since: now
+      })
+}
+
+/**
+ * A leader search found that the node leads its raft cluster. Its lease ends at `until`. `asked` is the state when the
+ * search began: a node that was reset since then does not count as the leader.
+ */
+export const leaderFound = (
+  self: ClusterState,
+  node: string,
+  { asked = self, until = Infinity }: { readonly asked?: ClusterState; readonly until?: number } = {}
+): ClusterState => {
+  const state = self.nodes.get(node)
+  if (state === undefined || !canLead(state) || state.resetAt !== asked.nodes.get(node)?.resetAt) return self
+  if (self.leader === node && self.leaderUntil === until && self.leaderEpoch === asked.epoch) return self
+  const trusted = { ...self, leaderUntil: until, leaderEpoch: asked.epoch }
+  return self.leader === node ? trusted : viewed({ ...trusted, leader: node })
+}
+
+/** The leader answered a leader-only command: extend its lease. */
+export const leaseRenewed = (self: ClusterState, node: string, until: number): ClusterState =>
+  self.leader === node && until > self.leaderUntil ? { ...self, leaderUntil: until } : self
+
+/** The node refused a leader-only command. */
+export const leaderLost = (self: ClusterState, node: string): ClusterState =>
+  self.leader === node ? viewed({ ...self, leader: undefined }) : self
+
+/** The list of nodes or `replicas` has changed. Remaining nodes keep their state. */
+export const reloaded = (
+  self: ClusterState,
+  nodes: ReadonlyArray<string>,
+  options: { readonly replicas?: number; readonly dialect: Dialect | undefined; readonly now: number }
+): ClusterState => {
+  const ring = Ring.make(nodes, { replicas: options.replicas ?? self.ring.replicas })
+  const states = Ring.nodes(ring).map((node) => self.nodes.get(node) ?? newNode(node, options.dialect, options.now))
+  const before = self.nodes.states
+  if (sameNodes(states, before) && ring.replicas === self.ring.replicas) return self
+  const table = NodeTable.make(states)
+  const leader = self.leader !== undefined && table.has(self.leader) ? self.leader : undefined
+  const counts = states.reduce((counts, state) => counted(counts, state, 1), none)
+  const shownAlike =
+    sameNodes(states.filter(isAlive), before.filter(isAlive)) && sameNodes(states.filter(isDead), before.filter(isDead))
+  const next = { ...self, nodes: table, ring, leader, counts }
+  return shownAlike ? next : viewed(next)
+}
+
+const isAlive = ({ death }: NodeState): boolean => death === undefined
+
+const isDead = ({ death }: NodeState): boolean => death !== undefined
+
+const sameNodes = (self: ReadonlyArray<NodeState>, that: ReadonlyArray<NodeState>) =>
+  self.length === that.length && self.every(({ node }, at) => node === that[at]?.node)
+
+/** Whether the node is in the cluster and live. */
+export const isLive = (self: ClusterState, node: string): boolean => {
+  const state = self.nodes.get(node)
+  return state !== undefined && isAlive(state)
+}
+
+/** Whether the node refuses connections. Its process has then ended, as opposed to being out of this client's reach. */
+export const isDown = (state: NodeState | undefined): boolean => state?.death?.reason === "Refused"
+
+/** The live nodes, in the order of the nodes file. Takes time in proportion to the number of nodes. */
+export const liveNodes = (self: ClusterState): ReadonlyArray<NodeState> => self.nodes.states.filter(isAlive)
+
+/** Why the dead nodes died, in the order of the nodes file. Takes time in proportion to the number of nodes. */
+export const deaths = (self: ClusterState): ReadonlyArray<NodeFailure> =>
+  self.counts.dead === 0 ? [] : self.nodes.states.flatMap(({ death }) => death ?? [])

@@ -1,0 +1,264 @@
+/** Decides what a failure means: whether the node is dead, is suspect, or has done nothing wrong. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Connections } from "../transport/Transport.js"
+import * as ClusterState from "./ClusterState.js"
+import { type Handshake, isTimeout, type PingFault, pingTimeout, repliesOf } from "./Handshake.js"
+import type { StateRef } from "./StateRef.js"
+
+/**
+ * The consequence of a failed attempt.
+ *
+ * - `dead`: the node is out of the ring; the key's next live owner is tried.
+ * - `suspect`: the node stays; the command fails.
+ * - `local`: not the node's fault, or the node refuses this request: nothing is counted against it; the command fails.
+ * - `retry`: the node's dialect has changed; the same node is tried again.
+ * - `redirect`: the node does not lead its raft cluster; a leader search follows.
+ */
+export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
+
+export interface Suspicion {
+  /**
+   * The nodes on which a command has failed or timed out, and no command has succeeded since. Their next success must
+   * be reported.
+   */
+  readonly suspects: ReadonlySet<string>
+  /**
+   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the check's
+   * ping.
+   */
+  readonly isSilent: (node: string) => boolean
+  /** A command succeeded on the node. */
+  readonly succeeded: (node: string) => Effect.Effect<void>
+  /**
+   * An attempt on the node timed out. A ping is sent in parallel to the command's next attempt. If that also times out,
+   * and no late reply arrives meanwhile, the node is dead, and all attempts in flight on it end. Does not wait for the
+   * ping.
+   */
+  readonly unanswered: (node: string) => Effect.Effect<void>
+  /**
+   * A command failed on the node, including all retries. `dialectUsed` is the dialect of the last attempt, if it was
+   * known. If this waits for a ping, the ping ends by `deadline`, in milliseconds of the monotonic clock.
+   */
+  readonly failed: (
+    node: string,
+    fault: Fault,
+    dialectUsed: Dialect | undefined,
+    deadline: number
+  ) => Effect.Effect<FailureVerdict>
+  /** The command's deadline passed between attempts on the node: like {@link Suspicion.failed}, but without a ping. */
+  readonly timedOut: (node: string, fault: Fault) => Effect.Effect<void>
+}
+
+/** Applies the rules of `ClusterState`, with the pings that they need. */
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  handshake: Handshake,
+  connections: Connections,
+  settings: Settings
+): Effect.fn.Return<Suspicion, never, Scope.Scope> {
+  const verdicts = makeVerdicts(ref, connections, settings)
+  const suspects = new Set<string>()
+  ref.onChange(({ nodes }, { nodes: before }) => {
+    for (const { consecutiveFailures, node } of nodes.since(before)) if (consecutiveFailures > 0) suspects.add(node)
+    for (const node of nodes.removedSince(before)) suspects.delete(node)
+  })
+  const checks = yield* makeChecks(ref, handshake, connections, settings, verdicts, suspects)
+  const { markDead, suspect } = verdicts
+  return {
+    isSilent: checks.isSilent,
+    suspects,
+    succeeded: (node) =>
+      Effect.suspend(() => {
+        suspects.delete(node)
+        checks.answered(node)
+        return ref.update((self) => ClusterState.succeeded(self, node))
+      }),
+    unanswered: checks.start,
+    failed: makeFailed(ref, handshake, verdicts),
+    timedOut: (node, fault) =>
+      Effect.suspend(() => {
+        const faultClass = ClusterState.classify(fault)
+        if (faultClass === "down") return Effect.asVoid(markDead(node, fault))
+        return faultClass === "suspect" ? Effect.asVoid(suspect(node, fault)) : Effect.void
+      })
+  }
+})
+
+interface Verdicts {
+  readonly markDead: (node: string, fault: Fault) => Effect.Effect<"dead">
+  /** Counts one more failure in a row. At `failureThreshold` failures, the node is dead. */
+  readonly suspect: (node: string, fault: Fault) => Effect.Effect<"dead" | "suspect">
+}
+
+/** Applies the transitions of a node's state. If a transition marks the node dead, all attempts on the node end. */
+const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThreshold }: Settings): Verdicts => {
+  const kill = (node: string, transition: Parameters<StateRef["update"]>[0]) =>
+    Effect.flatMap(ref.update(transition), ({ after, before }) => {
+      const live = ClusterState.isLive(after, node)
+      return !live && ClusterState.isLive(before, node) ? Effect.as(interrupt(node), live) : Effect.succeed(live)
+    })
+  return {
+    markDead: (node, fault) =>
+      Effect.as(
+        kill(node, (self, now) => ClusterState.died(self, node, fault, now)),
+        "dead"
+      ),
+    suspect: (node, fault) =>
+      Effect.map(
+        kill(node, (self, now) => ClusterState.suspected(self, node, fault, failureThreshold, now)),
+        (live) => (live ? "suspect" : "dead")
+      )
+  }
+}
+
+/**
+ * The HTTP statuses with which servers refuse a request in another dialect: v1 misses its fields, and does not know the
+ * commands of the other dialects.
+ */
+const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
+
+/** {@link Suspicion.failed} */
+const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: Verdicts): Suspicion["failed"] => {
+  /** Pings the node. If its dialect is not the one used, that explains the failure. */
+  const check = (
+    node: string,
+    dialectUsed: Dialect | undefined,
+    deadline: number,
+    {
+      onFailure,
+      onSame
+    }: {
+      readonly onFailure: (fault: PingFault) => Effect.Effect<FailureVerdict>
+      readonly onSame: Effect.Effect<FailureVerdict>
+    }
+  ) =>
+    Effect.matchEffect(ping(node, deadline), {
+      onFailure,
+      onSuccess: (dialect) =>
+        dialectUsed === dialect
+          ? onSame
+          : Effect.as(
+              ref.update((self) => ClusterState.dialectKnown(self, node, dialect)),
+              "retry" as const
+            )
+    })
+
+  const checkSuspect = (node: string, fault: Fault, dialectUsed: Dialect | undefined, deadline: number) =>
+    check(node, dialectUsed, deadline, {
+      onFailure: (reason) => {
+        // A refusal is an answer. If there was not enough time to send the ping or to answer it, its failure proves
+        // nothing.
+        const faultClass = ClusterState.classify(reason)
+        const isNoProof = faultClass === "refusal" || faultClass === "local" || (isTimeout(reason) && !reason.isSilence)
+        return isNoProof ? suspect(node, fault) : markDead(node, fault)
+      },
+      onSame: suspect(node, fault)
+    })
+
+  return (node, fault, dialectUsed, deadline) =>
+    Effect.suspend(() => {
+      const faultClass = ClusterState.classify(fault)
+      // The node is already dead, or has left the cluster: nothing to update.
+      if (!ClusterState.isLive(ref.current, node)) return Effect.succeed("dead" as const)
+      switch (faultClass) {
+        case "down":
+          return markDead(node, fault)
+        case "redirect":
+          return Effect.as(
+            ref.update((self) => ClusterState.leaderLost(self, node)),
+            "redirect" as const
+          )
+        case "refusal":
+          return dialectUsed !== undefined && refusalsOfDialect.has(fault.status)
+            ? check(node, dialectUsed, deadline, { onFailure: () => local, onSame: local })
+            : local
+        case "local":
+          return local
+        case "suspect":
+          return checkSuspect(node, fault, dialectUsed, deadline)
+      }
+    })
+}
+
+const local: Effect.Effect<FailureVerdict> = Effect.succeed("local")
+
+/** A node that is being pinged because an attempt on it timed out. */
+interface Check {
+  readonly startedAt: number
+  /** The number of the node's replies when the check began. */
+  readonly replies: number
+  /** Whether a command has succeeded on the node meanwhile. */
+  answered: boolean
+}
+
+interface Checks extends Pick<Suspicion, "isSilent"> {
+  readonly answered: (node: string) => void
+  /** {@link Suspicion.unanswered} */
+  readonly start: (node: string) => Effect.Effect<void>
+}
+
+/** At most one check for each node at a time, in the scope's fibers. */
+const makeChecks = Effect.fnUntraced(function* (
+  ref: StateRef,
+  { ping }: Handshake,
+  connections: Connections,
+  settings: Settings,
+  { markDead }: Verdicts,
+  suspects: Set<string>
+): Effect.fn.Return<Checks, never, Scope.Scope> {
+  const scope = yield* Effect.scope
+  const clock = yield* Effect.clock
+  const replies = repliesOf(connections)
+  const checks = new Map<string, Check>()
+
+  /**
+   * The node's running check, unless its time limit has passed. A check that belongs to a caller may vanish with the
+   * caller, and then never ends by itself.
+   */
+  const current = (node: string): Check | undefined => {
+    const check = checks.get(node)
+    if (check === undefined || connections.isolatesCallers !== true) return check
+    return Fibers.now(clock) < check.startedAt + pingTimeout(settings) ? check : undefined
+  }
+
+  // A node that sends other replies but no answer to the ping is slow, not silent: ping it again.
+  const run = (node: string, check: Check) => {
+    const goesOn = () => !check.answered && ClusterState.isLive(ref.current, node)
+    const ask = (): Effect.Effect<unknown> =>
+      Effect.catchAll(ping(node, Infinity), (fault) => {
+        if (!isTimeout(fault) || !goesOn()) return Effect.void
+        return fault.isSilence ? markDead(node, fault) : ask()
+      })
+    return ask().pipe(
+      Effect.ensuring(
+        Effect.sync(() => {
+          if (checks.get(node) === check) checks.delete(node)
+        })
+      )
+    )
+  }
+
+  return {
+    isSilent: (node) => {
+      const check = current(node)
+      return check !== undefined && !check.answered && replies(node) === check.replies
+    },
+    answered: (node) => {
+      const check = checks.get(node)
+      if (check !== undefined) check.answered = true
+    },
+    start: (node) =>
+      Effect.suspend(() => {
+        if (current(node) !== undefined || !ClusterState.isLive(ref.current, node)) return Effect.void
+        const check = { startedAt: Fibers.now(clock), replies: replies(node), answered: false }
+        checks.set(node, check)
+        suspects.add(node)
+        return Fibers.forkIn(scope)(run(node, check))
+      })
+  }
+})

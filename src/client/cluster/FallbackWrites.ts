@@ -1,0 +1,112 @@
+/**
+ * Tracks the writes of this client on fallback nodes without the hinted handoff, such as GhostDB's published servers.
+ * The written entries are deleted when the owner is back. Otherwise the owner's next outage would bring back old
+ * values.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Dialects from "../protocol/Dialects.js"
+import type { Connections } from "../transport/Transport.js"
+import type * as ClusterState from "./ClusterState.js"
+import { headroom } from "./Handshake.js"
+import * as Routing from "./Routing.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface FallbackWrites {
+  /** Called before a write to a fallback node. */
+  readonly writing: (key: string, node: string) => void
+  /** For transports that isolate callers: deletes outdated copies in the caller's request. */
+  readonly cleanInPassing: Effect.Effect<void>
+}
+
+/** A write on a fallback node. A later write of the key on the same node replaces it. */
+interface FallbackWrite {
+  readonly node: string
+}
+
+/** The maximum number of keys that are remembered, whatever their size; beyond it, the oldest writes are forgotten. */
+export const maxKeys = 10_000
+
+/** The maximum number of concurrent deletes. */
+const concurrency = 64
+
+/**
+ * The writes of a key that have left an old value on their node: the node does not serve the key any more, or another
+ * node took a later write. `writes` has the latest write last. Writes on raft members are left out, since a delete
+ * there would apply to the whole cluster.
+ */
+const strays = (
+  self: ClusterState.ClusterState,
+  key: string,
+  writes: ReadonlyArray<FallbackWrite>
+): ReadonlyArray<FallbackWrite> => {
+  const serving = Routing.route(self, key, false)
+  if (typeof serving !== "object") return []
+  return writes.filter(({ node }, at) => {
+    const state = self.nodes.get(node)
+    if (state === undefined || state.death !== undefined || state.dialect === "raft") return false
+    return node !== serving.node || at < writes.length - 1
+  })
+}
+
+/** Remembers writes until the scope closes. */
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  connections: Connections,
+  { attemptTimeout }: Settings
+): Effect.fn.Return<FallbackWrites, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  /** For each key, the last write on each node that stood in for the owner. The latest write is last. */
+  const written = new Map<string, ReadonlyArray<FallbackWrite>>()
+
+  // Forgets only this write. A later write on the same node may have been sent while the deletion was in flight.
+  const forget = (key: string, write: FallbackWrite) =>
+    Effect.sync(() => {
+      const others = written.get(key)?.filter((other) => other !== write) ?? []
+      if (others.length === 0) written.delete(key)
+      else written.set(key, others)
+    })
+
+  const clean = (key: string, write: FallbackWrite) =>
+    Effect.suspend(() => {
+      const state = ref.current
+      const dialect = state.nodes.get(write.node)?.dialect
+      if (dialect === undefined || !strays(state, key, written.get(key) ?? []).includes(write)) return Effect.void
+      const deadline = Fibers.now(clock) + attemptTimeout * headroom
+      return request(connections, write.node, Dialects.protocols[dialect].delete(key), deadline).pipe(
+        Effect.zipRight(forget(key, write)),
+        Effect.ignore
+      )
+    })
+
+  const deleteStrays = Effect.suspend(() => {
+    const state = ref.current
+    const found = [...written].flatMap(([key, writes]) => strays(state, key, writes).map((write) => ({ key, write })))
+    return Effect.forEach(found, ({ key, write }) => clean(key, write), { concurrency, discard: true })
+  })
+  /** The topology when strays were last deleted: until it changes, no owner can have returned. */
+  let cleaned: ClusterState.TopologyView | undefined
+  const isDue = ({ view }: ClusterState.ClusterState) => written.size > 0 && view !== cleaned
+  const cleanNow = Effect.suspend(() => {
+    cleaned = ref.current.view
+    return deleteStrays
+  })
+  if (connections.isolatesCallers !== true) {
+    yield* ref.until(isDue).pipe(Effect.zipRight(cleanNow), Effect.forever, Fibers.forkScoped)
+  }
+  return {
+    cleanInPassing: Effect.suspend(() =>
+      isDue(ref.current) ? Effect.asVoid(Effect.forkDaemon(Effect.interruptible(cleanNow))) : Effect.void
+    ),
+    writing: (key, node) => {
+      const others = written.get(key)?.filter((write) => write.node !== node) ?? []
+      // The key is deleted first so that it becomes the newest: a map keeps the order of insertion.
+      written.delete(key)
+      written.set(key, [...others, { node }])
+      if (written.size > maxKeys) written.delete(written.keys().next().value ?? key)
+    }
+  }
+})

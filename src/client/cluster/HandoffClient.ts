@@ -1,0 +1,223 @@
+/**
+ * A client's part in the hinted handoff, which `server/handoff/README.md` explains. Nodes never call each other, so a
+ * client carries the hints from the fallback nodes to an owner that has returned.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { busy, type Hints, type Peer } from "../../core/model/HandoffMessages.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Requests from "../protocol/HandoffRequests.js"
+import type { Connections } from "../transport/Transport.js"
+import { type Absences, hasTimedOut, maxAge, type Terms } from "./AbsentOwners.js"
+import * as ClusterState from "./ClusterState.js"
+import * as Handshake from "./Handshake.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface Handoff {
+  /**
+   * Runs an attempt to use an owner again, in which `handOff` brings the owner up to date. New terms are used only
+   * after the attempt, or the owner's keys would be served in two places.
+   */
+  readonly lookFor: <E>(
+    owner: string,
+    attempt: (handOff: Effect.Effect<void, Fault>) => Effect.Effect<void, E>
+  ) => Effect.Effect<void, E>
+  /** Fetches the hints that an owner in quarantine awaits. */
+  readonly catchUp: (owner: string) => Effect.Effect<void>
+  /** Passes on to a live owner the hints that `node` has from clients that could not reach the owner. */
+  readonly deliver: (node: string, owner: string) => Effect.Effect<void>
+}
+
+/** What came of asking one of the owner's peers. */
+interface Visit extends Omit<Peer, "age"> {
+  /**
+   * Since when the peer's hints are complete or, if it was not reached, until when it may have taken writes. This is a
+   * time of the monotonic clock.
+   */
+  readonly since: number
+  /** Whether the peer awaits the owner's hints in turn. */
+  readonly awaitsOwner: boolean
+}
+
+/** Reports a node that was removed from the list as having lost its hints, since no client will ask it for them. */
+const removed = (node: string): Visit => ({ node, isReached: true, since: Infinity, awaitsOwner: false })
+
+const peersOf = (visits: ReadonlyArray<Visit>, now: number): ReadonlyArray<Peer> =>
+  visits.map(({ isReached, node, since }) => ({ node, isReached, age: Math.min(maxAge, Math.max(0, now - since)) }))
+
+/** How much one request passes on. As JSON a character takes up to six bytes, and proxies often allow one MiB. */
+const portion = { keys: 5000, characters: 128 * 1024 }
+
+const portionsOf = (keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> => {
+  const portions: Array<Array<string>> = []
+  let characters = 0
+  for (const key of keys) {
+    const last = portions.at(-1)
+    characters += key.length
+    if (last !== undefined && last.length < portion.keys && characters <= portion.characters) last.push(key)
+    else {
+      portions.push([key])
+      characters = key.length
+    }
+  }
+  return portions
+}
+
+/** Whether a request was too large for a node, or for a proxy in front of it. */
+const isTooLarge = ({ status }: Fault): boolean => status === 413
+
+/** How long to wait while another client holds the hints, in milliseconds. */
+const pause = 50
+
+export const make = (
+  ref: StateRef,
+  absences: Absences,
+  { ping }: Handshake.Handshake,
+  connections: Connections,
+  { attemptTimeout, deadline: commandTime }: Settings,
+  clock: Clock.Clock
+): Handoff => {
+  const attemptTime = attemptTimeout * Handshake.headroom
+  const deadline = () => Fibers.now(clock) + attemptTime
+  const ask = <A>(node: string, own: Requests.OwnRequest<A>, until?: number) =>
+    Effect.suspend(() => request(connections, node, own, until ?? deadline()))
+  const send = (node: string, message: Requests.WithStatus) => ask(node, Requests.send(message))
+
+  /** Asks a node for its hints, until no other client holds them. Its first answer must come by `until`. */
+  const collect = (node: string, owner: string, isBack: boolean, until?: number): Effect.Effect<Hints, Fault> =>
+    Effect.flatMap(ask(node, Requests.collect(owner, isBack), until), (found) =>
+      found === busy ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
+    )
+
+  /** Has the owner drop the keys that a node's hints name, and confirms that to the node. */
+  const passOn = Effect.fnUntraced(function* (node: string, owner: string, { filter, id, keys }: Hints) {
+    if (keys?.length === 0 && filter === undefined) return
+    const invalidateAll = send(owner, { _tag: "InvalidateAll" })
+    const invalidate = (keys: ReadonlyArray<string>): Effect.Effect<void, Fault> =>
+      Effect.catchIf(send(owner, { _tag: "Invalidate", keys, renewsVersions: true }), isTooLarge, () => {
+        const half = keys.length >> 1
+        if (half === 0) return invalidateAll
+        return Effect.zipRight(invalidate(keys.slice(0, half)), invalidate(keys.slice(half)))
+      })
+    yield* keys === null ? invalidateAll : Effect.forEach(portionsOf(keys), invalidate, { discard: true })
+    if (filter !== undefined) {
+      yield* Effect.catchIf(send(owner, { _tag: "InvalidateMatching", filter }), isTooLarge, () => invalidateAll)
+    }
+    yield* Effect.ignore(send(node, { _tag: "Confirm", owner, id }))
+  })
+
+  /** A peer that was not asked, or has not answered. */
+  const unreached = (node: string): Visit => ({
+    node,
+    isReached: false,
+    since: absences.idleSince(node) ?? Infinity,
+    awaitsOwner: false
+  })
+
+  /** Ends the owner's term on a peer and passes its hints on, if it answers within `timeout` milliseconds. */
+  const visit = Effect.fnUntraced(function* (
+    { fences, node }: ClusterState.NodeState,
+    owner: string,
+    timeout: number,
+    terms?: Terms
+  ): Effect.fn.Return<Visit, Fault> {
+    const until = Fibers.now(clock) + timeout
+    if (fences === undefined && !(yield* Effect.isSuccess(ping(node, until)))) return unreached(node)
+    // A server without fences keeps no hints, so there is nothing to wait for.
+    if (ref.current.nodes.get(node)?.fences !== true) {
+      return { node, isReached: true, since: -Infinity, awaitsOwner: false }
+    }
+    const found = yield* Effect.either(collect(node, owner, true, until))
+    if (Either.isLeft(found)) return unreached(node)
+    const { age, awaits, term = 0 } = found.right
+    const since = Fibers.now(clock) - age
+    terms?.set(node, term)
+    yield* passOn(node, owner, found.right)
+    return { node, isReached: true, since, awaitsOwner: awaits.includes(owner) }
+  })
+
+  /** Visits peers that an owner in quarantine awaits. Each is reported as soon as it answers. */
+  const visitAwaited = (owner: string, nodes: ReadonlyArray<string>): Effect.Effect<void> =>
+    Effect.forEach(
+      nodes,
+      (node) => {
+        const peer = ref.current.nodes.get(node)
+        return (peer === undefined ? Effect.succeed(removed(node)) : visit(peer, owner, attemptTime)).pipe(
+          // A peer that is only out of this client's reach may have taken the writes of other clients.
+          Effect.tap((visited) =>
+            visited.isReached || ClusterState.isDown(peer)
+              ? send(owner, { _tag: "Report", peers: peersOf([visited], Fibers.now(clock)) })
+              : Effect.void
+          ),
+          Effect.ignore
+        )
+      },
+      { concurrency: "unbounded", discard: true }
+    )
+
+  /**
+   * Brings an owner up to date. The first client to reach it visits all its peers. A later client visits only the
+   * fallback nodes that it has used itself, since it may have written there after the first client's visit.
+   */
+  const handOff = Effect.fnUntraced(function* (owner: string, terms: Terms) {
+    if (ref.current.nodes.get(owner)?.fences === false) return
+    const absence = absences.of(owner)
+    const { isBehind } = yield* send(owner, { _tag: "Status", away: absences.awayFor(owner) })
+    const peers = ref.current.nodes.states.filter(
+      ({ dialect, fences, node }) =>
+        node !== owner && fences !== false && dialect !== "raft" && (isBehind || absence.fallbacks.has(node))
+    )
+    // Commands wait for the handoff, so it leaves them half their time.
+    const timeout = isBehind ? Math.min(attemptTime, commandTime / 2) : attemptTime
+    const tryVisit = (peer: ClusterState.NodeState) => {
+      if (!hasTimedOut(peer)) return visit(peer, owner, timeout, terms)
+      // A silent peer would hold up the others. But if it fell silent after the owner, this client may have been cut
+      // off.
+      const hasOutlived = unreached(peer.node).since > (absence.diedAt ?? Infinity)
+      return hasOutlived ? visit(peer, owner, timeout / 4, terms) : Effect.succeed(unreached(peer.node))
+    }
+    const visits = yield* Effect.forEach(peers, tryVisit, { concurrency: "unbounded" })
+    if (isBehind) {
+      const now = Fibers.now(clock)
+      const away = absence.diedAt === undefined ? undefined : now - absence.diedAt
+      const gone = [...absence.fallbacks].filter((node) => !ref.current.nodes.has(node)).map(removed)
+      yield* send(owner, { _tag: "Settle", peers: peersOf([...visits, ...gone], now), away })
+    }
+    absence.fallbacks.clear()
+    const waiting = visits.filter(({ awaitsOwner }) => awaitsOwner)
+    yield* Effect.forEach(waiting, ({ node }) => visitAwaited(node, [owner]), {
+      concurrency: "unbounded",
+      discard: true
+    })
+  })
+
+  return {
+    lookFor: (owner, attempt) =>
+      Effect.suspend(() => {
+        const { newTerms, terms } = absences.of(owner)
+        const next = new Map(newTerms)
+        newTerms.clear()
+        return Effect.ensuring(
+          attempt(handOff(owner, next)),
+          Effect.sync(() => {
+            for (const [node, term] of next) terms.set(node, term)
+          })
+        )
+      }),
+    catchUp: (owner) =>
+      send(owner, { _tag: "Status", away: undefined }).pipe(
+        Effect.flatMap(({ awaits = [] }) => visitAwaited(owner, awaits)),
+        Effect.ignore
+      ),
+    deliver: (node, owner) =>
+      Effect.suspend(() => ping(owner, deadline())).pipe(
+        Effect.zipRight(collect(node, owner, false)),
+        Effect.flatMap((hints) => passOn(node, owner, hints)),
+        Effect.ignore
+      )
+  }
+}

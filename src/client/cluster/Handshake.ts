@@ -1,0 +1,136 @@
+/** The handshake: a ping that determines a node's dialect, at first use and whenever it may have changed. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import * as SharedWork from "../../core/runtime/SharedWork.js"
+import * as Dialects from "../protocol/Dialects.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import { closed } from "../transport/Faults.js"
+import type { Connections } from "../transport/Transport.js"
+import * as ClusterState from "./ClusterState.js"
+import type { RingCheck } from "./RingCheck.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+/** Why a ping has failed. */
+export interface PingFault extends Fault {
+  /**
+   * Whether the ping timed out and the node has sent nothing since it began, not even the reply to an older request.
+   */
+  readonly isSilence: boolean
+}
+
+/** The pings of a client. Each ends by `deadline`, in milliseconds of the monotonic clock. */
+export interface Handshake {
+  /** Asks a node for its dialect. Concurrent callers share one ping; the state does not change. */
+  readonly ping: (node: string, deadline: number) => Effect.Effect<Dialect, PingFault>
+  /** The protocol of a node's dialect; at first use, a ping determines it. */
+  readonly handshake: (node: string, deadline: number) => Effect.Effect<Protocol.Protocol, Fault>
+}
+
+/** Pings over `connections`. A configured dialect applies to all nodes, whatever they answer. */
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  rings: RingCheck,
+  connections: Connections,
+  settings: Settings
+): Effect.fn.Return<Handshake, never, Scope.Scope> {
+  const { attemptTimeout, dialect: configured } = settings
+  const grace = attemptTimeout * (headroom - 1)
+  const timeout = pingTimeout(settings)
+  const replies = repliesOf(connections)
+  const pingFault = (node: string, before: number, fault: Fault): PingFault => ({
+    ...fault,
+    isSilence: isTimeout(fault) && replies(node) === before
+  })
+  /** For each node that is being pinged, the number of its replies before the ping. */
+  const before = new Map<string, number>()
+  const bounds = {
+    timeout,
+    isolated: connections.isolatesCallers === true,
+    timedOut: (node: string) => Exit.fail(pingFault(node, before.get(node) ?? 0, silent(attemptTimeout))),
+    late: Exit.fail<PingFault>({
+      reason: "Deadline",
+      detail: "no answer to a ping before the command's deadline",
+      isSilence: false
+    }),
+    closed: Exit.fail<PingFault>({ ...closed, isSilence: false })
+  }
+  const pings = yield* SharedWork.make<Dialect, PingFault>({
+    // If this deadline ends the ping, and not the transport's attempt timeout, earlier replies were still arriving.
+    work: (node, endsAt) =>
+      Effect.suspend(() => {
+        const count = replies(node)
+        before.set(node, count)
+        const greeted = rings.exchange(
+          node,
+          (claim) => request(connections, node, Dialects.greetWith(claim), endsAt - grace, { urgent: true }),
+          ({ ring }) => ring
+        )
+        return Effect.matchEffect(greeted, {
+          onFailure: (fault) => Effect.fail(pingFault(node, count, fault)),
+          onSuccess: (greeting) =>
+            Effect.as(
+              ref.update((self) => ClusterState.greeted(self, node, greeting)),
+              configured === "auto" ? greeting.dialect : configured
+            )
+        })
+      }).pipe(
+        Effect.ensuring(
+          Effect.sync(() => {
+            before.delete(node)
+          })
+        )
+      ),
+    ...bounds
+  })
+  // Thousands of commands may wait for a node's first answer: update the state only once.
+  const firstPings = yield* SharedWork.make<Protocol.Protocol, Fault>({
+    work: (node, endsAt) =>
+      Effect.flatMap(pings.run(node, endsAt), (dialect) =>
+        Effect.as(
+          ref.update((self) => ClusterState.dialectKnown(self, node, dialect)),
+          Dialects.protocols[dialect]
+        )
+      ),
+    ...bounds
+  })
+  return {
+    ping: pings.run,
+    handshake: (node, deadline) =>
+      Effect.suspend(() => {
+        const dialect = ref.current.nodes.get(node)?.dialect
+        return dialect === undefined ? firstPings.run(node, deadline) : Effect.succeed(Dialects.protocols[dialect])
+      })
+  }
+})
+
+/**
+ * Whether a failure took a whole timeout. Other failures leave time for the `retry` schedule, whose last attempt
+ * decides.
+ */
+export const isTimeout = ({ reason }: Fault): boolean => reason === "AttemptTimeout" || reason === "ConnectTimeout"
+
+/** The number of replies received from a node; always 0 if the transport cannot count them. */
+export const repliesOf =
+  ({ replyCount }: Connections) =>
+  (node: string): number =>
+    replyCount?.(node) ?? 0
+
+/** The client ends an attempt itself after `attemptTimeout` times this factor, in case the transport does not. */
+export const headroom = 1.25
+
+/**
+ * The maximum duration of a ping, in milliseconds. The transport ends the attempt, which may first have to wait for an
+ * earlier attempt that also times out.
+ */
+export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
+  Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)
+
+const silent = (attemptTimeout: number): Fault => ({
+  reason: "AttemptTimeout",
+  detail: `no reply in ${attemptTimeout} ms`
+})

@@ -1,0 +1,217 @@
+/** The search for the leader of a raft cluster, and the lease during which reads go to it. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { NodeFailure } from "../../core/model/GhostDBError.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as SharedWork from "../../core/runtime/SharedWork.js"
+import type { Connections } from "../transport/Transport.js"
+import * as ClusterState from "./ClusterState.js"
+import type { Suspicion } from "./FailureDetector.js"
+import { type Handshake, headroom } from "./Handshake.js"
+import { type Claim, hostOf, isBelieved, shortestElection } from "./LeaderVotes.js"
+import * as RaftMembers from "./RaftMembers.js"
+import type { Revival } from "./Revival.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface LeaderSearch {
+  /**
+   * Asks the live raft members for their leader, unless a search has just failed; concurrent callers share one search.
+   * None if there is no leader by `deadline`, in milliseconds of the monotonic clock.
+   */
+  readonly findLeader: (deadline: number) => Effect.Effect<Option.Option<string>>
+  /** The members that refused to be asked in the last search, and how. */
+  readonly refusals: () => ReadonlyMap<string, NodeFailure>
+  /**
+   * Called for each read that goes to the leader. After half of its lease, asks it in the background whether it still
+   * leads. `now` is in milliseconds of the monotonic clock.
+   */
+  readonly renewLease: (now: number) => void
+}
+
+const minSearchInterval = 50
+
+/** The number of consecutive requests of a search: two pings, the leader's address, and a leader-only command twice. */
+const sequentialRequests = 5
+
+/**
+ * Makes the leader search, which uses `connections`. If the leader is not among the live nodes, it may be a dead node
+ * that has returned, which `probeDead` finds.
+ */
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  handshake: Handshake,
+  { probeDead }: Revival,
+  { isSilent, timedOut, unanswered }: Suspicion,
+  connections: Connections,
+  { attemptTimeout, leaderLease, port }: Settings
+): Effect.fn.Return<LeaderSearch, never, Scope.Scope> {
+  const scope = yield* Effect.scope
+  const clock = yield* Effect.clock
+  const runtime = yield* Effect.runtime()
+  const now = () => Fibers.now(clock)
+  let refusals: ReadonlyMap<string, NodeFailure> = new Map()
+  const lastLeader = makeLastLeader(ref, now)
+  /** The raft address of the last leader, if it has told it. */
+  let raftAddress: string | undefined
+  let searchAgainAt = -Infinity
+  let renewAt = -Infinity
+
+  const search = Effect.fnUntraced(function* (endsAt: number) {
+    const asked = yield* ref.get
+    const refused = new Map<string, NodeFailure>()
+    const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: refused }
+    const nodes = ClusterState.liveNodes(asked).filter(({ node }) => !isSilent(node))
+    const voters = nodes.filter(({ dialect }) => dialect === undefined || dialect === "raft").map(({ node }) => node)
+    const poll = yield* RaftMembers.poll(members, voters, endsAt)
+    const { votes } = poll
+    const found = yield* followVotes(
+      members,
+      poll,
+      nodes.map(({ node }) => node),
+      endsAt,
+      port,
+      (claim) => isBelieved(asked, claim, votes, lastLeader.former(), port)
+    )
+    refusals = refused
+    if (Option.isSome(found)) {
+      const { askedAt, node } = found.value
+      lastLeader.set(node)
+      raftAddress = undefined
+      renewAt = askedAt + leaderLease / 2
+      const until = askedAt + leaderLease
+      const { after } = yield* ref.update((self) => ClusterState.leaderFound(self, node, { asked, until }))
+      return Option.fromNullable(after.leader)
+    }
+    if (votes.isLed) yield* Fibers.forkIn(scope)(probeDead(endsAt))
+    searchAgainAt = now() + minSearchInterval
+    return Option.none<string>()
+  })
+  const searches = yield* SharedWork.make<Option.Option<string>, never>({
+    work: (_, endsAt) => search(endsAt),
+    timeout: attemptTimeout * headroom * sequentialRequests,
+    isolated: connections.isolatesCallers === true,
+    late: Exit.succeed(Option.none())
+  })
+
+  const isNamed = Effect.suspend(() => {
+    const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: new Map() }
+    return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
+  })
+
+  /** Asks the leader by a leader-only command, which writes an entry into the log, and then for its address. */
+  const prove = Effect.fnUntraced(function* (leader: string) {
+    const askedAt = now()
+    const endsAt = askedAt + attemptTimeout * headroom
+    const protocol = yield* handshake.handshake(leader, endsAt)
+    yield* request(connections, leader, protocol.nodeSize, endsAt)
+    const address = yield* Effect.orElseSucceed(request(connections, leader, protocol.getLeader, endsAt), Option.none)
+    // The members have just followed this leader, so no other member can be elected within `shortestElection`. Until
+    // then, the address that it names is its own.
+    if (now() < askedAt + shortestElection) raftAddress = Option.getOrUndefined(address)
+  })
+
+  const renew = (leader: string, askedAt: number) =>
+    Effect.flatMap(isNamed, (named) => (named ? Effect.void : prove(leader))).pipe(
+      Effect.matchEffect({
+        onSuccess: () => ref.update((self) => ClusterState.leaseRenewed(self, leader, askedAt + leaderLease)),
+        onFailure: (fault) =>
+          // A refusal shows neither that the leader was away nor that it leads: its lease runs out.
+          ClusterState.classify(fault) === "refusal"
+            ? Effect.void
+            : ref
+                .update((self) => ClusterState.disconnected(self, leader))
+                .pipe(
+                  Effect.zipRight(fault.reason === "AttemptTimeout" ? unanswered(leader) : Effect.void),
+                  Effect.zipRight(searches.run("leader", Infinity))
+                )
+      })
+    )
+  return {
+    refusals: () => refusals,
+    findLeader: (deadline) =>
+      Effect.suspend(() => (now() < searchAgainAt ? Effect.succeedNone : searches.run("leader", deadline))),
+    renewLease: (at) => {
+      const { leader } = ref.current
+      if (at < renewAt || leader === undefined) return
+      renewAt = at + leaderLease / 2
+      Runtime.runFork(runtime)(Fibers.forkIn(scope)(renew(leader, at)))
+    }
+  }
+})
+
+/**
+ * Whether the majority of all members still names this raft address. Asking them writes nothing into the cluster's log.
+ */
+const isNamedLeader = (
+  members: RaftMembers.RaftMembers,
+  isSilent: Suspicion["isSilent"],
+  address: string | undefined,
+  endsAt: number
+): Effect.Effect<boolean> => {
+  if (address === undefined) return Effect.succeed(false)
+  const { nodes } = members.ref.current
+  const all = nodes.states.filter(({ dialect }) => dialect !== "v1" && dialect !== "v2")
+  const live = all.filter(({ death, node }) => death === undefined && !isSilent(node)).map(({ node }) => node)
+  return Effect.flatMap(RaftMembers.poll(members, live, endsAt, all.length), ({ majority }) =>
+    Effect.map(majority, Option.contains(address))
+  )
+}
+
+/** Remembers the last leader that was found, and when the state stopped naming it. */
+const makeLastLeader = (ref: StateRef, now: () => number) => {
+  let last: { readonly node: string; lostAt?: number } | undefined
+  ref.onChange(({ leader }) => {
+    if (last !== undefined && leader !== last.node) last.lostAt ??= now()
+  })
+  return {
+    set: (node: string) => {
+      last = { node }
+    },
+    former: () => last && { node: last.node, lostFor: now() - (last.lostAt ?? now()) }
+  }
+}
+
+/**
+ * Searches for the leader at the addresses that members name: first the address that a majority names, as soon as there
+ * is a majority, then the other addresses. A raft address has a different port than HTTP, so its host decides which
+ * nodes are asked first.
+ */
+const followVotes = Effect.fnUntraced(function* (
+  members: RaftMembers.RaftMembers,
+  { complete, majority, votes }: RaftMembers.Poll,
+  nodes: ReadonlyArray<string>,
+  endsAt: number,
+  port: number,
+  isBelieved: (claim: Claim) => boolean
+) {
+  const findAt = (address: string) => {
+    const host = hostOf(address, port)
+    const isNamed = (node: string) => hostOf(node, port) === host
+    const named = nodes.filter(isNamed)
+    return RaftMembers.refreshDialects(members, named, endsAt).pipe(
+      Effect.zipRight(RaftMembers.findLeading(members, named, endsAt, isBelieved)),
+      Effect.flatMap((found) =>
+        Option.isSome(found)
+          ? Effect.succeed(found)
+          : RaftMembers.findLeading(
+              members,
+              nodes.filter((node) => !isNamed(node)),
+              endsAt,
+              isBelieved
+            )
+      )
+    )
+  }
+  const elected = yield* majority
+  let found = Option.isSome(elected) ? yield* findAt(elected.value) : Option.none()
+  if (Option.isNone(found)) yield* complete
+  for (const address of votes.others) {
+    if (Option.isNone(found)) found = yield* findAt(address)
+  }
+  return found
+})

@@ -1,0 +1,90 @@
+/** Decides which member leads, from the answers of raft members: the leader that each names, and who claims to lead. */
+import * as NodeAddress from "../../core/model/NodeAddress.js"
+import * as ClusterState from "./ClusterState.js"
+
+/**
+ * A restarted member needs at least this many milliseconds to become the leader, with the configuration of real
+ * servers.
+ */
+export const shortestElection = 1000
+
+/**
+ * For up to this many milliseconds, members may name a leader that is gone. Real servers notice after 1 to 2 seconds.
+ */
+const followerTimeout = 3000
+
+/** A member's answer to a leader-only command. */
+export interface Claim {
+  readonly node: string
+  readonly isEmpty: boolean
+}
+
+/**
+ * The last leader that was found, and how many milliseconds ago it stopped being known as the leader. `lostFor` is 0
+ * while it is still known as the leader.
+ */
+export interface FormerLeader {
+  readonly node: string
+  readonly lostFor: number
+}
+
+/** The host of an address; `port` is the default port. */
+export const hostOf = (address: string, port: number): string => NodeAddress.parseAddress(address, port).host
+
+/** The addresses that members name as their leader. */
+export class Votes {
+  readonly #counts = new Map<string, number>()
+
+  constructor(private members: number) {}
+
+  /** Whether any member names a leader. */
+  get isLed(): boolean {
+    return this.#counts.size > 0
+  }
+
+  /** The address that a majority names. */
+  get elected(): string | undefined {
+    return [...this.#counts].find(([, count]) => count * 2 > this.members)?.[0]
+  }
+
+  add(address: string): void {
+    this.#counts.set(address, (this.#counts.get(address) ?? 0) + 1)
+  }
+
+  /** Excludes a node that was asked but is not a member. */
+  dismiss(): void {
+    this.members -= 1
+  }
+
+  /** The addresses without a majority, those with more votes first. */
+  get others(): ReadonlyArray<string> {
+    const { elected } = this
+    return [...this.#counts]
+      .filter(([address]) => address !== elected)
+      .sort(([, a], [, b]) => b - a)
+      .map(([address]) => address)
+  }
+}
+
+/**
+ * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and
+ * lead a cluster of its own. So a majority must name its host.
+ *
+ * That is not enough for an empty member that was the leader before: for some seconds the other members still name it.
+ * It is believed in the first second, when it cannot have been restarted and elected yet, and after three, when the
+ * others have noticed.
+ */
+export const isBelieved = (
+  state: ClusterState.ClusterState,
+  { isEmpty, node }: Claim,
+  votes: Votes,
+  former: FormerLeader | undefined,
+  port: number
+): boolean => {
+  const member = state.nodes.get(node)
+  if (member === undefined || !ClusterState.mayHaveRestarted(state, member)) return true
+  const { elected } = votes
+  if (elected === undefined || hostOf(elected, port) !== hostOf(node, port)) return false
+  if (!isEmpty || former?.node !== node) return true
+  return former.lostFor < shortestElection || former.lostFor >= followerTimeout
+}

@@ -1,0 +1,129 @@
+/** The requests of a leader search: which leader raft members name, and whether a member leads. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import type { Fault, NodeFailure } from "../../core/model/GhostDBError.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import type { Connections } from "../transport/Transport.js"
+import * as ClusterState from "./ClusterState.js"
+import type { Suspicion } from "./FailureDetector.js"
+import type { Handshake } from "./Handshake.js"
+import { type Claim, Votes } from "./LeaderVotes.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+/** The parts of the cluster that these requests need. */
+export interface RaftMembers {
+  readonly ref: StateRef
+  readonly handshake: Handshake
+  readonly timedOut: Suspicion["timedOut"]
+  readonly connections: Connections
+  /** Gets the failure of each member that refuses to be asked. */
+  readonly refusals: Map<string, NodeFailure>
+  /** Milliseconds of the monotonic clock. */
+  readonly now: () => number
+}
+
+/** A vote that may still be in progress. */
+export interface Poll {
+  readonly votes: Votes
+  /** The first address that a majority names. None if all members have answered and no majority agrees. */
+  readonly majority: Effect.Effect<Option.Option<string>>
+  /** Waits until every member has answered or failed. */
+  readonly complete: Effect.Effect<void>
+}
+
+/** A member's answer; none if it fails, or the node is not a raft member. */
+const ask = <A>(
+  { connections, handshake, refusals, timedOut }: RaftMembers,
+  node: string,
+  toRequest: (protocol: Protocol.Protocol) => Protocol.Request<A>,
+  endsAt: number
+): Effect.Effect<Option.Option<A>> => {
+  const noteRefusal = (fault: Fault) =>
+    Effect.sync(() => {
+      if (ClusterState.classify(fault) === "refusal") refusals.set(node, { ...fault, node })
+    })
+  return handshake.handshake(node, endsAt).pipe(
+    Effect.tapError(noteRefusal),
+    Effect.filterOrFail(({ dialect }) => dialect === "raft"),
+    Effect.flatMap((protocol) =>
+      // Commands may not use an unreachable member while others serve, so only the search can find it dead.
+      Effect.tapError(request(connections, node, toRequest(protocol), endsAt), (fault) =>
+        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : noteRefusal(fault)
+      )
+    ),
+    Effect.option
+  )
+}
+
+const isOfAnotherDialect = ({ ref }: RaftMembers, node: string): boolean => {
+  const dialect = ref.current.nodes.get(node)?.dialect
+  return dialect !== undefined && dialect !== "raft"
+}
+
+/**
+ * Asks all `members` at once for their leader, in a child fiber of the caller. A majority is more than half of `size`,
+ * which by default is the number of members that are asked.
+ */
+export const poll = Effect.fnUntraced(function* (
+  self: RaftMembers,
+  members: ReadonlyArray<string>,
+  endsAt: number,
+  size = members.length
+): Effect.fn.Return<Poll> {
+  const votes = new Votes(size)
+  const majority = yield* Deferred.make<Option.Option<string>>()
+  const voting = yield* Effect.forEach(
+    members,
+    (node) =>
+      Effect.map(
+        ask(self, node, (protocol) => protocol.getLeader, endsAt),
+        (answer) => {
+          const address = Option.getOrUndefined(Option.flatten(answer))
+          if (address !== undefined) votes.add(address)
+          else if (isOfAnotherDialect(self, node)) votes.dismiss()
+          const { elected } = votes
+          if (elected !== undefined) Deferred.unsafeDone(majority, Exit.succeed(Option.some(elected)))
+        }
+      ),
+    { concurrency: "unbounded", discard: true }
+  ).pipe(Effect.ensuring(Deferred.succeed(majority, Option.none())), Effect.fork)
+  return { votes, majority: Deferred.await(majority), complete: Effect.asVoid(Fiber.await(voting)) }
+})
+
+/** The first node whose claim to lead is believed, and when it was asked. */
+export const findLeading = (
+  self: RaftMembers,
+  nodes: ReadonlyArray<string>,
+  endsAt: number,
+  isBelieved: (claim: Claim) => boolean
+): Effect.Effect<Option.Option<{ readonly node: string; readonly askedAt: number }>> =>
+  Effect.suspend(() => {
+    const askedAt = self.now()
+    const asked = nodes.map((node) =>
+      Effect.flatMap(
+        // Only a leader answers this command.
+        ask(self, node, (protocol) => protocol.nodeSize, endsAt),
+        (size) =>
+          Option.isSome(size) && isBelieved({ node, isEmpty: Option.getOrUndefined(size.value) === 0 })
+            ? Effect.succeed({ node, askedAt })
+            : Effect.fail("not believed" as const)
+      )
+    )
+    const [only] = asked
+    return only === undefined ? Effect.succeedNone : Effect.option(asked.length === 1 ? only : Effect.raceAll(asked))
+  })
+
+/** Pings nodes whose last known dialect was not raft: a node that members name as their leader is a member by now. */
+export const refreshDialects = (self: RaftMembers, nodes: ReadonlyArray<string>, endsAt: number): Effect.Effect<void> =>
+  Effect.forEach(
+    nodes.filter((node) => isOfAnotherDialect(self, node)),
+    (node) =>
+      Effect.flatMap(self.handshake.ping(node, endsAt), (dialect) =>
+        self.ref.update((state) => ClusterState.dialectKnown(state, node, dialect))
+      ).pipe(Effect.ignore),
+    { concurrency: "unbounded", discard: true }
+  )

@@ -1,0 +1,66 @@
+/**
+ * The delays between attempts on a node, which end early if the node dies.
+ */
+
+/** The delays between attempts on a node. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Deadlines from "../../core/runtime/Deadlines.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Connections } from "../transport/Transport.js"
+
+export interface Delays {
+  /**
+   * Waits for this number of milliseconds. Ends early if the node is marked dead or leaves the cluster, or the scope
+   * closes.
+   */
+  readonly delay: (node: string, millis: number) => Effect.Effect<void>
+  /** The given connections, extended: whatever ends the requests to a node also ends its delays. */
+  readonly connections: Connections
+}
+
+/** Starts without delays. After the scope closes, delays end immediately. */
+export const make = Effect.fnUntraced(function* (
+  connections: Connections
+): Effect.fn.Return<Delays, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  const deadlines = yield* Deadlines.make(false)
+  /** The node of each delay, by the function that ends it. */
+  const waiting = new Map<() => void, string>()
+  let closed = false
+
+  const wake = (node?: string) =>
+    Effect.sync(() => {
+      for (const [end, of] of [...waiting]) if (closed || of === node) end()
+    })
+  yield* Effect.addFinalizer(() => {
+    closed = true
+    return wake()
+  })
+
+  const untilWoken: Delays["delay"] = (node, millis) =>
+    Fibers.async((resume) => {
+      if (closed) return resume(Effect.void)
+      const leave = () => {
+        waiting.delete(end)
+        forget()
+      }
+      const end = () => {
+        leave()
+        resume(Effect.void)
+      }
+      waiting.set(end, node)
+      const forget = deadlines.add(Fibers.now(clock) + millis, end)
+      return Effect.sync(leave)
+    })
+
+  return {
+    // If one caller must not wake another, each sleeps by itself.
+    delay: connections.isolatesCallers === true ? (_, millis) => Effect.sleep(millis) : untilWoken,
+    connections: {
+      ...connections,
+      interrupt: (node) => Effect.zipRight(connections.interrupt(node), wake(node)),
+      release: (node) => Effect.zipRight(connections.release(node), wake(node))
+    }
+  }
+})

@@ -1,0 +1,203 @@
+/** Revival: dead nodes are pinged on a schedule, and by commands that find no live node. */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { Redirect } from "../../core/model/Fallback.js"
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import * as Backoff from "../../core/runtime/Backoff.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as SharedWork from "../../core/runtime/SharedWork.js"
+import * as Dialects from "../protocol/Dialects.js"
+import type { Connections } from "../transport/Transport.js"
+import type { Absences } from "./AbsentOwners.js"
+import * as ClusterState from "./ClusterState.js"
+import type { Handoff } from "./HandoffClient.js"
+import { type Handshake, headroom } from "./Handshake.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface Revival {
+  /**
+   * Pings all dead nodes, unless that happened within the last second; concurrent callers share one probe. Ends by
+   * `deadline`, in milliseconds of the monotonic clock.
+   */
+  readonly probeDead: (deadline: number) => Effect.Effect<void>
+  /**
+   * For transports that isolate callers: pings the dead nodes in the caller's request, when the `revive` schedule says
+   * so.
+   */
+  readonly probeInPassing: Effect.Effect<void>
+  /**
+   * Does what a node's redirect asks for. Ends by `deadline`, in milliseconds of the monotonic clock. Fails if the node
+   * cannot serve because something refuses or garbles the route `/handover`: asking again would not help.
+   */
+  readonly follow: (node: string, redirect: Redirect, deadline: number) => Effect.Effect<void, Fault>
+}
+
+const minProbeInterval = 1000
+
+/** The share of an attempt's time that a read spends on fetching hints for a node in quarantine. */
+const catchUpShare = 0.1
+
+const blamingRoute = (fault: Fault): Fault => ({
+  ...fault,
+  detail: `the node serves only after the command /handover, which a proxy must pass: ${fault.detail}`
+})
+
+/** Revives dead nodes on the `revive` schedule until the scope closes. */
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  { ping }: Handshake,
+  { newTerm }: Absences,
+  { catchUp, deliver, lookFor }: Handoff,
+  connections: Connections,
+  settings: Settings
+): Effect.fn.Return<Revival, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
+
+  // The answer is ignored: whatever count a server reports, it is empty afterwards.
+  const flush = (node: string, dialect: Dialect) =>
+    request(connections, node, Dialects.protocols[dialect].flush, deadline())
+
+  const revive = (node: string, handOff: Effect.Effect<void, Fault>) =>
+    ping(node, deadline()).pipe(
+      Effect.tap((dialect) => (dialect === "raft" ? Effect.void : handOff)),
+      // A raft member gets its entries from the leader, and cannot flush by itself.
+      Effect.tap((dialect) =>
+        settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
+      ),
+      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But a node that
+      // is to be flushed first, and refuses that, stays dead, since it may return old values.
+      Effect.catchIf(
+        (fault) => settings.onRevival === "keep" && ClusterState.classify(fault) === "refusal",
+        () => Effect.succeed(ref.current.nodes.get(node)?.dialect)
+      ),
+      Effect.tapError((fault) =>
+        settings.failover === "whenDown" ? ref.update((self) => ClusterState.stillDead(self, node, fault)) : Effect.void
+      ),
+      Effect.flatMap((dialect) =>
+        ref.update((self, now) => ClusterState.revived(self, node, dialect, settings.failureThreshold, now))
+      ),
+      Effect.ignore
+    )
+
+  /**
+   * Makes shared work, whose callers wait for its end but not for a result. It may take as long as `requests` requests.
+   */
+  const shared = <E>(requests: number, work: (key: string) => Effect.Effect<void, E>) =>
+    SharedWork.make<void, E>({
+      work,
+      timeout: settings.attemptTimeout * headroom * requests,
+      isolated: connections.isolatesCallers === true,
+      late: Exit.void
+    })
+
+  const returns = yield* shared(8, (node) =>
+    lookFor(node, (handOff) =>
+      ClusterState.isLive(ref.current, node)
+        ? Effect.catchAll(handOff, (fault) =>
+            fault.reason === "BadReply" ? Effect.fail(blamingRoute(fault)) : Effect.void
+          )
+        : revive(node, handOff)
+    )
+  )
+
+  const catchUps = yield* shared(8, catchUp)
+
+  const deliveries = yield* shared(8, (both) => {
+    const [node = "", owner = ""] = both.split(" ")
+    return deliver(node, owner)
+  })
+
+  const probe = Effect.flatMap(ref.get, (state) =>
+    Effect.forEach(ClusterState.deaths(state), ({ node }) => Effect.ignore(returns.run(node, Infinity)), {
+      concurrency: "unbounded",
+      discard: true
+    })
+  )
+
+  let probeAgainAt = -Infinity
+  // A probe has the time of two requests: a ping and a flush.
+  const probes = yield* shared(2, () =>
+    Effect.map(probe, () => {
+      probeAgainAt = Fibers.now(clock) + minProbeInterval
+    })
+  )
+
+  /** The number of deaths at the last probe. */
+  let known = 0
+  const probeBySchedule = Effect.suspend(() => {
+    const backoff = Backoff.make(settings.revive, clock)
+    const step: Effect.Effect<void> = Effect.flatMap(backoff.next(undefined, Infinity), (goesOn) => {
+      known = ref.current.deaths
+      return goesOn ? Effect.zipRight(probe, step) : Effect.void
+    })
+    return step
+  })
+  // The schedule runs from a death until no node is dead. If the schedule ends earlier, the next death restarts it.
+  const revival = ref
+    .until(({ counts, deaths }) => counts.dead > 0 && deaths > known)
+    .pipe(
+      Effect.zipRight(
+        Effect.raceFirst(
+          probeBySchedule,
+          ref.until(({ counts }) => counts.dead === 0)
+        )
+      )
+    )
+  if (connections.isolatesCallers !== true) yield* Fibers.forkScoped(Effect.forever(revival))
+
+  return {
+    follow: (node, redirect, deadline) =>
+      Effect.suspend((): Effect.Effect<void, Fault> => {
+        switch (redirect._tag) {
+          case "Returning":
+            return returns.run(node, deadline)
+          case "Quarantined": {
+            const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
+            return catchUps.run(node, Fibers.now(clock) + wait)
+          }
+          case "NewTerm":
+            return newTerm(node, redirect) ? Effect.ignore(returns.run(redirect.owner, deadline)) : Effect.void
+          case "HasHints": {
+            const { owner } = redirect
+            // The command has nothing to do with that owner, and does not wait.
+            return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
+          }
+        }
+      }),
+    probeInPassing: makeInPassing(ref, settings, clock, probe),
+    probeDead: (deadline) =>
+      Effect.suspend(() => (Fibers.now(clock) < probeAgainAt ? Effect.void : probes.run("dead nodes", deadline)))
+  }
+})
+
+/** {@link Revival.probeInPassing}: a schedule that starts with a death; callers never wait for its delays. */
+const makeInPassing = (
+  ref: StateRef,
+  { revive }: Settings,
+  clock: Clock.Clock,
+  probe: Effect.Effect<void>
+): Effect.Effect<void> => {
+  let current: { readonly backoff: Backoff.Backoff<undefined>; deaths: number; dueAt: number } | undefined
+  return Effect.suspend(() => {
+    const { counts, deaths } = ref.current
+    if (counts.dead === 0) {
+      current = undefined
+      return Effect.void
+    }
+    const hasEnded = current === undefined || (current.dueAt === Infinity && deaths > current.deaths)
+    if (hasEnded) current = { backoff: Backoff.make(revive, clock), deaths, dueAt: -Infinity }
+    const schedule = current
+    if (schedule === undefined || Fibers.now(clock) < schedule.dueAt) return Effect.void
+    return Effect.flatMap(schedule.backoff.nextAt(undefined), (time = Infinity) => {
+      schedule.dueAt = time
+      schedule.deaths = deaths
+      return hasEnded ? Effect.void : Effect.asVoid(Effect.forkDaemon(Effect.interruptible(probe)))
+    })
+  })
+}

@@ -1,0 +1,108 @@
+/**
+ * Compares a client's ring with the ring that each node knows from its other clients. That is a part of the handshake,
+ * so even a script with one command hears of a difference. Times are milliseconds of the monotonic clock.
+ */
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import * as RingId from "../../core/model/RingId.js"
+import * as Ring from "../../core/ring/Ring.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { reminder } from "../protocol/RingRequest.js"
+import type { Connections } from "../transport/Transport.js"
+import * as ClusterState from "./ClusterState.js"
+import { request } from "./request.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface RingCheck {
+  /** Sends a request with the client's claim, and compares the ring in its answer, if it has one. */
+  readonly exchange: <A, E>(
+    node: string,
+    send: (claim: RingId.Claim) => Effect.Effect<A, E>,
+    ringIn: (answer: A) => string | undefined
+  ) => Effect.Effect<A, E>
+  /**
+   * Records that a command that began at `at` was answered. Commands start the reminders, so that an idle client sends
+   * nothing.
+   */
+  readonly used: (at: number) => void
+  /** Takes the client's new list of nodes, and tells the nodes of the new ring at once. */
+  readonly reloaded: () => void
+}
+
+const reminderInterval = 60_000
+
+/** How long a change of the nodes file may take to reach all clients. A mounted ConfigMap can need two minutes. */
+const spreadTime = 3 * 60_000
+
+/**
+ * The id by which rings are compared. It leaves out the order of the nodes, which matters only where two points have
+ * the same hash.
+ */
+export const idOf = (ring: Ring.Ring): string => {
+  const nodes = [...Ring.nodes(ring)].sort()
+  return RingId.make(ring.replicas, nodes.length, Ring.crc32(nodes.join(" ")))
+}
+
+export const make = Effect.fnUntraced(function* (
+  ref: StateRef,
+  connections: Connections,
+  { claims, onDifference }: RingId.Role
+): Effect.fn.Return<RingCheck, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  const scope = yield* Effect.scope
+  const runtime = yield* Effect.runtime()
+  /**
+   * The nodes that compare rings. Each has the last ring on which it agreed, and the time since when its ring differs.
+   */
+  const known = new Map<string, { readonly agreed: string | undefined; readonly differsSince?: number }>()
+  let own = idOf(ref.current.ring)
+  let remindAt = Fibers.now(clock) + reminderInterval
+
+  const compare = (node: string, sent: string, others: string | undefined): Effect.Effect<void> => {
+    if (others === undefined || !ref.current.nodes.has(node)) known.delete(node)
+    else if (others === sent || others === "") known.set(node, { agreed: sent })
+    else {
+      const now = Fibers.now(clock)
+      const { agreed, differsSince = now } = known.get(node) ?? {}
+      known.set(node, { agreed, differsSince })
+      // A client that has agreed before may only be the last to read a new list.
+      if (agreed === undefined || now - differsSince >= spreadTime) return onDifference(node, sent, others)
+    }
+    return Effect.void
+  }
+
+  const exchange: RingCheck["exchange"] = (node, send, ringIn) =>
+    Effect.suspend(() => {
+      const sent = own
+      const agreed = known.get(node)?.agreed
+      const claim = claims ? { Ring: sent, Was: agreed === sent ? undefined : agreed } : { Ring: "" }
+      return Effect.tap(send(claim), (answer) => compare(node, sent, ringIn(answer)))
+    })
+
+  const remind = () => {
+    remindAt = Fibers.now(clock) + reminderInterval
+    for (const node of known.keys()) {
+      if (!ClusterState.isLive(ref.current, node)) continue
+      const reminded = exchange(
+        node,
+        (claim) => request(connections, node, reminder(claim), remindAt),
+        (id) => id
+      )
+      Runtime.runFork(runtime)(Fibers.forkIn(scope)(Effect.interruptible(Effect.ignore(reminded))))
+    }
+  }
+
+  return {
+    exchange,
+    used: (at) => {
+      if (at >= remindAt) remind()
+    },
+    reloaded: () => {
+      const before = own
+      own = idOf(ref.current.ring)
+      for (const node of known.keys()) if (!ref.current.nodes.has(node)) known.delete(node)
+      if (own !== before) remind()
+    }
+  }
+})

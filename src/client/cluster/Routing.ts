@@ -1,0 +1,106 @@
+/** Chooses the node for a command, from the state of the cluster. Pure. */
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import * as Ring from "../../core/ring/Ring.js"
+import * as ClusterState from "./ClusterState.js"
+
+/**
+ * The destination of a command: a node, or why there is none. `"no leader"`: no leader is known; `"no node"`: no node
+ * is live; `"gone"`: the only node that may serve the command is dead or not in the cluster.
+ */
+export type Route = ClusterState.NodeState | "no leader" | "no node" | "gone"
+
+/** The node at a position of the ring, if it is live. */
+const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): ClusterState.NodeState | undefined => {
+  const state = nodes.at(position)
+  return state?.death === undefined ? state : undefined
+}
+
+/**
+ * The key's live owner; if that is a raft member and the command needs the leader, the leader. For a read, pass the
+ * time in milliseconds of the monotonic clock: a read only goes to a leader whose lease is still valid. A write needs
+ * no lease, because followers reject it.
+ */
+export const route = (
+  self: ClusterState.ClusterState,
+  key: string,
+  wantsLeader: boolean,
+  now = -Infinity,
+  failover: Settings["failover"] = "standIn"
+): Route => {
+  const owner = self.counts.live === 0 ? undefined : Ring.find(self.ring, key, (position) => liveAt(self, position))
+  if (owner === undefined) return "no node"
+  if (failover !== "standIn" && isFallback(self, key, owner) && (failover === "none" || hasSilentOwner(self, key))) {
+    return "gone"
+  }
+  return wantsLeader && owner.dialect === "raft" ? routeToLeader(self, now) : owner
+}
+
+/** The ring without the dead nodes whose keys {@link route} gives to others. */
+export const currentRing = (
+  { counts, nodes, ring }: ClusterState.ClusterState,
+  failover: Settings["failover"]
+): Ring.Ring => {
+  const keepsKeys = (state: ClusterState.NodeState | undefined) =>
+    failover === "standIn" ? state?.death === undefined : !ClusterState.isDown(state)
+  return counts.dead === 0 || failover === "none" ? ring : Ring.subset(ring, (node) => keepsKeys(nodes.get(node)))
+}
+
+/** The node that owns the key when all nodes are live. */
+export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
+  Ring.find(ring, key, (position) => nodes.at(position))?.node
+
+/** The dead nodes in whose place a live node serves the key. */
+export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): ReadonlyArray<string> => {
+  const dead: Array<string> = []
+  Ring.find(ring, key, (position) => {
+    const state = nodes.at(position)
+    if (state?.death === undefined) return state
+    if (!dead.includes(state.node)) dead.push(state.node)
+    return undefined
+  })
+  return dead
+}
+
+/** Whether one of the key's dead owners may still run, and serve the key to other clients. */
+const hasSilentOwner = (self: ClusterState.ClusterState, key: string): boolean =>
+  deadOwnersOf(self, key).some((node) => !ClusterState.isDown(self.nodes.get(node)))
+
+/**
+ * Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key.
+ */
+export const isFallback = (
+  self: ClusterState.ClusterState,
+  key: string,
+  { dialect, node }: ClusterState.NodeState
+): boolean =>
+  self.counts.dead > 0 &&
+  ClusterState.placement(self.counts) !== "replicated" &&
+  dialect !== "raft" &&
+  ownerOf(self, key) !== node
+
+/**
+ * The node for a read while there is no leader: the key's live owner. If the owner was reset since the last leader was
+ * found, it may lack entries, so another raft member is chosen.
+ */
+export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string): Route => {
+  const owner = route(self, key, false)
+  if (typeof owner === "string" || owner.dialect !== "raft" || !ClusterState.mayHaveRestarted(self, owner)) return owner
+  const trusted = Ring.find(self.ring, key, (position) => {
+    const state = liveAt(self, position)
+    return state?.dialect === "raft" && !ClusterState.mayHaveRestarted(self, state) ? state : undefined
+  })
+  return trusted ?? owner
+}
+
+/** The node itself; if that is a raft member and the command needs the leader, the leader. */
+export const routeTo = (self: ClusterState.ClusterState, node: string, wantsLeader: boolean): Route => {
+  const state = self.nodes.get(node)
+  if (state === undefined || state.death !== undefined) return "gone"
+  return wantsLeader && state.dialect === "raft" ? routeToLeader(self) : state
+}
+
+/** The leader of the raft members, if its lease is still valid at `now`. */
+export const routeToLeader = (self: ClusterState.ClusterState, now = -Infinity): Route => {
+  const leader = self.leader === undefined || now >= self.leaderUntil ? undefined : self.nodes.get(self.leader)
+  return leader ?? (ClusterState.placement(self.counts) === "ring" ? "no node" : "no leader")
+}

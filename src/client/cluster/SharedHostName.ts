@@ -1,0 +1,148 @@
+/**
+ * Finds namesakes: several nodes behind one name, as behind a headless service or a load balancer, or after a name has
+ * moved while its old node still runs. Each process stays with the node that it has reached, and misses the writes on
+ * the other nodes. Times are milliseconds of the monotonic clock.
+ */
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import * as Fence from "../../core/model/Fence.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Dialects from "../protocol/Dialects.js"
+import type { Connections, Names } from "../transport/Transport.js"
+import { request } from "./request.js"
+
+/** A name is looked up at this interval while its node gets commands. */
+const lookupInterval = 5000
+
+/** The nodes behind a name are asked who they are when its addresses change, and once in this many lookups. */
+const lookupsPerSurvey = 12
+
+/** A survey makes at least this many connections, since a load balancer hides its nodes behind one address. */
+const minConnections = 4
+
+/** So many addresses of a name are tried. */
+const maxAddresses = 8
+
+interface Voice {
+  /** The address that has answered; undefined for the connection that is in use. */
+  readonly address: string | undefined
+  readonly greeting: Dialects.Greeting
+}
+
+/** Pings the node in use, and each address on a new connection. Addresses that do not answer are left out. */
+const voicesOf = (
+  connections: Connections,
+  names: Names,
+  node: string,
+  at: ReadonlyArray<string>,
+  ping: typeof Dialects.greet
+) =>
+  Effect.forEach(
+    [undefined, ...at],
+    (address) =>
+      request(address === undefined ? connections : { post: names.postAt(address) }, node, ping).pipe(
+        Effect.match({ onFailure: () => [], onSuccess: (greeting): Array<Voice> => [{ address, greeting }] })
+      ),
+    { concurrency: "unbounded" }
+  ).pipe(Effect.map((voices) => voices.flat()))
+
+/**
+ * Describes the mistake that the answers to one name show, if any. Gateways and raft members show none, since gateways
+ * hold no entries, and raft members all hold the same entries.
+ */
+const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
+  const holders = voices.filter(({ greeting }) => greeting.dialect !== "raft")
+  const where = [...new Set(holders.map(({ address }) => address))].filter((address) => address !== undefined).sort()
+  const identities = new Set(holders.map(({ greeting }) => Fence.issuerOf(greeting.fence)))
+  if (identities.size > 1) {
+    const atAddresses = holders.filter(({ address }) => address !== undefined)
+    const count = new Set(atAddresses.map(({ greeting }) => Fence.issuerOf(greeting.fence))).size
+    return count > 1
+      ? `leads to several nodes, at ${where.join(", ")}`
+      : `leads to another node than the one in use, which still runs: now to ${where.join(", ")}`
+  }
+  // Published servers do not say who they are. A single server may well have an address of each family.
+  const ofIPv6 = where.filter((address) => address.includes(":")).length
+  const isAmbiguous = identities.has(undefined) && Math.max(ofIPv6, where.length - ofIPv6) > 1
+  return isAmbiguous ? `seems to lead to several nodes, at ${where.join(", ")}` : undefined
+}
+
+/**
+ * Asks the nodes behind a name who they are. `isReported` says that a program has lately found namesakes of one of
+ * these nodes.
+ */
+export const survey = Effect.fnUntraced(function* (
+  connections: Connections,
+  names: Names,
+  node: string,
+  addresses: ReadonlyArray<string>,
+  reports: boolean
+) {
+  const times = Math.ceil(minConnections / Math.max(addresses.length, 1))
+  const at = addresses.slice(0, maxAddresses).flatMap((address) => Array.from({ length: times }, () => address))
+  const ask = (isReport: boolean) => voicesOf(connections, names, node, at, Dialects.greetAbout(isReport))
+  const voices = yield* ask(false)
+  // The survey is repeated, since a node that restarts between two pings also gives two identities, but not twice.
+  const mistake = mistakeIn(voices) && mistakeIn(yield* ask(false))
+  if (mistake !== undefined && reports) yield* ask(true)
+  return { mistake, isReported: voices.some(({ greeting }) => greeting.hasNamesake) }
+})
+
+/** What follows from namesakes, and how they are mended. */
+export const advice =
+  "Processes that reach different nodes miss each other's writes and deletes: list each node by a name of its own, and stop a node before its name moves"
+
+interface Watched {
+  dueAt: number
+  lookups: number
+  /** The addresses at the last lookup, unless they have shown a mistake. */
+  addresses?: string | undefined
+}
+
+export interface Namesakes {
+  /**
+   * Records that the node has answered a command that began at `at`. Commands start the checks, so that an idle client
+   * sends nothing.
+   */
+  readonly used: (node: string, at: number) => void
+  /** The node has left the list. */
+  readonly forget: (node: string) => void
+}
+
+export const make = Effect.fnUntraced(function* (
+  connections: Connections,
+  onMistake: ((node: string, mistake: string) => Effect.Effect<void>) | undefined
+): Effect.fn.Return<Namesakes, never, Scope.Scope> {
+  const { names } = connections
+  if (names === undefined || onMistake === undefined) return { used: () => {}, forget: () => {} }
+  const clock = yield* Effect.clock
+  const scope = yield* Effect.scope
+  const runtime = yield* Effect.runtime()
+  const nodes = new Map<string, Watched>()
+
+  const look = Effect.fnUntraced(function* (node: string, watched: Watched) {
+    const addresses = yield* names.addressesOf(node)
+    if (addresses === undefined) return
+    const text = addresses.toSorted().join()
+    // At first, a single address needs no survey, so that a short program makes no further connection.
+    const isNew = watched.lookups === 0 ? addresses.length > 1 : text !== watched.addresses
+    const isDue = watched.lookups++ % lookupsPerSurvey === 1
+    const found = isNew || isDue ? yield* survey(connections, names, node, addresses, true) : undefined
+    watched.addresses = found?.mistake === undefined ? text : undefined
+    watched.dueAt = Fibers.now(clock) + lookupInterval
+    if (found?.mistake !== undefined) yield* onMistake(node, found.mistake)
+  })
+
+  return {
+    used: (node, at) => {
+      const watched = nodes.get(node) ?? { dueAt: at, lookups: 0 }
+      if (at < watched.dueAt) return
+      // For an IP address, `dueAt` stays infinite, so the node is never checked again.
+      watched.dueAt = Infinity
+      nodes.set(node, watched)
+      Runtime.runFork(runtime)(Fibers.forkIn(scope)(Effect.interruptible(look(node, watched))))
+    },
+    forget: (node) => void nodes.delete(node)
+  }
+})

@@ -1,0 +1,31 @@
+/**
+ * Sends the requests that a client makes on its own behalf, such as pings and handoffs.
+ */
+import * as Effect from "effect/Effect"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import { inOrder } from "../transport/PostOnly.js"
+import type { Connections } from "../transport/Transport.js"
+
+/**
+ * The fault for a redirect that answers such a request. Only a command on a key with the member `Fence` may be
+ * redirected.
+ */
+const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
+
+/** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */
+export const request = <A>(
+  connections: Pick<Connections, "post">,
+  node: string,
+  { command, decode, earlier, encode }: Omit<Protocol.Request<A>, "whenTooLarge">,
+  deadline?: number,
+  options?: { readonly urgent?: boolean }
+): Effect.Effect<A, Fault> =>
+  Effect.flatMap(
+    inOrder((...one) => connections.post(node, ...one, deadline, options), command, encode, earlier),
+    (reply) => {
+      const decoded = decode(reply)
+      if (decoded.ok) return Effect.succeed(decoded.answer)
+      return Effect.fail(decoded.fault.reason === "Redirected" ? unexpectedRedirect : decoded.fault)
+    }
+  )

@@ -1,0 +1,111 @@
+/** The commands that take no key, on nodes. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Ref from "effect/Ref"
+import type { Admin } from "../../core/backend/Backend.js"
+import type { NoMoreServers } from "../../core/model/GhostDBError.js"
+import type { Metrics } from "../../core/model/Metrics.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
+import { entriesOf } from "../protocol/Protocol.js"
+import { type Environment, noMoreServers, now, type ToRequest } from "./Command.js"
+import { runOn, runUnkeyed } from "./Execute.js"
+
+/**
+ * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`,
+ * the leader answers once for all raft members.
+ */
+const broadcast = <A>(
+  env: Environment,
+  operation: Telemetry.Operation,
+  toRequest: ToRequest<A>,
+  wantsLeader: boolean
+) => {
+  const recorder = Telemetry.recorder(operation, env.registry)
+  const live = Effect.map(env.cluster.state.get, ClusterState.liveNodes)
+  return Effect.gen(function* () {
+    const startedAt = now(env)
+    const deadline = startedAt + env.settings.deadline
+    const onLeader = yield* Effect.cached(
+      runUnkeyed(env, { recorder, toRequest, startedAt, deadline, route: Routing.routeToLeader })
+    )
+    const runOnNode = (node: string) =>
+      Effect.flatMap(
+        wantsLeader ? Effect.option(env.cluster.handshake(node, deadline)) : Effect.succeedNone,
+        (protocol) =>
+          Option.exists(protocol, ({ dialect }) => dialect === "raft")
+            ? onLeader
+            : runOn(env, recorder, node, toRequest, wantsLeader, startedAt)
+      )
+    let nodes = yield* live
+    if (nodes.length === 0) nodes = yield* Effect.zipRight(env.cluster.probeDead(deadline), live)
+    const runOnAll = (nodes: ReadonlyArray<ClusterState.NodeState>) =>
+      Effect.forEach(nodes, ({ node }) => Effect.map(Effect.either(runOnNode(node)), (answer) => ({ node, answer })), {
+        concurrency: "unbounded"
+      })
+    const answers = yield* runOnAll(nodes)
+    if (operation === "flush") {
+      // Nodes that were revived during the flush are flushed too, since no handoff would tell them of it.
+      const asked = new Set(nodes.map(({ node }) => node))
+      answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
+    }
+    const answered = answers.flatMap(({ answer, node }) =>
+      Either.isRight(answer) ? [{ node, data: answer.right }] : []
+    )
+    if (answered.length > 0) return { answered, complete: answered.length === answers.length }
+    const failures = answers.flatMap(({ answer }) => (Either.isLeft(answer) ? answer.left.failures : []))
+    const dead = ClusterState.deaths(env.cluster.state.current)
+    return yield* noMoreServers(failures.length > 0 ? [...new Set(failures)] : dead)
+  })
+}
+
+const metrics = <Row>(
+  env: Environment,
+  operation: "getSnitchMetrics" | "getWatchdogMetrics",
+  toRequest: ToRequest<ReadonlyArray<Row>>
+): Effect.Effect<Metrics<Row>, NoMoreServers> =>
+  Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
+
+/**
+ * Whether a flush has left out a node from which the client does not fail over. Other clients may reach that node, and
+ * read its entries until it gets the hint. A raft member follows its leader.
+ */
+const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
+  const { counts, nodes } = cluster.state.current
+  if (settings.failover === "standIn" || ClusterState.placement(counts) === "replicated") return false
+  const flushed = new Set(answered.map(({ node }) => node))
+  const missed = nodes.states.filter(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
+  return missed.some((state) => settings.failover === "none" || !ClusterState.isDown(state))
+}
+
+export const admin = (env: Environment): Admin => {
+  const size = Telemetry.recorder("nodeSize", env.registry)
+  return {
+    flush: Effect.map(
+      broadcast(env, "flush", (protocol) => protocol.flush, true),
+      ({ answered, complete }) => (complete && !hasMissedOwner(env, answered) ? "FLUSHED" : "ERR_FLUSH")
+    ),
+    ping: Effect.flatMap(env.cluster.state.get, ({ nodes }) => {
+      const deadline = now(env) + env.settings.deadline
+      return Effect.filter([...nodes.keys()], (node) => Effect.isSuccess(env.cluster.ping(node, deadline)), {
+        concurrency: "unbounded"
+      })
+    }),
+    nodeSize: (node) =>
+      Effect.flatMap(env.cluster.state.get, ({ nodes }) =>
+        nodes.has(node)
+          ? Effect.map(
+              runOn(env, size, node, (protocol) => protocol.nodeSize, true, now(env)),
+              entriesOf
+            )
+          : Effect.succeedNone
+      ),
+    leader: Effect.suspend(() => env.cluster.findLeader(now(env) + env.settings.deadline)),
+    getSnitchMetrics: metrics(env, "getSnitchMetrics", (protocol) => protocol.getSnitchMetrics),
+    getWatchdogMetrics: metrics(env, "getWatchdogMetrics", (protocol) => protocol.getWatchdogMetrics),
+    topology: env.cluster.topology,
+    ring: Ref.get(env.cluster.ring)
+  }
+}

@@ -1,0 +1,411 @@
+/**
+ * Runs one command on many keys, in rounds. A round routes the remaining keys, and sends each node's keys in few
+ * writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go
+ * ahead as single commands, which find out which nodes are live, and the other keys follow in the next round. The next
+ * round begins at the first failure, so that no key waits for another key's slow node.
+ */
+
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { KeyResult } from "../../core/backend/Backend.js"
+import { Grace, type Guesses } from "../../core/backend/Guesses.js"
+import { KeyError, type NoMoreServers } from "../../core/model/GhostDBError.js"
+import type { DataCommands } from "../../core/model/GhostDBService.js"
+import { oversizeBytes } from "../../core/model/JsonCodec.js"
+import { keyError } from "../../core/model/keyError.js"
+import type { Reply } from "../../core/model/Wire.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as CommandSpan from "../../core/telemetry/CommandSpan.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import type { Exchanges } from "../transport/Transport.js"
+import {
+  type AddEvent,
+  attemptFailed,
+  awaitedNode,
+  type Environment,
+  earlierOn,
+  elapsed,
+  type FirstAttempt,
+  noMoreServers,
+  now,
+  prepare,
+  type ToRequest,
+  tooLarge,
+  warnOversized,
+  warnRefused
+} from "./Command.js"
+import { eventsOf, keyCommand, routeKey } from "./Execute.js"
+import { lateFailure, runWithFailover } from "./Failover.js"
+import { lateHandoff } from "./FailoverState.js"
+
+/** The command on many keys. */
+export interface ManyCommand<A> {
+  readonly operation: keyof DataCommands
+  readonly access: "read" | "write"
+  readonly keys: ReadonlyArray<string>
+  /** Makes the request for the key at `index`. It is called for each attempt, and again for the attempt's reply. */
+  readonly toRequest: (protocol: Protocol.Protocol, index: number) => Protocol.Request<A>
+  /** Called with each result as soon as it is there. */
+  readonly onResult?: ((index: number, result: KeyResult<A>) => void) | undefined
+  readonly guesses?: Guesses<A> | undefined
+}
+
+/** The maximum number of keys that take the path of a single command at a time. */
+const maxSingles = 64
+
+/**
+ * Runs a command on many keys. Returns their results, in the order of the keys, in a new array. It never fails. A value
+ * that is not JSON is a defect, and the remaining keys are not sent.
+ */
+export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Effect<Array<KeyResult<A>>> =>
+  Effect.withFiberRuntime((fiber) => {
+    // Interruptible only while it waits, so that requests without an outcome are always withdrawn.
+    const run = (addEvent?: AddEvent) =>
+      Effect.uninterruptibleMask((restore) => new Batch(env, command, addEvent, restore).run())
+    if (!env.isTraced(fiber)) return run()
+    return CommandSpan.many(CommandSpan.ghostdb, Telemetry.batchOf(command.operation), command.keys, (span) => {
+      const addEvent = eventsOf(env, span)
+      const recorded = new Set<string>()
+      // Each kind of event is recorded once for a node, not once for a key.
+      return run((name, node, reason, others) => {
+        const kind = `${name} ${node} ${reason}`
+        if (!recorded.has(kind)) addEvent(name, node, reason, others)
+        recorded.add(kind)
+      })
+    })
+  })
+
+/**
+ * Keys that go to one node together. It is a class and not an object literal, for the same reason as `KeyRequest` in
+ * protocol/.
+ */
+class Group<A> implements Exchanges {
+  readonly indices: Array<number> = []
+  /** The number of failures that the batch had before this group's last reply. */
+  repliedAfter = 0
+  withdraw: (() => void) | undefined
+  readonly body: Exchanges["body"]
+  readonly onReply: Exchanges["onReply"]
+  readonly onFault: Exchanges["onFault"]
+  earlier: Exchanges["earlier"]
+  size = 0
+
+  constructor(
+    batch: Batch<A>,
+    readonly to: ClusterState.NodeState,
+    readonly protocol: Protocol.Protocol
+  ) {
+    this.body = (at) => batch.encode(this, this.indices[at] ?? 0)
+    this.onReply = (at, reply) => batch.onReply(this, this.indices[at] ?? 0, reply)
+    this.onFault = (at, fault) => batch.onFault(this, this.indices[at] ?? 0, fault)
+  }
+}
+
+interface Failed extends FirstAttempt {
+  readonly index: number
+  /** The place of this failure among the failures of the batch, from 1. */
+  readonly at: number
+  /** Since when the node had been live, or dead. */
+  readonly since: number | undefined
+}
+
+/** A key without a result that is not in flight: its index, or its attempt if that has failed. */
+type Left = number | Failed
+
+/** One batch in flight. The members that only failures need are made at the first failure. */
+class Batch<A> {
+  readonly #startedAt: number
+  readonly #groups: Array<Group<A>> = []
+  #results: Array<KeyResult<A>>
+  #left: Array<Left> = []
+  #inFlight = 0
+  #failures = 0
+  /**
+   * Effects for the batch's fiber to run, at most one for each name. Reply handlers add them, since they have no fiber.
+   */
+  #deferred: Map<unknown, Effect.Effect<void>> | undefined
+  /** Errors that keys share, by what has caused them. */
+  #errors: Map<string, NoMoreServers> | undefined
+  #wake: ((next: Effect.Effect<void>) => void) | undefined
+  #grace: Grace<A> | undefined
+
+  constructor(
+    private readonly env: Environment,
+    private readonly command: ManyCommand<A>,
+    private readonly addEvent: AddEvent | undefined,
+    private readonly restore: (effect: Effect.Effect<void>) => Effect.Effect<void>
+  ) {
+    this.#startedAt = env.startedAt ?? now(env)
+    this.#results = new Array(command.keys.length)
+    for (let index = 0; index < command.keys.length; index++) {
+      const error = keyError(this.#key(index))
+      if (error === undefined) this.#left.push(index)
+      else this.#settle(index, Either.left(error))
+    }
+  }
+
+  run(): Effect.Effect<Array<KeyResult<A>>> {
+    const change = Fibers.async<void>((resume) => {
+      this.#wake = resume
+      this.#landed(0)
+    })
+    const proceed: Effect.Effect<Array<KeyResult<A>>> = Effect.suspend(() => {
+      const deferred = this.#deferred?.values()
+      this.#deferred = undefined
+      if (deferred !== undefined) return Effect.zipRight(this.restore(Effect.all(deferred, { discard: true })), proceed)
+      if (this.#left.length > 0) return this.#round(proceed)
+      if (this.#inFlight > 0) return Effect.zipRight(this.restore(change), proceed)
+      const results = this.#results
+      this.#grace?.end()
+      Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
+      // The results are released here, because Effect keeps the batch reachable until the next full garbage collection.
+      this.#results = []
+      return Effect.succeed(results)
+    })
+    return Effect.catchAllCause(proceed, (cause) => {
+      this.#withdraw()
+      return Effect.failCause(cause)
+    })
+  }
+
+  /** Sends the remaining keys, except the keys that must wait for a single command. */
+  #round<B>(proceed: Effect.Effect<B>): Effect.Effect<B> {
+    const { command, env } = this
+    const [left, time, state] = [this.#left, now(env), env.cluster.state.current]
+    const deadline = this.#startedAt + env.settings.deadline
+    const groups = new Map<string, Group<A>>()
+    const singles = new Map<unknown, Left>()
+    this.#left = []
+    for (const one of left) {
+      const index = indexOf(one)
+      if (time >= deadline) {
+        this.#settle(index, Either.left(this.#late(one, state)))
+        continue
+      }
+      const key = this.#key(index)
+      const failed = failureOf(one, state)
+      const to = routeKey(env, state, key, command.access, time)
+      const silence = this.#silence(awaitedNode(state, to, key))
+      if (silence !== undefined) {
+        this.#settle(index, Either.left(silence))
+        continue
+      }
+      if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
+        const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
+        // Among keys with the same route, only one key runs as a single command, and the others wait for what it finds.
+        // A key whose attempt has failed, or whose node is gone, runs by itself.
+        const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
+        if (exhausted !== undefined) this.#settle(index, Either.left(exhausted))
+        else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
+        else if (singles.has(question) || singles.size === maxSingles) this.#left.push(one)
+        else singles.set(question, one)
+        continue
+      }
+      if (failed !== undefined && failed.fault.reason !== "Redirected") {
+        // Other commands have found that the node of the failed attempt is dead, or does not lead.
+        attemptFailed(env, failed.node, failed.fault, this.addEvent)
+        env.attempts.failedOver()
+        this.addEvent?.("failover", failed.node, failed.fault.reason)
+      }
+      const write: ToRequest<A> | undefined =
+        command.access === "write" ? (protocol) => command.toRequest(protocol, index) : undefined
+      const protocol = prepare(env, to.dialect, key, to, time, write)
+      if (protocol === undefined) {
+        this.#settle(index, Either.left(new KeyError({ key, reason: "Empty" })))
+        continue
+      }
+      const name = protocol.absent === undefined ? to.node : `${to.node} ${protocol.absent}`
+      const group = groups.get(name) ?? new Group(this, to, protocol)
+      group.size = group.indices.push(index)
+      if (group.size === 1) groups.set(name, group)
+    }
+    let next =
+      singles.size === 0 ? proceed : Effect.zipRight(this.restore(this.#runSingles(singles.values(), state)), proceed)
+    for (const group of groups.values()) next = Effect.zipRight(this.#post(group, deadline), next)
+    return next
+  }
+
+  #post(group: Group<A>, deadline: number): Effect.Effect<void> {
+    const { env } = this
+    const { indices, protocol, size, to } = group
+    const request = (at: number) => this.command.toRequest(protocol, indices[at] ?? 0)
+    const first = request(0)
+    if (to.replaces !== true && first.command === "put") {
+      group.earlier = (at) => earlierOn(env, request(at), this.#key(indices[at] ?? 0), to)
+    }
+    this.#groups.push(group)
+    this.#inFlight += size
+    env.attempts.attempted(to.node, size)
+    this.addEvent?.("attempt", to.node, undefined, { "db.operation.batch.size": size })
+    return Effect.map(env.postMany(to.node, first.command, group, deadline), (withdraw) => {
+      group.withdraw = withdraw
+    })
+  }
+
+  encode({ protocol }: Group<A>, index: number) {
+    const request = this.command.toRequest(protocol, index)
+    try {
+      const body = request.encode()
+      const oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
+      if (oversize === undefined) return body
+      this.#defer(index, warnOversized(this.env, request.command, this.#key(index), oversize))
+      this.#settle(index, Either.right(request.whenTooLarge))
+    } catch (defect) {
+      this.#defer(index, Effect.die(defect))
+    }
+    this.#landed(1)
+    return undefined
+  }
+
+  onReply(group: Group<A>, index: number, reply: Reply): void {
+    const request = this.command.toRequest(group.protocol, index)
+    if (reply.status === tooLarge) {
+      this.#defer(index, warnRefused(this.env, request, this.#key(index)))
+      this.#settle(index, Either.right(request.whenTooLarge))
+    } else {
+      const decoded = request.decode(reply)
+      if (!decoded.ok) {
+        this.onFault(group, index, decoded.fault)
+        return
+      }
+      group.repliedAfter = this.#failures
+      this.#settle(index, Either.right(decoded.answer))
+      // The suspects are checked at the reply, since other commands may have failed after this command was sent.
+      const { cluster } = this.env
+      cluster.answered(group.to.node, this.#startedAt)
+      if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
+    }
+    this.#landed(1)
+  }
+
+  onFault({ protocol: { dialect }, to: { node } }: Group<A>, index: number, fault: Failed["fault"]): void {
+    const since = this.env.cluster.state.current.nodes.get(node)?.since
+    this.#left.push({ index, node, dialect, fault, since, at: ++this.#failures })
+    this.#landed(1)
+  }
+
+  /** Records that this many keys are no longer in flight, and wakes the fiber if it has something to do. */
+  #landed(keys: number): void {
+    this.#inFlight -= keys
+    if (this.#inFlight > 0 && this.#left.length === 0 && this.#deferred === undefined) {
+      this.#watchGuesses()
+      return
+    }
+    const wake = this.#wake
+    this.#wake = undefined
+    wake?.(Effect.void)
+  }
+
+  /**
+   * Makes sure that the batch does not wait long for guessed keys alone, which may be on another node than all other
+   * keys.
+   */
+  #watchGuesses(): void {
+    const { guesses, keys } = this.command
+    const isUnanswered = this.#inFlight === keys.length
+    if (guesses === undefined || isUnanswered || (this.#groups.length === 1 && this.#groups[0]?.size === keys.length))
+      return
+    this.#grace ??= new Grace(this.env.deadlines, guesses, keys, this.#results, (results) => {
+      this.#withdraw()
+      this.#results = results
+      this.#left = []
+      this.#landed(this.#inFlight)
+    })
+    this.#grace.start(now(this.env))
+  }
+
+  #withdraw(): void {
+    this.#grace?.end()
+    for (const { withdraw } of this.#groups) withdraw?.()
+  }
+
+  /** Runs keys as single commands. A key with a failed attempt continues from that attempt. */
+  #runSingles(singles: Iterable<Left>, state: ClusterState.ClusterState): Effect.Effect<void> {
+    const { env } = this
+    const { access, operation, toRequest } = this.command
+    const oneByOne = Effect.unsafeMakeSemaphore(1).withPermits(1)
+    const run = (one: Left) => {
+      const [index, failed] = [indexOf(one), failureOf(one, state)]
+      const command = keyCommand(env, {
+        recorder: Telemetry.recorder(operation, undefined),
+        key: this.#key(index),
+        access,
+        toRequest: (protocol) => toRequest(protocol, index),
+        startedAt: this.#startedAt
+      })
+      // Two failures do not count as consecutive if a reply came between them, just as if the commands had run one by
+      // one.
+      const report: FirstAttempt["report"] = (node, ...failure) =>
+        node === failed?.node &&
+        this.#groups.some(({ repliedAfter, to }) => to.node === node && repliedAfter >= failed.at)
+          ? oneByOne(Effect.zipRight(env.cluster.succeeded(node), env.cluster.failed(node, ...failure)))
+          : env.cluster.failed(node, ...failure)
+      const hadNode = env.cluster.state.current.counts.live > 0
+      const ended = Effect.either(runWithFailover(env, command, failed && { ...failed, report }, this.addEvent))
+      return Effect.map(ended, (result) => {
+        this.#settle(index, result)
+        if (Either.isRight(result) || result.left._tag === "KeyError") return
+        const { counts, deaths } = env.cluster.state.current
+        this.#share("last", result.left)
+        if (!hadNode && counts.live === 0) this.#share(`no node ${deaths}`, result.left)
+      })
+    }
+    return Effect.forEach(singles, run, { concurrency: "unbounded", discard: true })
+  }
+
+  /** The error of a key whose deadline has passed. Keys with the same failure count once against their node. */
+  #late(one: Left, state: ClusterState.ClusterState): NoMoreServers {
+    if (typeof one === "number") {
+      return this.#errors?.get("last") ?? this.#share("last", noMoreServers(ClusterState.deaths(state)))
+    }
+    const { env } = this
+    const { fault, node } = one
+    const cause = `${node} ${fault.reason}`
+    const known = this.#errors?.get(cause)
+    if (fault.reason === "Redirected") return known ?? this.#share(cause, noMoreServers([lateHandoff(node)]))
+    attemptFailed(env, node, fault)
+    if (known === undefined && failureOf(one, state) !== undefined) {
+      if (fault.reason === "Deadline" || fault.reason === "AttemptTimeout")
+        this.#defer(node, env.cluster.unanswered(node))
+      this.#defer(cause, env.cluster.timedOut(node, fault))
+    }
+    return known ?? this.#share(cause, noMoreServers([lateFailure(env, node, fault)]))
+  }
+
+  /** The error for a read's keys on a node that is silent; undefined if the node is not silent. */
+  #silence(node: string): NoMoreServers | undefined {
+    const { breaker } = this.env
+    if (breaker?.isSilent(node) !== true) return undefined
+    const cause = `${node} silent`
+    return this.#errors?.get(cause) ?? this.#share(cause, noMoreServers([{ node, ...breaker.fault }]))
+  }
+
+  #share(cause: string, error: NoMoreServers): NoMoreServers {
+    this.#errors = (this.#errors ?? new Map()).set(cause, error)
+    return error
+  }
+
+  #defer(name: unknown, effect: Effect.Effect<void>): void {
+    this.#deferred = (this.#deferred ?? new Map()).set(name, effect)
+  }
+
+  #settle(index: number, result: KeyResult<A>): void {
+    this.#results[index] = result
+    this.command.onResult?.(index, result)
+  }
+
+  #key(index: number): string {
+    // Every index belongs to a key.
+    return this.command.keys[index] as string
+  }
+}
+
+const indexOf = (one: Left): number => (typeof one === "number" ? one : one.index)
+
+/** A key's failed attempt; undefined if its node has died and come back since, which makes the failure obsolete. */
+const failureOf = (one: Left, state: ClusterState.ClusterState): Failed | undefined =>
+  typeof one === "number" || (ClusterState.isLive(state, one.node) && state.nodes.get(one.node)?.since !== one.since)
+    ? undefined
+    : one

@@ -1,0 +1,242 @@
+/** What all stages of a command share: its environment, its request, and how a reply becomes an answer. */
+
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type * as GhostDBConfig from "../../core/model/GhostDBConfig.js"
+import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.js"
+import { oversizeBytes } from "../../core/model/JsonCodec.js"
+import { escaped, shorten } from "../../core/model/shown.js"
+import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
+import type { Deadlines } from "../../core/runtime/Deadlines.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Registry } from "../../core/runtime/Registry.js"
+import type * as Telemetry from "../../core/telemetry/Telemetry.js"
+import type * as Cluster from "../cluster/Cluster.js"
+import type * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
+import { protocolOf } from "../protocol/Dialects.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import type { Connections, EarlierRequest } from "../transport/Transport.js"
+import type * as FailoverState from "./FailoverState.js"
+
+/** What every command needs. */
+export interface Environment {
+  readonly cluster: Cluster.Cluster
+  readonly post: Connections["post"]
+  readonly exchange: NonNullable<Connections["exchange"]>
+  readonly postMany: NonNullable<Connections["postMany"]>
+  readonly settings: GhostDBConfig.Settings
+  readonly clock: Clock.Clock
+  readonly deadlines: Deadlines
+  /** The registry of the client's metrics; undefined if metrics are off. */
+  readonly registry: Registry | undefined
+  readonly attempts: Telemetry.Attempts
+  /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
+  readonly startedAt?: number | undefined
+  /** The circuit breaker, which is set only for the commands of a read that has a timeout. */
+  readonly breaker?: CircuitBreaker.Breaker<string> | undefined
+  /** Runs an effect that waits for a node, and goes on with `orElse` if the breaker gives that node up. */
+  readonly unlessSilent: <A, E>(
+    node: string,
+    effect: Effect.Effect<A, E>,
+    orElse: (fault: Fault) => Effect.Effect<A, E>
+  ) => Effect.Effect<A, E>
+  /** Whether a command of the fiber has a span. */
+  readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+}
+
+/** Builds a command's request for a dialect. */
+export type ToRequest<A> = (protocol: Protocol.Protocol) => Protocol.Request<A>
+
+/** A command: its request, and its route through the current cluster. */
+export interface Command<A> extends FailoverState.Destination {
+  readonly recorder: Telemetry.Recorder
+  readonly toRequest: ToRequest<A>
+  /** Absent for commands without a key. */
+  readonly key?: string
+  /** What the command does with its key. */
+  readonly access?: "read" | "write"
+  /** When the command was issued, and its deadline, in milliseconds of the monotonic clock. */
+  readonly startedAt: number
+  readonly deadline: number
+}
+
+/** The result of a command. */
+export type CommandResult<A> = Effect.Effect<A, NoMoreServers | KeyError>
+
+/** An attempt that failed on the fast path. */
+export interface FirstAttempt {
+  readonly node: string
+  /** Undefined if the handshake failed. */
+  readonly dialect: Dialect | undefined
+  readonly fault: Fault | Protocol.Redirected
+  /** Tells the cluster that the command has failed on a node. Default: `Cluster.failed`. */
+  readonly report?: Cluster.Cluster["failed"]
+}
+
+/** Adds an event to a command's span. */
+export type AddEvent = (name: string, node?: string, reason?: string, others?: Record<string, unknown>) => void
+
+/** Records an attempt that has failed. */
+export const attemptFailed = (env: Environment, node: string, { reason }: Fault, addEvent?: AddEvent): void => {
+  env.attempts.failed(node, reason)
+  addEvent?.("attempt failed", node, reason)
+}
+
+// Keys
+
+/**
+ * The last step before a command goes to a node at the time `now`. Gives the protocol to use, or undefined if the
+ * node's dialect refuses the key, so that the command is not sent. A read from the leader renews the leader's lease. A
+ * write to a fallback node that may have no fences is remembered, so that its key is deleted there later. `write` makes
+ * the write's request, which shows whether it is too large.
+ */
+export const prepare = (
+  { cluster, settings }: Environment,
+  dialect: Dialect,
+  key: string,
+  to: ClusterState.NodeState | undefined,
+  now: number,
+  write: ToRequest<unknown> | undefined
+): Protocol.Protocol | undefined => {
+  const protocol = protocolOf(dialect, to?.fences)
+  if (key === "" && !protocol.allowsEmptyKey) return undefined
+  if (to === undefined) return protocol
+  if (dialect === "raft") {
+    if (write === undefined && settings.readFrom !== "any") cluster.renewLease(now)
+    return protocol
+  }
+  if (cluster.state.current.counts.dead === 0) return protocol
+  if (
+    to.fences !== true &&
+    write !== undefined &&
+    Routing.isFallback(cluster.state.current, key, to) &&
+    oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
+  ) {
+    cluster.writing(key, to.node)
+  }
+  return cluster.protocolFor(protocol, to, key)
+}
+
+/** The node that a command on a key waits for. While the key has no route, its owner stands for the cluster. */
+export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
+  typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
+
+// Requests and replies
+
+/**
+ * The requests that a node must carry out before `request`. There are none if the node replaces entries by itself, or
+ * if the program never overwrites entries. The versions of tags and generations are overwritten in any case.
+ */
+export const earlierOn = (
+  { settings }: Environment,
+  request: Pick<Protocol.Request<unknown>, "earlier">,
+  key: string | undefined,
+  to: ClusterState.NodeState | undefined
+): ReadonlyArray<EarlierRequest> | undefined => {
+  if (to?.replaces === true) return undefined
+  return settings.overwrites || key === undefined || ReservedKeys.isOverwritten(key) ? request.earlier : undefined
+}
+
+/** A request on its way to one node. It is encoded only when the transport can write it. */
+export class Outgoing<A> {
+  /** The request's size, if it was found to exceed `maxRequestBytes`. */
+  #oversize: number | undefined
+  #wasRefused = false
+
+  constructor(
+    protected readonly env: Environment,
+    protected readonly request: Protocol.Request<A>,
+    protected readonly key: string | undefined
+  ) {}
+
+  /** Encodes the request. Gives undefined if it is too large. */
+  body(): JsonText | undefined {
+    const body = this.request.encode()
+    this.#oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
+    return this.#oversize === undefined ? body : undefined
+  }
+
+  /** One attempt on one node. */
+  post(node: string, deadline: number): Effect.Effect<Reply, Fault> {
+    const { env, request } = this
+    env.attempts.attempted(node, 1)
+    const earlier = earlierOn(env, request, this.key, env.cluster.state.current.nodes.get(node))
+    if (earlier === undefined) return env.post(node, request.command, () => this.body(), deadline)
+    const exchange = { body: () => this.body(), earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
+    return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
+  }
+
+  /** Decodes a reply. A request that was too large, for this client or for the node, gets the answer `whenTooLarge`. */
+  read(reply: Reply): Protocol.Decoded<A> {
+    if (reply.status === 200) return this.request.decode(reply)
+    this.#wasRefused = reply.status === tooLarge
+    return reply.status === withheld.status || this.#wasRefused
+      ? { ok: true, answer: this.request.whenTooLarge }
+      : this.request.decode(reply)
+  }
+
+  /** Whether to warn that the request was too large. */
+  get isOversized(): boolean {
+    return this.#oversize !== undefined || this.#wasRefused
+  }
+
+  get warnOversized(): Effect.Effect<void> {
+    return this.#wasRefused
+      ? warnRefused(this.env, this.request, this.key)
+      : warnOversized(this.env, this.request.command, this.key, this.#oversize)
+  }
+}
+
+/** Warns of a request that is not sent. */
+export const warnOversized = (
+  { settings: { maxRequestBytes } }: Pick<Environment, "settings">,
+  command: string,
+  key: string | undefined,
+  bytes: number | undefined,
+  what = "not sent: it is larger than maxRequestBytes"
+): Effect.Effect<void> =>
+  Effect.logWarning(`GhostDB request ${what}`).pipe(
+    Effect.annotateLogs({ command, key: key === undefined ? key : escaped(shorten(key)), bytes, maxRequestBytes })
+  )
+
+/** The HTTP status with which a node, or a proxy in front of it, refuses a request that is too large for it. */
+export const tooLarge = 413
+
+/** Warns of a request that a node has refused as {@link tooLarge}. */
+export const warnRefused = (
+  env: Environment,
+  { command, encode }: Pick<Protocol.Request<unknown>, "command" | "encode">,
+  key: string | undefined
+): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const what = "refused (HTTP 413): it is too large for the node, or for a proxy; set maxRequestBytes to their limit"
+    return warnOversized(env, command, key, oversizeBytes(encode(), 0), what)
+  })
+
+// Time
+
+/** Milliseconds of the monotonic clock. */
+export const now = ({ clock }: Environment): number => Fibers.now(clock)
+
+/** Seconds since a command began. */
+export const elapsed = (env: Environment, startedAt: number): number => (now(env) - startedAt) / 1000
+
+/** The error of a command, without a stack trace, which would show only the runtime and cost more than all the rest. */
+export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServers => {
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  const error = new NoMoreServers({ failures })
+  Error.stackTraceLimit = stackTraceLimit
+  return error
+}
+
+/** Records that a command was refused for its key. */
+export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {
+  recorder.failed(error._tag, 0)
+  return error
+}

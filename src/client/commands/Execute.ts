@@ -1,0 +1,227 @@
+/** Runs commands: on the fast path as long as nothing fails, with failover when something does. */
+import * as Effect from "effect/Effect"
+import type * as Tracer from "effect/Tracer"
+import { type Fault, KeyError, type NoMoreServers } from "../../core/model/GhostDBError.js"
+import { keyError } from "../../core/model/keyError.js"
+import type { Reply } from "../../core/model/Wire.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as CommandSpan from "../../core/telemetry/CommandSpan.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import type * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import type { EarlierRequest, Exchange } from "../transport/Transport.js"
+import {
+  type AddEvent,
+  type Command,
+  type CommandResult,
+  type Environment,
+  earlierOn,
+  elapsed,
+  type FirstAttempt,
+  now,
+  Outgoing,
+  prepare,
+  refuse,
+  type ToRequest
+} from "./Command.js"
+import { runWithFailover } from "./Failover.js"
+
+/** Makes the function that adds the steps of a command to its span, as events. */
+export const eventsOf =
+  ({ clock }: Environment, span: Tracer.Span): AddEvent =>
+  (name, node, reason, others) =>
+    span.event(name, Fibers.unixNanos(clock), {
+      ...(node === undefined ? {} : Telemetry.nodeAttributes(node)),
+      ...(reason === undefined ? {} : { "error.type": reason }),
+      ...others
+    })
+
+/** Runs a command in a span. */
+const traced = <A>(
+  env: Environment,
+  { operation }: Telemetry.Recorder,
+  key: string | undefined,
+  use: (addEvent: AddEvent) => CommandResult<A>
+): CommandResult<A> => {
+  const attributes = env.settings.keysInSpans && key !== undefined ? { "ghostdb.key": key } : {}
+  return CommandSpan.one(CommandSpan.ghostdb, operation, attributes, (span) =>
+    use((name, node, reason) => {
+      // The span's own attributes name the node that was tried last.
+      if (name === "attempt" && node !== undefined) {
+        for (const attribute of Object.entries(Telemetry.nodeAttributes(node))) span.attribute(...attribute)
+      }
+      eventsOf(env, span)(name, node, reason)
+    })
+  )
+}
+
+/** A command on a key. */
+export interface Keyed<A> {
+  readonly recorder: Telemetry.Recorder
+  readonly key: string
+  /** What the command does with its key. */
+  readonly access: "read" | "write"
+  readonly toRequest: ToRequest<A>
+  /** When the command was issued, in milliseconds of the monotonic clock. */
+  readonly startedAt: number
+}
+
+/** Runs a command on a key. */
+export const runKeyed = <A>(
+  env: Environment,
+  recorder: Telemetry.Recorder,
+  key: string,
+  access: "read" | "write",
+  toRequest: ToRequest<A>
+): CommandResult<A> =>
+  Fibers.withCaller((fiber, caller) => {
+    const error = keyError(key)
+    if (error !== undefined) return refuse(recorder, error)
+    if (!env.isTraced(fiber)) return new FastPath(env, recorder, key, access, toRequest, caller).run()
+    return traced(env, recorder, key, (addEvent) =>
+      Fibers.withCaller((_, caller) => new FastPath(env, recorder, key, access, toRequest, caller, addEvent).run())
+    )
+  })
+
+/** The fast path: no schedule, no timer, nothing on the fiber's stack. Falls back to {@link runWithFailover}. */
+class FastPath<A> implements Keyed<A> {
+  readonly startedAt: number
+
+  constructor(
+    private readonly env: Environment,
+    readonly recorder: Telemetry.Recorder,
+    readonly key: string,
+    readonly access: "read" | "write",
+    readonly toRequest: ToRequest<A>,
+    private readonly caller: Fibers.Caller,
+    private readonly addEvent?: AddEvent
+  ) {
+    this.startedAt = env.startedAt ?? now(env)
+  }
+
+  /** Routes and sends the command. `at` is the current time. */
+  run(at = this.startedAt): CommandResult<A> {
+    const { access, caller, env, key } = this
+    const deadline = this.startedAt + env.settings.deadline
+    const to = routeKey(env, env.cluster.state.current, key, access, at)
+    if (typeof to === "string") return this.fallBack()
+    const { dialect, node } = to
+    if (env.breaker?.isSilent(node) === true) return this.fallBack()
+    if (dialect === undefined) {
+      // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
+      return Effect.matchEffect(env.unlessSilent(node, env.cluster.handshake(node, deadline), Effect.fail), {
+        onFailure: (fault) => this.fallBack({ node, dialect, fault }),
+        onSuccess: () => this.run(now(env))
+      })
+    }
+    const protocol = prepare(env, dialect, key, to, at, access === "write" ? this.toRequest : undefined)
+    if (protocol === undefined) {
+      return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
+    }
+    const request = this.toRequest(protocol)
+    this.addEvent?.("attempt", node)
+    env.attempts.attempted(node, 1)
+    const exchange = new FastExchange(env, request, this, to)
+    return env.exchange(node, request.command, exchange, deadline, caller)
+  }
+
+  fallBack(first?: FirstAttempt): CommandResult<A> {
+    return runWithFailover(this.env, keyCommand(this.env, this), first, this.addEvent)
+  }
+}
+
+/** The one attempt of the fast path, and what follows it. */
+class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers | KeyError> {
+  constructor(
+    env: Environment,
+    request: Protocol.Request<A>,
+    private readonly command: FastPath<A>,
+    private readonly to: ClusterState.NodeState
+  ) {
+    super(env, request, command.key)
+  }
+
+  get earlier(): ReadonlyArray<EarlierRequest> | undefined {
+    return earlierOn(this.env, this.request, this.key, this.to)
+  }
+
+  onReply(reply: Reply): CommandResult<A> {
+    const decoded = this.read(reply)
+    if (!decoded.ok) return this.onFault(decoded.fault)
+    const { command, env } = this
+    const { node } = this.to
+    command.recorder.succeeded(decoded.answer, elapsed(env, command.startedAt))
+    env.cluster.answered(node, command.startedAt)
+    const done = Effect.succeed(decoded.answer)
+    if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
+    // The suspects are checked at the reply, since other commands may have failed after this command was sent.
+    return env.cluster.suspects.has(node) ? Effect.zipRight(env.cluster.succeeded(node), done) : done
+  }
+
+  onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
+    return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault })
+  }
+}
+
+/** Where a command on a key goes at `now`, milliseconds of the monotonic clock. */
+export const routeKey = (
+  { settings: { failover, readFrom } }: Environment,
+  state: ClusterState.ClusterState,
+  key: string,
+  access: "read" | "write",
+  now: number
+): Routing.Route =>
+  access === "read"
+    ? Routing.route(state, key, readFrom !== "any", now, failover)
+    : Routing.route(state, key, true, undefined, failover)
+
+/** A command on a key, for the path with failover. */
+export const keyCommand = <A>(env: Environment, keyed: Keyed<A>): Command<A> => {
+  const { access, key, recorder, startedAt, toRequest } = keyed
+  const { deadline, failover, readFrom } = env.settings
+  return {
+    recorder,
+    toRequest,
+    key,
+    access,
+    startedAt,
+    deadline: startedAt + deadline,
+    route: (state) => routeKey(env, state, key, access, now(env)),
+    withoutLeader:
+      access === "read" && readFrom === "leaderPreferred"
+        ? (state) => Routing.routeWithoutLeader(state, key)
+        : undefined,
+    only: failover === "none" ? Routing.ownerOf(env.cluster.state.current, key) : undefined
+  }
+}
+
+/** Runs a command without a key, for which there is no KeyError. */
+export const runUnkeyed = <A>(env: Environment, command: Command<A>): Effect.Effect<A, NoMoreServers> =>
+  Effect.withFiberRuntime((fiber) =>
+    Effect.catchTag(
+      env.isTraced(fiber)
+        ? traced(env, command.recorder, undefined, (addEvent) => runWithFailover(env, command, undefined, addEvent))
+        : runWithFailover(env, command),
+      "KeyError",
+      Effect.die
+    )
+  )
+
+/** Runs a command on one node. With `wantsLeader`, the leader runs it instead if the node is a raft member. */
+export const runOn = <A>(
+  env: Environment,
+  recorder: Telemetry.Recorder,
+  node: string,
+  toRequest: ToRequest<A>,
+  wantsLeader: boolean,
+  startedAt: number
+): Effect.Effect<A, NoMoreServers> =>
+  runUnkeyed(env, {
+    recorder,
+    toRequest,
+    only: node,
+    startedAt,
+    deadline: startedAt + env.settings.deadline,
+    route: (state) => Routing.routeTo(state, node, wantsLeader)
+  })

@@ -1,0 +1,281 @@
+/**
+ * The slow path of a command: retries on one node, failover to another node, and the wait for a raft leader.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import type { Dialect } from "../../core/model/Dialect.js"
+import { type Fault, KeyError, type NodeFailure } from "../../core/model/GhostDBError.js"
+import * as Backoff from "../../core/runtime/Backoff.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import type * as Protocol from "../protocol/Protocol.js"
+import {
+  type AddEvent,
+  attemptFailed,
+  awaitedNode,
+  type Command,
+  type CommandResult,
+  type Environment,
+  elapsed,
+  type FirstAttempt,
+  noMoreServers,
+  now,
+  Outgoing,
+  prepare
+} from "./Command.js"
+import * as FailoverState from "./FailoverState.js"
+
+/**
+ * Runs a command that cannot take the fast path: the node's dialect is unknown, an attempt failed, or there is no live
+ * node or leader. Nothing in it waits beyond the command's deadline, and none of its waits needs an interruption to
+ * end.
+ */
+export const runWithFailover = <A>(
+  env: Environment,
+  command: Command<A>,
+  first?: FirstAttempt,
+  addEvent: AddEvent = () => {}
+): CommandResult<A> => {
+  const { cluster, settings } = env
+  const { deadline, recorder } = command
+  if (first !== undefined && first.fault.reason !== "Redirected" && isLate(first.fault, now(env) >= deadline)) {
+    return endLate(env, command, first.node, first.fault, addEvent)
+  }
+
+  const run = (progress: FailoverState.Progress): CommandResult<A> =>
+    Effect.suspend(() => {
+      const step = FailoverState.nextStep(command, progress, cluster.state.current, now(env) >= deadline)
+      switch (step._tag) {
+        case "Attempt":
+          return tryNode(progress, step.node, step.route)
+        case "ProbeDead":
+          return Effect.flatMap(cluster.probeDead(deadline), () => run(FailoverState.afterProbe(progress)))
+        case "FindLeader":
+          return Effect.flatMap(cluster.findLeader(deadline), (leader) =>
+            run(FailoverState.afterSearch(progress, Option.getOrUndefined(leader)))
+          )
+        case "AwaitLeader":
+          return awaitLeader(FailoverState.awaitingLeader(progress, cluster.state.current, cluster.refusals()))
+        case "Fail":
+          return noMoreServers(step.failures)
+      }
+    })
+
+  const tryNode = (
+    progress: FailoverState.Progress,
+    node: string,
+    route: FailoverState.Destination["route"],
+    first?: FirstAttempt
+  ) =>
+    Effect.flatMap(attemptOn(env, command, node, route, addEvent, first), (attempted): CommandResult<A> => {
+      switch (attempted._tag) {
+        case "Answered":
+          return Effect.succeed(attempted.answer)
+        case "Refused":
+          return attempted.error
+        case "Moved":
+          return run(progress)
+        case "Deferred":
+          return run(FailoverState.afterDeferral(progress, node))
+        case "Late":
+          return Effect.zipRight(
+            attempted.counts === undefined ? Effect.void : cluster.timedOut(node, attempted.counts),
+            Effect.suspend(() => run(FailoverState.afterDeadline(progress, attempted.failure)))
+          )
+        case "Failed":
+          return afterFailure(progress, attempted.failure, attempted.dialectUsed)
+      }
+    })
+
+  const afterFailure = (progress: FailoverState.Progress, failure: NodeFailure, dialectUsed: Dialect | undefined) =>
+    Effect.flatMap((first?.report ?? cluster.failed)(failure.node, failure, dialectUsed, deadline), (verdict) => {
+      if (verdict === "dead" || verdict === "redirect") {
+        env.attempts.failedOver()
+        addEvent("failover", failure.node, failure.reason)
+      }
+      return run(FailoverState.afterFailure(progress, failure, verdict))
+    })
+
+  let election: Backoff.Backoff<undefined> | undefined
+  const awaitLeader = (progress: FailoverState.Progress): CommandResult<A> => {
+    if (progress.ended) return run(progress)
+    addEvent("no leader")
+    election ??= Backoff.make(settings.election, env.clock)
+    return Effect.flatMap(election.next(undefined, deadline), (again) => run(FailoverState.afterWait(progress, again)))
+  }
+
+  const started =
+    first === undefined ? run(FailoverState.initial) : tryNode(FailoverState.initial, first.node, command.route, first)
+  const state = cluster.state.current
+  const node = first?.node ?? awaitedNode(state, command.route(state), command.key ?? "")
+  const ended = env.unlessSilent(node, started, (fault) => noMoreServers([{ node, ...fault }]))
+  return Effect.matchEffect(ended, {
+    onFailure: (error): CommandResult<A> => {
+      recorder.failed(error._tag, elapsed(env, command.startedAt))
+      return error
+    },
+    onSuccess: (answer) => {
+      recorder.succeeded(answer, elapsed(env, command.startedAt))
+      return Effect.succeed(answer)
+    }
+  })
+}
+
+/** Whether a fault means that no time is left for the command. */
+const isLate = ({ reason }: Fault, isPastDeadline: boolean): boolean =>
+  reason === "QueueTimeout" || reason === "Deadline" || (reason === "Overloaded" && isPastDeadline)
+
+/**
+ * Fails at once if the deadline passed during the first attempt. It is kept cheap, because thousands of commands may
+ * fail together.
+ */
+const endLate = <A>(
+  env: Environment,
+  { recorder, startedAt }: Command<A>,
+  node: string,
+  fault: Fault,
+  addEvent: AddEvent
+): CommandResult<A> => {
+  attemptFailed(env, node, fault, addEvent)
+  const error = noMoreServers([lateFailure(env, node, fault)])
+  recorder.failed(error._tag, elapsed(env, startedAt))
+  return fault.reason === "QueueTimeout" ? error : Effect.zipRight(env.cluster.unanswered(node), error)
+}
+
+/** The failure of a command whose deadline has passed. A fault that the node is not to blame for keeps its reason. */
+export const lateFailure = ({ breaker, settings }: Environment, node: string, fault: Fault): NodeFailure => {
+  const faultClass = ClusterState.classify(fault)
+  return fault === breaker?.fault || faultClass === "refusal" || (faultClass === "local" && fault.reason !== "Deadline")
+    ? { ...fault, node }
+    : { node, reason: "Deadline", detail: `no answer within the deadline of ${settings.deadline} ms` }
+}
+
+/**
+ * The result on one node: an answer; the key is refused; the route now leads elsewhere; the node asked for a handoff
+ * first; the deadline has passed (`counts` is a failure before that, which is held against the node); or all attempts
+ * have failed.
+ */
+type Attempted<A> =
+  | { readonly _tag: "Answered"; readonly answer: A }
+  | { readonly _tag: "Refused"; readonly error: KeyError }
+  | { readonly _tag: "Moved" }
+  | { readonly _tag: "Deferred" }
+  | { readonly _tag: "Late"; readonly failure: NodeFailure; readonly counts: NodeFailure | undefined }
+  | { readonly _tag: "Failed"; readonly failure: NodeFailure; readonly dialectUsed: Dialect | undefined }
+
+type Attempt<A> = Effect.Effect<Attempted<A>, Fault | Protocol.Redirected>
+
+const moved = Effect.succeed({ _tag: "Moved" } as const)
+
+/** One request to a node, and its reply. */
+const sendTo = <A>(
+  env: Environment,
+  command: Command<A>,
+  node: string,
+  known: Protocol.Protocol,
+  addEvent: AddEvent
+): Attempt<A> => {
+  const { access, deadline, key, toRequest } = command
+  const to = env.cluster.state.current.nodes.get(node)
+  const protocol =
+    key !== undefined
+      ? prepare(env, known.dialect, key, to, now(env), access === "write" ? toRequest : undefined)
+      : to === undefined
+        ? known
+        : env.cluster.protocolFor(known, to)
+  if (protocol === undefined) {
+    return Effect.succeed({ _tag: "Refused", error: new KeyError({ key, reason: "Empty" }) })
+  }
+  const outgoing = new Outgoing(env, toRequest(protocol), key)
+  addEvent("attempt", node)
+  return Effect.flatMap(outgoing.post(node, deadline), (reply) => {
+    const decoded = outgoing.read(reply)
+    if (!decoded.ok) return Effect.fail(decoded.fault)
+    env.cluster.answered(node, command.startedAt)
+    const answered = { _tag: "Answered", answer: decoded.answer } as const
+    return Effect.as(outgoing.isOversized ? outgoing.warnOversized : env.cluster.succeeded(node), answered)
+  })
+}
+
+/** All attempts on one node, by the `retry` schedule, while the node is live and the route leads to it. */
+const attemptOn = <A>(
+  env: Environment,
+  command: Command<A>,
+  node: string,
+  route: FailoverState.Destination["route"],
+  addEvent: AddEvent,
+  first: FirstAttempt | undefined
+): Effect.Effect<Attempted<A>> => {
+  const { cluster, settings } = env
+  const { deadline } = command
+  let dialectUsed = first?.dialect
+  let counts: NodeFailure | undefined
+  let backoff: Backoff.Backoff<NodeFailure> | undefined
+
+  const once = Effect.flatMap(cluster.handshake(node, deadline), (protocol): Attempt<A> => {
+    const to = route(cluster.state.current)
+    if (to === "no leader" && counts !== undefined) return searchedLeader
+    return typeof to === "object" && to.node === node ? send(protocol) : moved
+  })
+
+  // The leader has failed: search for the leader again. If another node leads, a ping shows whether this node is dead.
+  const searchedLeader = Effect.flatMap(cluster.findLeader(deadline), (leader): Attempt<A> => {
+    if (Option.contains(leader, node)) return Effect.flatMap(cluster.handshake(node, deadline), send)
+    return cluster.isSilent(node) ? moved : Effect.zipRight(cluster.ping(node, deadline), moved)
+  })
+
+  const send = (protocol: Protocol.Protocol): Attempt<A> => {
+    dialectUsed = protocol.dialect
+    return sendTo(env, command, node, protocol, addEvent)
+  }
+
+  const attempt = (): Effect.Effect<Attempted<A>> =>
+    Effect.matchEffect(
+      Effect.suspend(() => once),
+      { onFailure: afterFault, onSuccess: Effect.succeed }
+    )
+
+  const afterFault = (fault: Fault | Protocol.Redirected): Effect.Effect<Attempted<A>> => {
+    if (fault.reason === "Redirected") {
+      return Effect.matchEffect(cluster.follow(node, fault.redirect, deadline), {
+        onFailure: afterFault,
+        onSuccess: () => Effect.succeed<Attempted<A>>({ _tag: "Deferred" })
+      })
+    }
+    const failure: NodeFailure = { ...fault, node }
+    attemptFailed(env, node, fault, addEvent)
+    if (fault.reason === "QueueTimeout") return Effect.succeed(late(failure))
+    if (isLate(fault, now(env) >= deadline)) return Effect.as(cluster.unanswered(node), late(failure))
+    const faultClass = ClusterState.classify(fault)
+    if (faultClass !== "down" && faultClass !== "suspect") return decide(fault, failure)
+    counts = failure
+    return Effect.zipRight(
+      cluster.disconnected(node),
+      Effect.suspend(() => decide(fault, failure))
+    )
+  }
+
+  const decide = (fault: Fault, failure: NodeFailure): Effect.Effect<Attempted<A>> => {
+    const unanswered = fault.reason === "AttemptTimeout" ? cluster.unanswered(node) : Effect.void
+    if (now(env) >= deadline) return Effect.as(unanswered, late(failure))
+    const failed: Attempted<A> = { _tag: "Failed", failure: deathOf(node) ?? failure, dialectUsed }
+    if (!ClusterState.isRepeatable(fault) || !isLive()) return Effect.succeed(failed)
+    backoff ??= Backoff.make(settings.retry, env.clock, (millis) => cluster.delay(node, millis))
+    const next = Effect.flatMap(backoff.next(failure, deadline), (again) => {
+      if (!again || !isLive()) return Effect.succeed({ ...failed, failure: deathOf(node) ?? failure })
+      return now(env) >= deadline ? Effect.succeed(late(failure)) : attempt()
+    })
+    return Effect.zipRight(unanswered, next)
+  }
+
+  const late = (fault: Fault): Attempted<A> => ({
+    _tag: "Late",
+    failure: lateFailure(env, node, fault),
+    counts
+  })
+
+  const isLive = () => ClusterState.isLive(cluster.state.current, node)
+  /** Why the node is dead, if another command found that out during this attempt. */
+  const deathOf = (node: string) => cluster.state.current.nodes.get(node)?.death
+
+  return first === undefined ? attempt() : Effect.suspend(() => afterFault(first.fault))
+}

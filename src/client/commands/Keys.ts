@@ -1,0 +1,204 @@
+/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Many` run it. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Fiber from "effect/Fiber"
+import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as Guesses from "../../core/backend/Guesses.js"
+import type { Written } from "../../core/model/Answer.js"
+import * as Fence from "../../core/model/Fence.js"
+import { stringify } from "../../core/model/JsonCodec.js"
+import { Ttl } from "../../core/model/Ttl.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import type { ForkWrite } from "../../core/runtime/BackgroundWrites.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
+import { request } from "../cluster/request.js"
+import * as Dialects from "../protocol/Dialects.js"
+import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.js"
+import { type ManyCommand, runMany } from "./Batches.js"
+import { type Environment, now } from "./Command.js"
+import { routeKey, runKeyed } from "./Execute.js"
+import { leavingHints } from "./UnreachableOwners.js"
+
+/** The commands on keys. `withReadTimeout` gives the environment for a command with the option `readTimeout`. */
+export const commands = (
+  env: Environment,
+  withReadTimeout: (millis: number) => Environment,
+  forkWrite: ForkWrite
+): Commands => {
+  const recorders = {
+    get: Telemetry.recorder("get", env.registry),
+    put: Telemetry.recorder("put", env.registry),
+    add: Telemetry.recorder("add", env.registry),
+    delete: Telemetry.recorder("delete", env.registry)
+  }
+  const envOf = (options: WriteOptions | undefined) => {
+    const own = options?.readTimeout === undefined ? env : withReadTimeout(options.readTimeout)
+    return options?.startedAt === undefined ? own : { ...own, startedAt: options.startedAt }
+  }
+  // A follower may not have a lock yet, so a fresh read goes to the leader even if `readFrom` is "any".
+  const onLeader = (env: Environment): Environment =>
+    env.settings.readFrom === "any" ? { ...env, settings: { ...env.settings, readFrom: "leader" } } : env
+  const toRead = (options: ReadOptions | undefined) =>
+    options?.fresh === true ? onLeader(envOf(options)) : envOf(options)
+
+  /** Runs a command on any number of keys. With one key, it is a single command, in metrics and spans too. */
+  const run = <A>(env: Environment, command: ManyCommand<A>): Results<A> => {
+    const { access, keys, operation, toRequest } = command
+    if (keys.length > 1) return runMany(env, command)
+    if (keys.length === 0) return Effect.succeed([])
+    // The key may be anything from untyped code, and is checked later.
+    const key = keys[0] as string
+    return Batch.ofOne(runKeyed(env, recorders[operation], key, access, (protocol) => toRequest(protocol, 0)))
+  }
+
+  const replace = <A>(env: Environment, command: ManyCommand<A>): Results<A> =>
+    leavingHints(env, command.keys, (env) => run(env, command))
+
+  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
+    Effect.suspend(() => {
+      const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
+      // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
+      const text = AsyncContext.bind(({ key, value }: Entry) => stringify(key, value))
+      // An `add` and the storing of a loaded value replace nothing that the owner must drop.
+      const replaces = operation === "put" && options?.fill !== "load"
+      return (replaces ? replace : run)<Written>(envOf(options), {
+        operation,
+        access: "write",
+        keys: entries.map(({ key }) => key),
+        toRequest: (protocol, index) => {
+          // Every index belongs to an entry.
+          const entry = entries[index] as Entry
+          const fence = options?.fill === "replace" ? entry.fence && Fence.forWrite(entry.fence) : entry.fence
+          return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
+        }
+      })
+    })
+
+  return {
+    get: (key, options) =>
+      runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key, options)),
+    getMany: (keys, options) =>
+      run<Read>(toRead(options), {
+        operation: "get",
+        access: "read",
+        keys,
+        onResult: options?.onResult,
+        guesses: Guesses.of(options),
+        toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
+      }),
+    put: (entries, options) => store("put", entries, options),
+    add: (entries, options) => store("add", entries, options),
+    delete: (keys, options) =>
+      replace(envOf(options), {
+        operation: "delete",
+        access: "write",
+        keys,
+        toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
+      }),
+    fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact),
+    release: release(env, forkWrite),
+    holds: (fenced, options) =>
+      Effect.map(
+        run<Read>(onLeader(envOf(options)), {
+          operation: "get",
+          access: "read",
+          keys: fenced.map(({ key }) => key),
+          toRequest: (protocol, index) => protocol.get(fenced[index]?.key ?? "", fenced[index])
+        }),
+        (results) =>
+          results.map(
+            (result) =>
+              Either.isRight(result) && result.right._tag === "Miss" && result.right.fence?.text === Fence.stillHolds
+          )
+      )
+  }
+}
+
+/** Asks each node once for the fences of its keys. */
+const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
+  const { cluster, settings } = env
+  const ask = <A>(node: string, own: OwnRequest<A>) =>
+    env.unlessSilent(node, request(env, node, own, now(env) + settings.attemptTimeout), Effect.fail)
+  const textsOn = Effect.fnUntraced(function* (
+    to: ClusterState.NodeState,
+    keys: ReadonlyArray<string>,
+    isExact: boolean
+  ) {
+    if (to.fences === false) return []
+    if (to.fencesByKey !== true) {
+      const greeting = yield* ask(to.node, Dialects.greet)
+      // With a configured dialect, the node may never have been greeted.
+      yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
+      if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
+    }
+    return yield* ask(to.node, takeFences(keys, isExact))
+  })
+  return (located, isExact) =>
+    Effect.suspend(() => {
+      const keys = located.map(({ key }) => key)
+      const [state, time] = [cluster.state.current, now(env)]
+      const groups = new Map<ClusterState.NodeState, Array<string>>()
+      for (const key of keys) {
+        // The members of a raft cluster share their fences.
+        const leader = routeKey(env, state, key, "write", time)
+        const to = leader === "no leader" ? Routing.route(state, key, false) : leader
+        if (typeof to !== "string" && groups.get(to)?.push(key) === undefined) groups.set(to, [key])
+      }
+      const found = new Map<string, Fence.Fence | undefined>()
+      const asked = Effect.forEach(
+        groups,
+        ([to, keys]) =>
+          Effect.ignore(
+            Effect.map(textsOn(to, keys, isExact), (texts: ReadonlyArray<unknown>) => {
+              for (const [at, key] of keys.entries()) {
+                const text = texts[at]
+                found.set(key, typeof text === "string" ? { text } : undefined)
+              }
+            })
+          ),
+        { concurrency: "unbounded", discard: true }
+      )
+      const releaseAll = Effect.suspend(() =>
+        release(env, forkWrite)([...found].flatMap(([key, fence]) => (fence === undefined ? [] : { key, fence })))
+      )
+      const hasGateway = [...groups.keys()].some(({ fencesByKey }) => fencesByKey === true)
+      return Effect.map(hasGateway ? outlivingCaller(asked, releaseAll, forkWrite) : asked, () =>
+        keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken))
+      )
+    })
+}
+
+/** Runs a request to its end even if the caller is interrupted, and then runs `undo` in the background. */
+const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>, forkWrite: ForkWrite) =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.flatMap(Effect.forkDaemon(Effect.interruptible(request)), (fiber) =>
+      Effect.onInterrupt(restore(Fiber.join(fiber)), () => forkWrite(Effect.zipRight(Fiber.await(fiber), undo)))
+    )
+  )
+
+/**
+ * Releases unused fences in the background. Only gateways are told: a node keeps nothing for a fence, but the server
+ * behind a gateway does.
+ */
+const release =
+  (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
+  (unused) =>
+    Effect.suspend(() => {
+      const groups = new Map<string, Array<readonly [key: string, fence: string]>>()
+      for (const { fence, key } of unused) {
+        const to = Routing.route(env.cluster.state.current, key, false)
+        if (typeof to === "string" || to.fencesByKey !== true) continue
+        const one = [key, fence.text] as const
+        if (groups.get(to.node)?.push(one) === undefined) groups.set(to.node, [one])
+      }
+      const deadline = now(env) + env.settings.attemptTimeout
+      return Effect.forEach(
+        groups,
+        ([node, unused]) =>
+          forkWrite(Effect.ignore(request(env, node, send({ _tag: "ReleaseFences", unused }), deadline))),
+        { discard: true }
+      )
+    }).pipe(Effect.uninterruptible)

@@ -1,0 +1,43 @@
+/** Counts rate limits on the nodes that take the command `count`, and remembers which nodes do not. */
+import * as Effect from "effect/Effect"
+import type { Counter } from "../../core/model/RateLimitProtocol.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import { count } from "../protocol/RateLimitRequest.js"
+import { type Environment, now } from "./Command.js"
+import { routeKey, runKeyed } from "./Execute.js"
+
+/** After how many milliseconds a node that did not know the command is asked again: it may have been upgraded. */
+const askAgainAfter = 10_000
+
+const cannotCount = Effect.succeed(undefined)
+
+export const counter = (env: Environment): Counter => {
+  const recorder = Telemetry.recorder("count", env.registry)
+  /** The nodes that did not know the command, and when each is asked again. */
+  const unable = new Map<string, number>()
+
+  const nodeOf = (key: string) => {
+    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
+    return typeof to === "string" ? undefined : to
+  }
+
+  const isUnable = (key: string): boolean => {
+    const to = nodeOf(key)
+    if (to === undefined) return env.cluster.state.current.counts.raft > 0
+    if (to.dialect === "raft" || to.fences === false) return true
+    for (const [node, until] of unable) if (until <= now(env)) unable.delete(node)
+    return unable.has(to.node)
+  }
+
+  return (key, request) =>
+    Effect.suspend(() => {
+      if (isUnable(key)) return cannotCount
+      const sent = runKeyed(env, recorder, key, "write", (protocol) => count(protocol, key, request))
+      return Effect.map(sent, (result) => {
+        if (typeof result !== "string") return result
+        const to = result === "UNKNOWN" ? nodeOf(key) : undefined
+        if (to !== undefined) unable.set(to.node, now(env) + askAgainAfter)
+        return undefined
+      })
+    })
+}

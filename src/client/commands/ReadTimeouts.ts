@@ -1,0 +1,210 @@
+/**
+ * The environment of commands with a `readTimeout`: their requests pass a breaker, which `core/backend/CircuitBreaker.ts` explains.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import type { Connections, Exchange, Exchanges } from "../transport/Transport.js"
+import { type Environment, now } from "./Command.js"
+import { runOn } from "./Execute.js"
+
+type Breaker = CircuitBreaker.Breaker<string>
+
+/** Gives the environment for each read timeout. */
+export const make = (
+  env: Environment,
+  { answersAtOnce, isolatesCallers, replyCount }: Connections
+): Effect.Effect<(millis: number) => Environment, never, Scope.Scope> =>
+  CircuitBreaker.breakers<string, Environment>(
+    {
+      progress: (node) => replyCount?.(node),
+      probe: isolatesCallers === true ? undefined : (node) => probe(env, node)
+    },
+    (breaker) => {
+      const isWatched = (node: string) => answersAtOnce?.() !== true || breaker.isSilent(node)
+      const unlessSilent = <A, E>(
+        node: string,
+        effect: Effect.Effect<A, E>,
+        orElse: (fault: Fault) => Effect.Effect<A, E>
+      ) => Effect.suspend(() => (isWatched(node) ? race(breaker, node, effect, orElse) : effect))
+      const postMany: Environment["postMany"] = (node, command, exchanges, deadline) =>
+        isWatched(node)
+          ? new Watched(breaker, node, exchanges).post(env, command, deadline)
+          : env.postMany(node, command, exchanges, deadline)
+      const exchange: Environment["exchange"] = (node, command, exchange, deadline, caller) => {
+        if (!isWatched(node)) return env.exchange(node, command, exchange, deadline, caller)
+        // A client that can do nothing in the background does its background work in its `exchange`, which must
+        // therefore run.
+        if (isolatesCallers === true) {
+          const sent = Fibers.withCaller((_, own) => env.exchange(node, command, exchange, deadline, own))
+          return race(breaker, node, sent, (fault) => exchange.onFault(fault))
+        }
+        const single = new Single(exchange, caller)
+        return Effect.flatMap(postMany(node, command, single, deadline), () => single.outcome())
+      }
+      return { ...env, breaker, unlessSilent, postMany, exchange }
+    }
+  )
+
+/** A probe looks for a live node after this many milliseconds. The pings themselves go out once a second at most. */
+const pauseWhileDead = 100
+
+/**
+ * A probe is an ordinary `get`, so its failure can take the node out of the ring. While no node is live, a read would
+ * wait for the pings of the dead nodes. So the probe sends these pings in place of the read, and lasts until a node is
+ * back.
+ */
+const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
+  Effect.gen(function* () {
+    const unrecorded = Telemetry.recorder("get", undefined)
+    yield* Effect.ignore(runOn(env, unrecorded, node, (protocol) => protocol.get("\u0001probe"), false, now(env)))
+    const isNoneLive = () => env.cluster.state.current.counts.live === 0
+    while (isNoneLive()) {
+      yield* env.cluster.probeDead(now(env) + env.settings.deadline)
+      if (isNoneLive()) yield* Effect.sleep(pauseWhileDead)
+    }
+  })
+
+/** Interrupts an effect if the node falls silent. That takes fibers, so it is used only off the fast path. */
+const race = <A, E>(
+  breaker: Breaker,
+  node: string,
+  effect: Effect.Effect<A, E>,
+  orElse: (fault: Fault) => Effect.Effect<A, E>
+): Effect.Effect<A, E> => {
+  const givenUp = Effect.suspend(() => orElse(breaker.fault))
+  // The failure comes in a later turn, so that a caller who reads in a loop cannot starve the probe.
+  if (breaker.isSilent(node)) return Effect.zipRight(Effect.yieldNow(), givenUp)
+  let waiting: CircuitBreaker.Waiting | undefined
+  const silence = Fibers.async<A, E>((resume) => {
+    waiting = breaker.watch(node, () => resume(givenUp))
+    return Effect.sync(() => waiting?.end())
+  })
+  // A request fails with a fault, after which its command goes on. A whole command fails with an error.
+  const onFailure = (failure: E) =>
+    Effect.sync(() => waiting !== undefined && !(failure instanceof Error) && breaker.failed(node, waiting))
+  return Effect.tapError(Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence))), onFailure)
+}
+
+/** Requests to one node. If the node falls silent, the requests without an outcome fail. */
+class Watched implements Exchanges {
+  readonly size: number
+  readonly earlier: Exchanges["earlier"]
+  readonly #hasOutcome: Array<boolean> = []
+  #open: number
+  #waiting: CircuitBreaker.Waiting | undefined
+  #withdraw: (() => void) | undefined
+
+  constructor(
+    private readonly breaker: Breaker,
+    private readonly node: string,
+    private readonly exchanges: Exchanges
+  ) {
+    this.size = exchanges.size
+    this.earlier = exchanges.earlier
+    this.#open = exchanges.size
+  }
+
+  post(env: Environment, command: string, deadline: number): ReturnType<Environment["postMany"]> {
+    const { breaker, node } = this
+    if (breaker.isSilent(node))
+      return Effect.as(
+        Effect.sync(() => this.#giveUp()),
+        () => {}
+      )
+    return Effect.map(env.postMany(node, command, this, deadline), (withdraw) => {
+      this.#withdraw = withdraw
+      if (this.#open > 0) this.#watch()
+      return () => {
+        this.#waiting?.end()
+        withdraw()
+      }
+    })
+  }
+
+  body(index: number): JsonText | undefined {
+    const body = this.exchanges.body(index)
+    if (body === undefined) this.#settle(index)
+    else this.#watch().bytes = Math.max(this.#watch().bytes, body.length)
+    return body
+  }
+
+  onReply(index: number, reply: Reply): void {
+    if (this.#settle(index)) this.exchanges.onReply(index, reply)
+  }
+
+  onFault(index: number, fault: Fault): void {
+    if (!this.#settle(index)) return
+    if (this.#waiting !== undefined) this.breaker.failed(this.node, this.#waiting)
+    this.exchanges.onFault(index, fault)
+  }
+
+  #watch(): CircuitBreaker.Waiting {
+    this.#waiting ??= this.breaker.watch(this.node, () => this.#giveUp())
+    return this.#waiting
+  }
+
+  /** Returns false if the request has had its outcome before. */
+  #settle(index: number): boolean {
+    if (this.#hasOutcome[index] === true) return false
+    this.#hasOutcome[index] = true
+    if (--this.#open === 0) this.#waiting?.end()
+    return true
+  }
+
+  #giveUp(): void {
+    this.#withdraw?.()
+    for (let index = 0; index < this.size; index++) this.onFault(index, this.breaker.fault)
+  }
+}
+
+/** One exchange as a batch of one, because only a batch can be withdrawn without interrupting a fiber. */
+class Single<A, E> implements Exchanges {
+  readonly size = 1
+  readonly earlier: Exchanges["earlier"]
+  #next: Effect.Effect<A, E> | undefined
+  #resume: ((next: Effect.Effect<A, E>) => void) | undefined
+
+  constructor(
+    private readonly exchange: Exchange<A, E>,
+    private readonly caller: Fibers.Caller
+  ) {
+    const { earlier } = exchange
+    this.earlier = earlier && (() => earlier)
+  }
+
+  outcome(): Effect.Effect<A, E> {
+    return Fibers.wait(this.caller, (resume) => {
+      if (this.#next === undefined) this.#resume = resume
+      else resume(this.#next)
+    })
+  }
+
+  body(): JsonText | undefined {
+    try {
+      const body = Fibers.isWaiting(this.caller) ? this.exchange.body() : undefined
+      if (body === undefined) this.onReply(0, withheld)
+      return body
+    } catch (defect) {
+      this.#goOn(Effect.die(defect))
+      return undefined
+    }
+  }
+
+  onReply(_: number, reply: Reply): void {
+    if (Fibers.isWaiting(this.caller)) this.#goOn(Effect.suspend(() => this.exchange.onReply(reply)))
+  }
+
+  onFault(_: number, fault: Fault): void {
+    this.#goOn(Effect.suspend(() => this.exchange.onFault(fault)))
+  }
+
+  #goOn(next: Effect.Effect<A, E>): void {
+    if (this.#resume === undefined) this.#next = next
+    else this.#resume(next)
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * Writes with `failover: "whenDown"` whose owner is out of reach, but may still be running. Such a write fails, since
+ * other clients may read from the owner. It still leaves a hint on the fallback node, so that the owner drops the old
+ * value when any client delivers the hint.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Results } from "../../core/backend/Backend.js"
+import { runMany } from "./Batches.js"
+import { type Environment, now } from "./Command.js"
+import { routeKey } from "./Execute.js"
+
+/** Runs a write of these keys, and leaves the hints within the same deadline. */
+export const leavingHints = <A>(
+  env: Environment,
+  keys: ReadonlyArray<string>,
+  write: (env: Environment) => Results<A>
+): Results<A> => {
+  if (env.settings.failover !== "whenDown") return write(env)
+  return Effect.suspend(() => {
+    const timed = { ...env, startedAt: env.startedAt ?? now(env) }
+    return Effect.tap(write(timed), (results) => {
+      const withheld = keys.filter((key, at) => {
+        const result = results[at]
+        const hasFailed = result !== undefined && Either.isLeft(result) && result.left._tag === "NoMoreServers"
+        return hasFailed && routeKey(env, env.cluster.state.current, key, "write", now(env)) === "gone"
+      })
+      if (withheld.length === 0) return Effect.void
+      // A `delete` leaves the hint and no value, which the fallback node could serve in a later outage.
+      return runMany(
+        { ...timed, registry: undefined, settings: { ...env.settings, failover: "standIn" } },
+        {
+          operation: "delete",
+          access: "write",
+          keys: withheld,
+          toRequest: (protocol, at) => protocol.delete(withheld[at] ?? "")
+        }
+      )
+    })
+  })
+}

@@ -1,0 +1,193 @@
+/** Reads a nodes file, and reads it again when it may have changed. */
+import * as Cause from "effect/Cause"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import * as Ref from "effect/Ref"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import * as HttpError from "../../core/model/HttpError.js"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { type Directory, directoriesOf } from "./directories.js"
+import type { Changes, Files, Paths } from "./Files.js"
+import type { Parsed } from "./Parse.js"
+import { nodesFileError } from "./Parse.js"
+import { mistaken, redact } from "./PathOrUrl.js"
+import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.js"
+import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.js"
+
+const firstSteps =
+  "there is no such file: npx ghostdb serve starts nodes for development and writes it; for a list of nodes, use Client.layer({ nodes })"
+
+/** Says why the file cannot be read. It leaves out the system's message, whose path may hold a secret. */
+const reasonOf = (file: string, error: Error): string => {
+  const code = HttpError.codeOf(error) ?? HttpError.reasonOf(error)
+  switch (code) {
+    case "ENOENT":
+    case "NotFound":
+      return `${code}: ${mistaken(file) ?? firstSteps}`
+    case "EACCES":
+    case "PermissionDenied":
+      return `${code}: this process may not read it`
+    case "EISDIR":
+      return `${code}: this is a folder: name the file in it`
+    default:
+      return code
+  }
+}
+
+/** Begins a text that is UTF-16 and was read as UTF-8: its byte-order mark. */
+const utf16 = "\ufffd\ufffd"
+
+/** The text, also if it is UTF-16 with a byte-order mark, as Windows writes it. */
+const readText = (fs: Files, file: string) =>
+  Effect.flatMap(fs.readFileString(file), (text) =>
+    text.startsWith(utf16)
+      ? Effect.flatMap(fs.readFileString(file, "utf-16le"), (text) =>
+          // A reversed byte-order mark means that the file is big-endian.
+          text.startsWith("\ufffe") ? fs.readFileString(file, "utf-16be") : Effect.succeed(text)
+        )
+      : Effect.succeed(text)
+  )
+
+/**
+ * The text of a named pipe. The system waits for a writer, in a thread that would keep the process from ending: after
+ * an interruption, this process is the writer, until the reading is over.
+ */
+const readPipe = (fs: Files, file: string) =>
+  Effect.suspend(() => {
+    let isOver = false
+    const over = Effect.sync(() => {
+      isOver = true
+    })
+    return Effect.forkDaemon(Effect.ensuring(fs.readFileString(file), over)).pipe(
+      Effect.flatMap(Fiber.join),
+      Effect.onInterrupt(() =>
+        Effect.ignore(Effect.repeat(Effect.scoped(fs.open(file, { flag: "r+" })), { until: () => isOver }))
+      )
+    )
+  })
+
+/** The text of a file, or of a named pipe. The size is checked twice, because a pipe has none until it is read. */
+const readAny = Effect.fnUntraced(function* (fs: Files, file: string): Effect.fn.Return<string, Error> {
+  const { size, type } = yield* Effect.orElseSucceed(fs.stat(file), () => ({ size: 0, type: "Unknown" }))
+  if (size > maxFileBytes) return yield* Effect.fail(new TooLarge())
+  const text = yield* type === "FIFO" ? readPipe(fs, file) : readText(fs, file)
+  return text.length > maxFileBytes ? yield* Effect.fail(new TooLarge()) : text
+})
+
+const readContent = (fs: Files, file: string, timeout: number): Effect.Effect<string, NodesFileError> =>
+  readAny(fs, file).pipe(
+    Effect.mapError((error) =>
+      nodesFileError(redact(file), {
+        reason: error instanceof TooLarge ? tooLarge : `cannot be read: ${reasonOf(file, error)}`
+      })
+    ),
+    (read) => Fibers.timeoutOption(read, timeout),
+    Effect.flatMap((content) => {
+      if (Option.isSome(content)) return Effect.succeed(content.value)
+      const reason = `cannot be read within ${Duration.format(Duration.decode(timeout))}`
+      return Effect.fail(nodesFileError(redact(file), { reason }))
+    })
+  )
+
+/** See {@link NodesFile.readFile}. */
+export const read = (fs: Files, file: string): Effect.Effect<Parsed, NodesFileError> =>
+  Effect.flatMap(readContent(fs, file, durationMillis("timeout", defaultTimeout)), (content) =>
+    load(redact(file), content)
+  )
+
+/**
+ * Options of `watchFile`.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface WatchFileOptions extends RemovalOptions {
+  /** How long after an event the file is read; further events meanwhile cause no further reading. Default 100 ms. */
+  readonly debounce?: DurationLike | ShortText | undefined
+  /**
+   * When the file is read without an event, and the watch is set up again: some file systems send no events, and a
+   * watch ends with its directory. Default every 30 s.
+   */
+  readonly poll?: Schedule.Schedule<unknown> | undefined
+  /** How long one reading may take: a named pipe may have no writer, a network drive no answer. Default 10 s. */
+  readonly timeout?: DurationLike | ShortText | undefined
+}
+
+const defaultTimeout = "10 seconds"
+
+/** How long after its failure a watch is set up again. */
+const rewatch = Schedule.spaced("1 second")
+
+/** Emits at each event in the directory that can change the file, and each time the watch begins. */
+const eventsIn = (
+  changes: Changes,
+  { matters, path }: Directory,
+  warn: (cause: Cause.Cause<unknown>) => Effect.Effect<void>
+): Stream.Stream<void> =>
+  Stream.concat(
+    Stream.void,
+    Stream.map(changes(path, matters), () => undefined)
+  ).pipe(
+    // fs.watch throws if the system has no watches left: a defect in the stream
+    Stream.catchAllCause((cause) => Stream.execute(warn(cause))),
+    Stream.repeat(rewatch)
+  )
+
+/** See {@link NodesFile.watchFile}. */
+export const watch = Effect.fnUntraced(function* (
+  fs: Files,
+  changes: Changes,
+  path: Paths,
+  file: string,
+  options?: WatchFileOptions
+): Effect.fn.Return<Watched, NodesFileError> {
+  const shown = redact(file)
+  const timeout = durationMillis("timeout", options?.timeout ?? defaultTimeout)
+  const debounce = durationMillis("debounce", options?.debounce ?? "100 millis")
+  const read = readContent(fs, file, timeout)
+  const directories = directoriesOf(fs, path, file)
+  const readings = Effect.gen(function* () {
+    const lastWarning = yield* Ref.make("")
+    const warn = (cause: Cause.Cause<unknown>) => {
+      const reasons = Cause.prettyErrors(cause).map(({ message }) => message)
+      const message = `${shown}: watching failed, trying again: ${reasons.join("; ")}`
+      return Effect.whenEffect(
+        Effect.logWarning(message),
+        Ref.modify(lastWarning, (last) => [last !== message, message])
+      )
+    }
+    const watched = yield* Ref.make<ReadonlyArray<Directory>>([])
+    const moved = yield* Queue.sliding<void>(1)
+    const watch = directories.pipe(
+      Effect.tap((all) => Ref.set(watched, all)),
+      Effect.map((all) =>
+        Stream.mergeAll(
+          all.map((directory) => eventsIn(changes, directory, warn)),
+          { concurrency: "unbounded" }
+        )
+      ),
+      Stream.unwrap
+    )
+    // A link that leads elsewhere, or a directory in the place of another, is watched from then on.
+    const follow = Effect.gen(function* () {
+      const [before, now] = [yield* Ref.get(watched), yield* directories]
+      if (before.map(({ id }) => id).join("\n") !== now.map(({ id }) => id).join("\n"))
+        yield* Queue.offer(moved, undefined)
+    })
+    const starts = Stream.merge(
+      Stream.concat(Stream.succeed(undefined), Stream.fromSchedule(options?.poll ?? defaultPoll)),
+      Stream.fromQueue(moved)
+    )
+    return {
+      triggers: Stream.flatMap(starts, () => watch, { switch: true }),
+      read: Effect.delay(Effect.zipRight(follow, Effect.either(read)), debounce)
+    }
+  })
+  return yield* watched({ file: shown, content: yield* read, readings }, options)
+})

@@ -1,0 +1,178 @@
+/** The lines of a nodes file and their problems; free of Effect. */
+import { addressProblem, serverOf } from "../../core/model/NodeAddress.js"
+import * as NodeList from "../../core/model/NodeList.js"
+import { shorten } from "../../core/model/shown.js"
+
+/**
+ * A line that has no effect, and the reason: it repeats an address, or misspells the comment that sets `replicas`.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Warning {
+  /** The line's number, from 1. */
+  readonly line: number
+  readonly text: string
+  readonly reason: string
+}
+
+/**
+ * The addresses of a nodes file: at least one, in the order of the file, without duplicates.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Parsed {
+  readonly nodes: NodeList.NodeList
+  readonly warnings: ReadonlyArray<Warning>
+}
+
+/** Why a list cannot be used, and which line is the cause. */
+export interface Problem {
+  /** The line's number, from 1. */
+  readonly line?: number
+  /** At most the first 200 characters of the line, without a password or a query. */
+  readonly text?: string
+  readonly reason: string
+}
+
+export type Result = { readonly ok: true; readonly parsed: Parsed } | { readonly ok: false; readonly problem: Problem }
+
+interface NodeLine {
+  readonly line: number
+  readonly text: string
+  readonly address: string
+}
+
+/** A URL in the place of an address may have a password before its host, or a token in its query. */
+const withoutSecrets = (text: string): string =>
+  // Both patterns are anchored, since a search from each colon would take quadratic time.
+  text.replace(/^([^:]*:(?:\/\/)?).*@/s, "$1…@").replace(/^([^?]*\?).*=.*/s, "$1…")
+
+const refused = (line: number, text: string, reason: string): Result => ({
+  ok: false,
+  problem: { line, text: shorten(withoutSecrets(text)), reason }
+})
+
+const example = /* @__PURE__ */ NodeList.replicasLine(NodeList.advisedReplicas)
+
+const replicasForm = `replicas must be a whole number between 1 and ${NodeList.maxReplicas}, in a line such as "${example}"`
+
+const misspelled = `this comment does not set replicas, which takes the form "${example}"`
+
+const collect = (
+  entries: ReadonlyArray<NodeLine>,
+  replicas: number | undefined,
+  ofComments: ReadonlyArray<Warning> = []
+): Result => {
+  const lines = new Map<string, number>()
+  const warnings = [...ofComments]
+  for (const { address, line, text } of entries) {
+    const reason = addressProblem(address)
+    if (reason !== undefined) return refused(line, text, /\breplicas[\s=:]/i.test(address) ? replicasForm : reason)
+    const first = lines.get(address)
+    if (first === undefined) lines.set(address, line)
+    else warnings.push({ line, text, reason: `line ${first} has this address: dropped` })
+  }
+  return lines.size === 0
+    ? { ok: false, problem: { reason: "no node in it" } }
+    : { ok: true, parsed: { nodes: NodeList.make(lines.keys(), replicas), warnings } }
+}
+
+/** A comment that sets `replicas`, and its value. It must name GhostDB, so that a mere remark moves no keys. */
+const replicasComment = /^[^#]*#\s*ghostdb\s*:\s*replicas\s*(?:[=:]|(?=\d|$))([^#]*)/i
+
+/** The addresses of a file's content, one a line, and its `replicas`. */
+export const ofContent = (content: string): Result => {
+  const entries = content
+    .replace(/^\ufeff/, "")
+    .split(/\r\n|\n|\r/)
+    .map((text, i) => ({ line: i + 1, text, address: text.replace(/#.*$/s, "").trim() }))
+  let first: { readonly line: number; readonly replicas: number } | undefined
+  const warnings: Array<Warning> = []
+  for (const { line, text } of entries) {
+    const value = replicasComment.exec(text)?.[1]?.trim()
+    if (value === undefined) {
+      if (resemblesReplicas(text)) warnings.push({ line, text, reason: misspelled })
+      continue
+    }
+    const replicas = Number(value)
+    if (!/^\d+$/.test(value) || !NodeList.isReplicas(replicas)) return refused(line, text, replicasForm)
+    first ??= { line, replicas }
+    if (first.replicas !== replicas)
+      return refused(line, text, `line ${first.line} sets replicas to ${first.replicas}: keep one of the two`)
+  }
+  return collect(
+    entries.filter(({ address }) => address !== ""),
+    first?.replicas,
+    warnings
+  )
+}
+
+/** The addresses of a list. Comments and empty entries are not accepted. */
+export const ofList = (addresses: Iterable<string> & Pick<NodeList.NodeList, "replicas">): Result =>
+  addresses.replicas === undefined || NodeList.isReplicas(addresses.replicas)
+    ? collect(
+        Array.from(addresses, (text, i) => ({ line: i + 1, text, address: text.trim() })),
+        addresses.replicas
+      )
+    : { ok: false, problem: { reason: replicasForm } }
+
+const firstOf = ([first, ...others]: ReadonlyArray<Warning>, alike: string): ReadonlyArray<string> => {
+  if (first === undefined) return []
+  const more = others.length === 0 ? "" : `; ${others.length} more lines ${alike}`
+  return [`${first.line}: ${first.reason}: ${JSON.stringify(shorten(first.text))}${more}`]
+}
+
+const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled
+
+/** One line about the comments that fail to set `replicas`, if there are any. */
+export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> =>
+  firstOf(warnings.filter(isMisspelling), "have such a comment")
+
+/** One line for each kind of warning: a file that a script appends to repeats its lines thousands of times. */
+export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> => [
+  ...misspellings(warnings),
+  ...firstOf(
+    warnings.filter((warning) => !isMisspelling(warning)),
+    "repeat an address"
+  )
+]
+
+/** The addresses that name one server, or undefined if none do. */
+export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): string | undefined => {
+  const spellings = new Map<string, Array<string>>()
+  for (const node of nodes) {
+    const server = serverOf(node, defaultPort)
+    const known = spellings.get(server)
+    if (known === undefined) spellings.set(server, [node])
+    else known.push(node)
+  }
+  const [first, ...others] = Array.from(spellings.values()).filter(({ length }) => length > 1)
+  if (first === undefined) return undefined
+  const more = others.length === 0 ? "" : `; so are those of ${others.length} more`
+  return `${first.join(" and ")} are one server, but ${first.length} nodes of the ring: write one of them${more}`
+}
+
+// A comment that was meant to set `replicas`, and does not
+
+/** A whole comment that has the form of a setting: one or two words, what follows them, and a number. */
+const setting = /^\s*(?:([a-z][a-z-]{3,14})[\s:;,.=_-]+)?([a-z]{6,10})([\s:=_"'-]*)\d+\W*$/
+
+/** The number of letters of `word` that `other` lacks. A letter counts as often as it occurs. */
+const surplus = (word: string, other: string): number =>
+  [...other].reduce((rest, letter) => rest.replace(letter, ""), word).length
+
+/** Whether a slip of the keyboard explains the difference: letters that are swapped, and one more or one less. */
+const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
+
+/**
+ * Whether the comment of a line looks like `# ghostdb: replicas=500`. Without GhostDB's name, it takes `=` or `:` and a
+ * line of its own, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks. So is a line behind a second `#`.
+ */
+const resemblesReplicas = (line: string): boolean => {
+  const [address = "", comment = ""] = line.split("#", 2)
+  const [, scope, name, sign = ""] = setting.exec(comment.toLowerCase()) ?? []
+  if (name === undefined || !resembles(name, "replicas")) return false
+  return scope === undefined ? /[:=]/.test(sign) && address.trim() === "" : resembles(scope, "ghostdb")
+}

@@ -1,0 +1,82 @@
+/**
+ * Watches a nodes file of this machine by `node:fs`, which Bun and Deno have too. A package of Effect's for one platform
+ * would have to be installed on all of them.
+ */
+import { watch } from "node:fs"
+import * as fs from "node:fs/promises"
+import * as path from "node:path"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import type { Changes, Files } from "./Files.js"
+import * as FileWatch from "./FileWatch.js"
+import { maxFileBytes, TooLarge } from "./SizeLimit.js"
+import type { Watched } from "./Watched.js"
+
+const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
+
+const attempt = <A>(call: (signal: AbortSignal) => Promise<A>): Effect.Effect<A, Error> =>
+  Effect.tryPromise({ try: call, catch: asError })
+
+const changesIn = Effect.fnUntraced(function* (directory: string, matters: (changed: string) => boolean) {
+  // The queue keeps only the latest event, since one reading of the file covers them all.
+  const events = yield* Queue.sliding<Effect.Effect<void, Error>>(1)
+  const start = () =>
+    watch(directory, (_, name) => {
+      if (matters(name ?? "")) Queue.unsafeOffer(events, Effect.void)
+    }).on("error", (error) => Queue.unsafeOffer(events, Effect.fail(error)))
+  yield* Effect.acquireRelease(Effect.try({ try: start, catch: asError }), (watcher) =>
+    Effect.sync(() => watcher.close())
+  )
+  return Stream.mapEffect(Stream.fromQueue(events), (event) => event)
+})
+
+/** Stops at the limit, because a pipe or a device does not tell its size beforehand. */
+const readText = async (file: string, encoding: string | undefined, signal: AbortSignal): Promise<string> => {
+  const handle = await fs.open(file)
+  try {
+    const decoder = new TextDecoder(encoding)
+    const chunk = new Uint8Array(64 * 1024)
+    let text = ""
+    for (let size = 0; size <= maxFileBytes; ) {
+      signal.throwIfAborted()
+      const { bytesRead } = await handle.read(chunk, 0, chunk.length, null)
+      if (bytesRead === 0) return text + decoder.decode()
+      text += decoder.decode(chunk.subarray(0, bytesRead), { stream: true })
+      size += bytesRead
+    }
+    throw new TooLarge()
+  } finally {
+    await handle.close()
+  }
+}
+
+const files: Files = {
+  readFileString: (file, encoding) => attempt((signal) => readText(file, encoding, signal)),
+  readLink: (file) => attempt(() => fs.readlink(file)),
+  stat: (file) =>
+    Effect.map(
+      attempt(() => fs.stat(file)),
+      (info) => ({
+        type: info.isFIFO() ? "FIFO" : "Unknown",
+        size: info.size,
+        dev: info.dev,
+        ino: Option.some(info.ino)
+      })
+    ),
+  open: (file, { flag }) =>
+    Effect.acquireRelease(
+      attempt(() => fs.open(file, flag)),
+      (handle) => Effect.ignore(attempt(() => handle.close()))
+    )
+}
+
+/** The events of other files end in the callback, so they cost no step of a stream. */
+export const changes: Changes = (directory, matters) => Stream.unwrapScoped(changesIn(directory, matters))
+
+export const watchLocal = (
+  file: string,
+  options?: FileWatch.WatchFileOptions
+): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, changes, path, file, options)

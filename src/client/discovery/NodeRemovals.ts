@@ -1,0 +1,74 @@
+/**
+ * Decides when a node that is missing from its source is removed. A file that is being written is shorter for a while,
+ * so that a removal is confirmed by a second reading. So is a change of `replicas`, whose line may be missing or cut
+ * short. Pure.
+ */
+import * as NodeList from "../../core/model/NodeList.js"
+
+/** The nodes that a source lists, and those whose removal is not confirmed yet. */
+export interface Removals {
+  /** The nodes of the latest reading that could be used, in its order. */
+  readonly listed: NodeList.NodeList
+  /** The `replicas` in use, which differs from that of `listed` until the change is confirmed. */
+  readonly replicas: number | undefined
+  /** Each node that is missing since it was listed, with the time of the first reading without it. */
+  readonly missing: ReadonlyMap<string, number>
+  /** The last of `listed` if it may be the beginning of a longer address that is still being written. */
+  readonly cut: string | undefined
+  /** When `listed` was first read; undefined if a later reading could not be used. */
+  readonly since: number | undefined
+}
+
+/** A usable reading. */
+export interface UsableReading {
+  readonly nodes: NodeList.NodeList
+  /** Whether the last line has no line break, as in a file that is being written. */
+  readonly endsOpen: boolean
+}
+
+/** A node that is missing for this many milliseconds is removed, even if the source keeps changing. */
+export const longest = 30_000
+
+/** The initial state: the source lists these nodes, and no others were listed before. */
+export const make = (listed: NodeList.NodeList): Removals => ({
+  listed,
+  replicas: listed.replicas,
+  missing: new Map(),
+  cut: undefined,
+  since: undefined
+})
+
+/** The nodes to use: those that are listed, then those whose removal is not confirmed. */
+export const nodes = ({ cut, listed, missing, replicas }: Removals): NodeList.NodeList =>
+  NodeList.make([...(cut === undefined ? listed : listed.slice(0, -1)), ...missing.keys()], replicas)
+
+/**
+ * A reading at `now` lists these nodes. A missing node is removed if the source was the same `confirmAfter` ago. Until
+ * then, a new last node is not used if the address of a missing node begins with it.
+ */
+export const read = (
+  self: Removals,
+  { endsOpen, nodes: listed }: UsableReading,
+  now: number,
+  confirmAfter: number
+): Removals => {
+  const since = self.since !== undefined && NodeList.equals(self.listed, listed) ? self.since : now
+  if (now - since >= confirmAfter) return { ...make(listed), since }
+  const used = nodes(self)
+  const present = new Set(listed)
+  const missing = new Map<string, number>()
+  for (const node of used) {
+    const missed = self.missing.get(node) ?? now
+    if (!present.has(node) && now - missed < longest) missing.set(node, missed)
+  }
+  const last = listed.at(-1) ?? ""
+  const isCut = endsOpen && !used.includes(last) && [...missing.keys()].some((node) => node.startsWith(last))
+  return { listed, replicas: self.replicas, missing, cut: isCut ? last : undefined, since }
+}
+
+/** A reading could not be used: the next usable one confirms nothing. */
+export const unusable = (self: Removals): Removals => ({ ...self, since: undefined })
+
+/** When to read the source again to confirm a change; undefined if none waits. */
+export const confirmAt = ({ listed, missing, replicas, since }: Removals, confirmAfter: number): number | undefined =>
+  (missing.size === 0 && replicas === listed.replicas) || since === undefined ? undefined : since + confirmAfter

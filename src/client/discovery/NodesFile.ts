@@ -1,0 +1,82 @@
+/**
+ * The nodes file: one node address a line, from a file or a URL that is watched.
+ *
+ * An address is an IPv4 address, a host name or an IPv6 address in brackets, each with an optional `:port`. It is kept
+ * exactly as written, because the ring hashes it: `10.0.0.1` and `10.0.0.1:7991` are two nodes to the ring.
+ *
+ * The comment `# ghostdb: replicas=500` sets the number of points that each node has on the ring.
+ *
+ * A file of more than 4 MiB is refused without being read. A pipe or a device has no size, so `readFile` and `watchFile`
+ * refuse it only after the program's `FileSystem` has read it.
+ *
+ * GhostDB's Python and JavaScript SDKs take each line for a node: a file that they share has no comments and no blank
+ * lines, and for the JavaScript SDK no final newline.
+ */
+import type * as FileSystem from "@effect/platform/FileSystem"
+import type * as HttpClient from "@effect/platform/HttpClient"
+import type * as Path from "@effect/platform/Path"
+import * as Effect from "effect/Effect"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import type { WatchFileOptions } from "./FileWatch.js"
+import type { Parsed } from "./Parse.js"
+import type { Watched } from "./Watched.js"
+import type { WatchUrlOptions } from "./WatchUrl.js"
+
+export { type Endpoint, parseAddress } from "../../core/model/NodeAddress.js"
+export type { NodeList } from "../../core/model/NodeList.js"
+export type { WatchFileOptions } from "./FileWatch.js"
+export { type Parsed, parse, validate, type Warning } from "./Parse.js"
+export { isUrl, redact } from "./PathOrUrl.js"
+export type { RemovalOptions, Watched } from "./Watched.js"
+export type { WatchUrlOptions } from "./WatchUrl.js"
+
+// These modules are loaded on demand, because they import @effect/platform, which takes as long to load as the whole
+// client.
+const files = /* @__PURE__ */ Effect.promise(() => import("./WatchFile.js"))
+const urls = /* @__PURE__ */ Effect.promise(() => import("./WatchUrl.js"))
+
+/**
+ * Reads the nodes file at a path once. The parser's warnings are logged.
+ *
+ * @category reading
+ * @since 0.1.0
+ */
+export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, FileSystem.FileSystem> =>
+  Effect.flatMap(files, ({ readFile }) => readFile(file))
+
+/**
+ * Watches the nodes file at a path. Fails if the file is missing or does not parse at first; later that is logged and
+ * the nodes stay the same.
+ *
+ * The directory is watched, and also that of each symbolic link on the way to the file, so that editors that replace
+ * the file, `mv`, Kubernetes' ConfigMaps and switched release folders are seen. A file that is replaced by `rename` is
+ * never read half written. When a file is written in place, a node that is listed again within 2 seconds is not
+ * removed, and the beginning of its address is not mistaken for a node.
+ *
+ * @category reading
+ * @since 0.1.0
+ */
+export const watchFile = (
+  file: string,
+  options?: WatchFileOptions
+): Effect.Effect<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> =>
+  Effect.flatMap(files, ({ watchFile }) => watchFile(file, options))
+
+/**
+ * Polls the nodes file at an `http://` or `https://` URL. Fails if it cannot be fetched or does not parse at first;
+ * later that is logged and the nodes stay the same.
+ *
+ * The reply is HTTP 200 with at most 1 MiB of text; its ETag is sent back with the next request, and 304 means no
+ * change. Redirections are followed, but not from https to http. Credentials in the URL are sent as HTTP basic
+ * authentication. Errors, logs and spans contain neither the credentials nor the query.
+ *
+ * A reply that looks like an error page is refused: it keeps none of the nodes, and has only words without a digit.
+ *
+ * @category reading
+ * @since 0.1.0
+ */
+export const watchUrl = (
+  url: string,
+  options?: WatchUrlOptions
+): Effect.Effect<Watched, NodesFileError, HttpClient.HttpClient> =>
+  Effect.flatMap(urls, ({ watchUrl }) => watchUrl(url, options))

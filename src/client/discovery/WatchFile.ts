@@ -1,0 +1,24 @@
+/** Reads and watches a nodes file with the program's `FileSystem` and `Path`. */
+import * as FileSystem from "@effect/platform/FileSystem"
+import * as Path from "@effect/platform/Path"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import type { Changes } from "./Files.js"
+import * as FileWatch from "./FileWatch.js"
+import type { Parsed } from "./Parse.js"
+import type { Watched } from "./Watched.js"
+
+/** See {@link NodesFile.readFile}. */
+export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, FileSystem.FileSystem> =>
+  Effect.flatMap(FileSystem.FileSystem, (fs) => FileWatch.read(fs, file))
+
+/** See {@link NodesFile.watchFile}. */
+export const watchFile = Effect.fnUntraced(function* (
+  file: string,
+  options?: FileWatch.WatchFileOptions
+): Effect.fn.Return<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> {
+  const fs = yield* FileSystem.FileSystem
+  const changes: Changes = (directory, matters) => Stream.filter(fs.watch(directory), ({ path }) => matters(path))
+  return yield* FileWatch.watch(fs, changes, yield* Path.Path, file, options)
+})

@@ -1,0 +1,242 @@
+import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as HttpClient from "@effect/platform/HttpClient"
+import type * as HttpClientError from "@effect/platform/HttpClientError"
+import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
+import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Encoding from "effect/Encoding"
+import * as Option from "effect/Option"
+import * as Ref from "effect/Ref"
+import type * as Schedule from "effect/Schedule"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { fromEither } from "../../core/model/fromEither.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import * as HttpError from "../../core/model/HttpError.js"
+import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.js"
+import { shorten } from "../../core/model/shown.js"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { nodesFileError } from "./Parse.js"
+import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./PathOrUrl.js"
+import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.js"
+
+/**
+ * Options of {@link watchUrl}.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface WatchUrlOptions extends RemovalOptions {
+  /** When the URL is fetched again. Default every 30 s. */
+  readonly poll?: Schedule.Schedule<unknown> | undefined
+  /** How long one request may take, reply included. Default 10 s. */
+  readonly timeout?: DurationLike | ShortText | undefined
+}
+
+const maximumBytes = 1024 * 1024
+
+/** A URL: the text that may be shown, and the parts of its request. */
+interface NodesUrl {
+  readonly shown: string
+  /** Without credentials. */
+  readonly url: URL
+  /** The header that has them. */
+  readonly authorization: string | undefined
+}
+
+const decodeUserInfo = (text: string): string =>
+  Either.getOrElse(
+    Either.try(() => decodeURIComponent(text)),
+    () => text
+  )
+
+const parseUrl = (source: string): Either.Either<NodesUrl, NodesFileError> => {
+  const text = bareUrl(source)
+  if (!isUrl(source) || !URL.canParse(text)) {
+    return Either.left(
+      nodesFileError(hiddenUrl, { reason: isRedisUrl(text) ? ofRedis : "not a valid http or https URL" })
+    )
+  }
+  const url = new URL(text)
+  const shown = withoutSecrets(url)
+  const credentials =
+    url.username === "" && url.password === ""
+      ? undefined
+      : Encoding.encodeBase64(`${decodeUserInfo(url.username)}:${decodeUserInfo(url.password)}`)
+  url.username = ""
+  url.password = ""
+  url.hash = ""
+  return Either.right({ shown, url, authorization: credentials && `Basic ${credentials}` })
+}
+
+const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
+
+const mostRedirections = 10
+
+/** The target of a redirect, or why it is refused. A redirect from https to http is never followed. */
+const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Either.Either<NodesUrl, string> => {
+  if (!URL.canParse(location, url.href)) return Either.left("the server redirects to what is not a URL")
+  const target = new URL(location, url.href)
+  if (url.protocol === "https:" && target.protocol === "http:")
+    return Either.left(
+      "the server redirects from https to http: refused, since anyone on the way could change the nodes"
+    )
+  return Either.map(
+    Either.mapLeft(parseUrl(target.href), () => "the server redirects to another protocol"),
+    (next) => ({
+      ...next,
+      shown,
+      authorization: next.authorization ?? (target.origin === url.origin ? authorization : undefined)
+    })
+  )
+}
+
+const requestOf = ({ authorization, url }: NodesUrl, etag: string | undefined): HttpClientRequest.HttpClientRequest =>
+  // A string, since the query of a URL object would be parsed and encoded again.
+  HttpClientRequest.get(url.href).pipe(
+    HttpClientRequest.setHeaders({
+      ...(authorization === undefined ? {} : { authorization }),
+      ...(etag === undefined ? {} : { "if-none-match": etag })
+    })
+  )
+
+/** The last content of the URL, with its ETag. */
+interface Cached {
+  readonly content: string
+  /** Whether it came as a web page. */
+  readonly isHtml: boolean
+  readonly etag: string | undefined
+}
+
+const concat = (chunks: ReadonlyArray<Uint8Array>): Uint8Array => {
+  const bytes = new Uint8Array(chunks.reduce((size, { length }) => size + length, 0))
+  let at = 0
+  for (const chunk of chunks) {
+    bytes.set(chunk, at)
+    at += chunk.length
+  }
+  return bytes
+}
+
+/** Fetches the URL. If the server reports no change, the result is the cached content. */
+const fetchUrl = (
+  client: HttpClient.HttpClient.With<HttpClientError.HttpClientError, Scope.Scope>,
+  source: NodesUrl,
+  timeout: number,
+  cached?: Cached
+): Effect.Effect<Cached, NodesFileError> => {
+  const fail = (reason: string) => nodesFileError(source.shown, { reason })
+  const content = (response: HttpClientResponse.HttpClientResponse) =>
+    response.stream.pipe(
+      Stream.mapAccumEffect(0, (before, bytes) => {
+        const size = before + bytes.length
+        return size > maximumBytes
+          ? Effect.fail(fail(`the reply is over ${maximumBytes} bytes`))
+          : Effect.succeed([size, bytes] as const)
+      }),
+      Stream.runCollect,
+      Effect.map((chunks) => decodeText(concat(Array.from(chunks))))
+    )
+  const fetch = (
+    from: NodesUrl,
+    redirects: number
+  ): Effect.Effect<Cached, HttpClientError.HttpClientError | NodesFileError, Scope.Scope> =>
+    Effect.flatMap(client.execute(requestOf(from, cached?.etag)), (response) => {
+      const { location } = response.headers
+      if (response.status === 304 && cached?.etag !== undefined) return Effect.succeed(cached)
+      if (response.status === 200)
+        return Effect.map(content(response), (content) => ({
+          content,
+          isHtml: /^text\/html/i.test(response.headers["content-type"] ?? ""),
+          etag: response.headers.etag
+        }))
+      if (location === undefined || !redirections.has(response.status))
+        return Effect.fail(fail(`the server answers HTTP ${response.status}`))
+      return redirects === mostRedirections
+        ? Effect.fail(fail("the server redirects again and again"))
+        : Either.match(redirected(from, location), {
+            onLeft: (reason) => Effect.fail(fail(reason)),
+            onRight: (next) => fetch(next, redirects + 1)
+          })
+    })
+  return withoutRedirects(fetch(source, 0)).pipe(
+    Effect.scoped,
+    Effect.mapError((error) =>
+      error._tag === "NodesFileError"
+        ? error
+        : fail(`cannot be fetched: ${HttpError.codeOf(error) ?? HttpError.reasonOf(error)}`)
+    ),
+    (fetched) => Fibers.timeoutOption(fetched, timeout),
+    Effect.flatMap(
+      Option.match({
+        onNone: () => Effect.fail(fail(`no reply within ${Duration.format(Duration.decode(timeout))}`)),
+        onSome: Effect.succeed
+      })
+    )
+  )
+}
+
+/** `fetch` follows redirections by itself, from https to http as well. Its other options stay. */
+const withoutRedirects = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.flatMap(Effect.serviceOption(FetchHttpClient.RequestInit), (given) =>
+    Effect.provideService(self, FetchHttpClient.RequestInit, {
+      ...Option.getOrUndefined(given),
+      redirect: "manual"
+    })
+  )
+
+/** A name that is one word: what an error page may consist of. */
+const isWord = (node: string): boolean => /^[\w-]+$/.test(node)
+
+const hasDigit = (node: string): boolean => /\d/.test(node)
+
+/**
+ * Whether a reply is rather an error page than the nodes: "maintenance" is a valid host name. It keeps none of the
+ * present nodes, and has only words without a digit, or a single word although no present node is one.
+ */
+const isPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
+  nodes.every((node) => isWord(node) && !present.includes(node)) &&
+  (!nodes.some(hasDigit) || (nodes.length === 1 && !present.some(isWord)))
+
+const doubt = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): string | undefined =>
+  isPage(present, nodes)
+    ? `${JSON.stringify(shorten(nodes.join(" ")))} looks like an error page, not like the new nodes: to replace all nodes by such names, list one of the present ones beside them for a while`
+    : undefined
+
+/** See {@link NodesFile.watchUrl}. */
+export const watchUrl = Effect.fnUntraced(function* (
+  url: string,
+  options?: WatchUrlOptions
+): Effect.fn.Return<Watched, NodesFileError, HttpClient.HttpClient> {
+  const source = yield* fromEither(parseUrl(url))
+  const client = HttpClient.withScope(
+    // the spans would contain the whole URL
+    HttpClient.withTracerDisabledWhen(yield* HttpClient.HttpClient, () => true)
+  )
+  const timeout = durationMillis("timeout", options?.timeout ?? "10 seconds")
+  const fetch = (cached?: Cached) => fetchUrl(client, source, timeout, cached)
+  const first = yield* fetch()
+  const readings = Effect.map(Ref.make(first), (last) => ({
+    triggers: Stream.fromSchedule(options?.poll ?? defaultPoll),
+    read: Ref.get(last).pipe(
+      Effect.flatMap(fetch),
+      Effect.tap((cached) => Ref.set(last, cached)),
+      Effect.map(({ content }) => content),
+      Effect.either
+    )
+  }))
+  const result = yield* watched({ file: source.shown, content: first.content, readings, doubt }, options)
+  // This is only a warning: without earlier nodes, an error page of one word cannot be told from a host name.
+  if (first.isHtml && isPage([], result.nodes))
+    yield* Effect.logWarning(
+      `${source.shown}: a web page names the nodes ${result.nodes.join(", ")}: if it is an error page, they are replaced once the URL has the nodes`
+    )
+  return result
+})
+
+/** {@link watchUrl} with `fetch`. */
+export const fetchNodes = (url: string, options?: WatchUrlOptions): Effect.Effect<Watched, NodesFileError> =>
+  Effect.provide(watchUrl(url, options), FetchHttpClient.layer)

@@ -1,0 +1,176 @@
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Equivalence from "effect/Equivalence"
+import { identity } from "effect/Function"
+import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import { fromEither } from "../../core/model/fromEither.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import * as NodeList from "../../core/model/NodeList.js"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
+import { summaries } from "./Lines.js"
+import * as NodeRemovals from "./NodeRemovals.js"
+import { nodesFileError, type Parsed, parse, type Warning } from "./Parse.js"
+
+/**
+ * The current nodes of a source, and their changes.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Watched {
+  /** The addresses at the time of the call, in the order of the file. */
+  readonly nodes: NodeList.NodeList
+  /**
+   * Each new list of addresses, complete, whenever it differs from the one before, the first time from `nodes`. No
+   * change between the call and the start of the stream is lost. The source is watched while the stream runs. It does
+   * not fail: if the source cannot be read or parsed, that is logged as a warning, once until it changes.
+   *
+   * An added node is in the list at once, unless it may be the beginning of a longer address in a file that is being
+   * written. A removed node stays, after the others, until the source has not changed for `confirmRemovals` and was
+   * read again; if the source keeps changing, until no reading has listed it for 30 seconds. A change of `replicas`
+   * also gives a new list, once the source has not changed for `confirmRemovals`.
+   */
+  readonly changes: Stream.Stream<NodeList.NodeList>
+}
+
+/**
+ * How removals of nodes are confirmed.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface RemovalOptions {
+  /**
+   * How long after the first reading without a node the source is read again; if it has not changed, the node is
+   * removed: a file that is being written is shorter for a while. Default 2 seconds.
+   */
+  readonly confirmRemovals?: DurationLike | ShortText | undefined
+  /** @internal Gets the parser's warnings about the first reading, for the command, which hides the log. */
+  readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
+}
+
+// -----------------------------------------------------------------------------
+// Sources
+// -----------------------------------------------------------------------------
+
+/** Parses what was read and logs the parser's warnings. */
+export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>
+  Effect.tap(fromEither(parse(file, content)), ({ warnings }) =>
+    Effect.forEach(summaries(warnings), (text) => Effect.logWarning(`${file}:${text}`))
+  )
+
+/** One reading of a source: its content, or why there is none. */
+export type Reading = Either.Either<string, NodesFileError>
+
+const sameReading = Either.getEquivalence({
+  left: Equivalence.mapInput(Equivalence.string, (error: NodesFileError) => error.message),
+  right: Equivalence.string
+})
+
+const endsOpen = (reading: Reading): boolean => Either.isRight(reading) && !/[\r\n]$/.test(reading.right)
+
+/** How a source is read again and again. */
+export interface Readings {
+  /** Emits whenever it is time to read; what is emitted during a reading causes one more. */
+  readonly triggers: Stream.Stream<unknown>
+  readonly read: Effect.Effect<Reading>
+}
+
+/** A source that has been read once. */
+export interface Source {
+  /** Names the source in logs. */
+  readonly file: string
+  readonly content: string
+  /** Made once for each run of `changes`. */
+  readonly readings: Effect.Effect<Readings>
+  /** Why these nodes cannot be meant to replace the present ones, if there is a reason. */
+  readonly doubt?: ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined) | undefined
+}
+
+/** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
+export const monotonicMillis = Effect.map(Clock.currentTimeNanos, (nanos) => Number(nanos) / 1e6)
+
+/** Emits at the time that was set. Setting a new time replaces one that is still pending. */
+const makeAlarm = Effect.map(Effect.makeLatch(false), (isSet) => {
+  let at = 0
+  const tick = isSet.await.pipe(
+    Effect.zipRight(monotonicMillis),
+    Effect.flatMap((now) => Effect.sleep(Math.max(at - now, 0))),
+    Effect.zipRight(isSet.close)
+  )
+  return {
+    set: (time: number) =>
+      Effect.suspend(() => {
+        at = time
+        return isSet.open
+      }),
+    ticks: Stream.repeatEffect(tick)
+  }
+})
+
+interface WatchState {
+  readonly reading: Reading
+  /** The nodes that the reading lists, if it can be used. */
+  readonly listed: Option.Option<NodeList.NodeList>
+  readonly removals: NodeRemovals.Removals
+}
+
+/** The nodes of the first reading, and the changes that later readings find. */
+export const watched = Effect.fnUntraced(function* (
+  { content, doubt, file, readings }: Source,
+  options?: RemovalOptions
+): Effect.fn.Return<Watched, NodesFileError> {
+  const { nodes, warnings } = yield* load(file, content)
+  if (options?.onWarnings !== undefined) yield* options.onWarnings(warnings)
+  const confirmAfter = durationMillis("confirmRemovals", options?.confirmRemovals ?? "2 seconds")
+  const initial: WatchState = {
+    reading: Either.right(content),
+    listed: Option.some(nodes),
+    removals: NodeRemovals.make(nodes)
+  }
+  const parsed = (reading: Reading, present: ReadonlyArray<string>) =>
+    fromEither(reading).pipe(
+      Effect.flatMap((content) => load(file, content)),
+      Effect.flatMap(({ nodes }) => {
+        const reason = doubt?.(present, nodes)
+        return reason === undefined ? Effect.succeed(Option.some(nodes)) : Effect.fail(nodesFileError(file, { reason }))
+      }),
+      Effect.catchAll((error) =>
+        Effect.as(Effect.logWarning(`${error.message}; the nodes stay as they are`), Option.none())
+      )
+    )
+  const next = Effect.fnUntraced(function* (last: WatchState, reading: Reading): Effect.fn.Return<WatchState> {
+    const listed = sameReading(last.reading, reading) ? last.listed : yield* parsed(reading, last.removals.listed)
+    const now = yield* monotonicMillis
+    const removals = Option.match(listed, {
+      onNone: () => NodeRemovals.unusable(last.removals),
+      onSome: (nodes) => NodeRemovals.read(last.removals, { nodes, endsOpen: endsOpen(reading) }, now, confirmAfter)
+    })
+    return { reading, listed, removals }
+  })
+  const changes = Effect.gen(function* () {
+    const { read, triggers } = yield* readings
+    const alarm = yield* makeAlarm
+    return Stream.merge(triggers, alarm.ticks, { haltStrategy: "left" }).pipe(
+      Stream.buffer({ capacity: 1, strategy: "sliding" }),
+      Stream.mapEffect(() => read),
+      Stream.mapAccumEffect(initial, (last, reading) =>
+        Effect.gen(function* () {
+          const state = yield* next(last, reading)
+          const confirmAt = NodeRemovals.confirmAt(state.removals, confirmAfter)
+          if (confirmAt !== undefined) yield* alarm.set(confirmAt)
+          const nodes = NodeRemovals.nodes(state.removals)
+          const isChanged = !NodeList.equals(nodes, NodeRemovals.nodes(last.removals))
+          return [state, isChanged ? Option.some(nodes) : Option.none()] as const
+        })
+      ),
+      Stream.filterMap(identity)
+    )
+  })
+  return { nodes, changes: Stream.unwrap(changes) }
+})
+
+export const defaultPoll: Schedule.Schedule<unknown> = Schedule.spaced("30 seconds")

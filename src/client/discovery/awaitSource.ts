@@ -1,0 +1,75 @@
+/** Waits for a source of nodes that is not there yet: what writes or serves it may start after the program. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import type { NodesFileError } from "../../core/model/GhostDBError.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { tooLarge } from "./SizeLimit.js"
+import { monotonicMillis, type Watched } from "./Watched.js"
+
+/** How the first reading of a source is repeated. Times are in milliseconds. */
+export interface Patience {
+  /** For how long it is repeated at short intervals; 0 for a single reading. */
+  readonly waitFor: number
+  /**
+   * If given, the client starts without nodes if they are not there after `startAfter`; after `waitFor`, the source is
+   * read `every` so often until it can be used.
+   */
+  readonly withoutNodes?: { readonly startAfter: number; readonly every: number } | undefined
+}
+
+/** The first pause between two readings; each is half as long again as the one before. */
+const shortest = 100
+
+const longest = 1000
+
+/** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line or a huge file. */
+const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefined && reason !== tooLarge
+
+/** The source as soon as it can be used. Each new reason to wait is logged. `name` names it there. */
+export const awaited = Effect.fnUntraced(function* (
+  name: string,
+  source: Effect.Effect<Watched, NodesFileError>,
+  { waitFor, withoutNodes }: Patience
+): Effect.fn.Return<Watched, NodesFileError> {
+  const end = (yield* monotonicMillis) + waitFor
+  let explained = ""
+  const explain = (message: string, then: string) =>
+    Effect.suspend(() => {
+      if (message === explained) return Effect.void
+      explained = message
+      return Effect.logWarning(`${message}; ${then}`)
+    })
+
+  if (withoutNodes === undefined) {
+    for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
+      const reading = yield* Effect.either(source)
+      if (Either.isRight(reading)) return reading.right
+      const left = end - (yield* monotonicMillis)
+      if (left <= 0 || !isAbsent(reading.left)) return yield* Effect.fail(reading.left)
+      yield* explain(reading.left.message, `trying again for ${Math.ceil(left / 1000)} s`)
+      yield* Effect.sleep(Math.min(pause, left))
+    }
+  }
+
+  const without = "until the nodes are there, commands answer as in an outage"
+  const first = yield* Fibers.timeoutOption(Effect.either(source), withoutNodes.startAfter)
+  if (Option.isSome(first)) {
+    if (Either.isRight(first.value)) return first.value.right
+    if (!isAbsent(first.value.left)) return yield* Effect.fail(first.value.left)
+    yield* explain(first.value.left.message, without)
+  } else yield* explain(`${name}: no answer yet`, without)
+  const later = Effect.gen(function* () {
+    for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
+      yield* Effect.sleep((yield* monotonicMillis) < end ? pause : withoutNodes.every)
+      const reading = yield* Effect.either(source)
+      if (Either.isRight(reading)) return reading.right
+      yield* explain(reading.left.message, without)
+    }
+  })
+  return {
+    nodes: [],
+    changes: Stream.unwrap(Effect.map(later, ({ changes, nodes }) => Stream.concat(Stream.succeed(nodes), changes)))
+  }
+})

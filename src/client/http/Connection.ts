@@ -1,0 +1,439 @@
+/**
+ * One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them, and times attempts out.
+ */
+import { Buffer } from "node:buffer"
+import type * as Net from "node:net"
+import { Deque } from "./Deque.js"
+import { type Dialer, Dialing } from "./Dialing.js"
+import type { Failure } from "./Failure.js"
+import type { ReplyError } from "./ReplyHead.js"
+import { ReplyParser } from "./ReplyParser.js"
+import { Pace } from "./ReplyRate.js"
+import type { RequestLimit } from "./RequestLimit.js"
+import type { PendingRequest, RequestQueue, Tick } from "./RequestQueue.js"
+import { failureOfSystemError } from "./SystemError.js"
+
+/** What all connections to one node share. */
+export interface HttpEndpoint extends Dialer {
+  /**
+   * How much of the time until `now` this process was paused, in milliseconds. That time does not count against the
+   * node, so attempts are timed without it.
+   */
+  readonly paused: (now: number) => number
+  readonly maxReplyBytes: number
+  /** The maximum number of requests in flight on a connection. */
+  readonly pipelining: number
+  /** Counts the bytes that were read and written. */
+  readonly onBytes: (read: number, written: number) => void
+  /**
+   * Called when a connection could not be made, was reset, was closed by the node without notice, or by this side
+   * because it was idle. The connection's requests fail afterwards.
+   */
+  readonly onDisconnect: (isIdle: boolean) => void
+}
+
+/** What a connection needs from its pool. */
+export interface Owner {
+  readonly queue: RequestQueue
+  readonly limit: RequestLimit
+  /**
+   * Grows whenever any connection of the pool has read replies, or {@link progressBytes} of a reply that someone waits
+   * for.
+   */
+  replyCount: number
+  /**
+   * Whether the request is a health check. Its reply must be short, so parts of a long reply do not count as progress.
+   */
+  readonly isUrgent: (request: PendingRequest) => boolean
+  /** The connection may have room for waiting requests. */
+  readonly onWritable: () => void
+  /** Requests were written, and the node has not processed them. */
+  readonly onUnprocessed: (requests: ReadonlyArray<PendingRequest>) => void
+  /** The connection has had all the replies that the limit allows. */
+  readonly onFull: (connection: Connection) => void
+  /** The node has closed a connection in mid-pipeline, after this number of replies. */
+  readonly onCutOff: (connection: Connection, replies: number, announced: boolean) => void
+  /** A request without a reply has held up others. */
+  readonly onBlocked: () => void
+  /** Called once, when the connection takes no more requests. `failure` is given if it could not be made. */
+  readonly onDraining: (connection: Connection, failure: Failure | undefined) => void
+  /** Called once, after `onDraining`. */
+  readonly onClosed: (connection: Connection) => void
+}
+
+/** A process counts as blocked if it is paused for this share of an attempt's time. */
+export const blockedShare = 1 / 4
+
+const readBytes = 64 * 1024
+
+/**
+ * The number of bytes of a request or reply that count as progress. If fewer counted, a node that sends single bytes
+ * would never be late.
+ */
+const progressBytes = 64 * 1024
+
+/** How long a connection is idle, in milliseconds, before the system probes whether the node is still there. */
+const keepAliveDelay = 30_000
+
+/**
+ * More requests than this go out in two writes. The node answers the first write while the second is made, so neither
+ * side waits.
+ */
+const smallWrite = 32
+
+export class Connection {
+  /** Requests that were written and have no whole reply yet. */
+  private readonly inFlight = new Deque<PendingRequest>()
+  private readonly dialing: Dialing
+  /** The socket; undefined until it is ready. */
+  private socket: Net.Socket | undefined
+  private readonly parser: ReplyParser
+  private draining = false
+  private closed = false
+  /** Requests written, and replies read. */
+  private requests = 0
+  private replies = 0
+  private readonly pace: Pace
+  /** For how long this process had been paused when the latest replies were read. */
+  private paused = 0
+  /** How many of the written bytes have been reported to `onBytes`. */
+  private counted = 0
+  /**
+   * When the connection last made progress, in running time: it was opened, a reply or a part of a reply was read, or
+   * the socket took bytes.
+   */
+  private progressAt: number
+  /** Like `progressAt`, but a part of a reply does not count. */
+  private repliedAt: number
+  /** The bytes that were read since the last reply, or since the last part that was large enough to be progress. */
+  private partial = 0
+  /** Whether a part of a request is still to be written. */
+  private isUploading = false
+  /** How many connections the pool had made when this connection reached the request limit; infinite until then. */
+  fullBefore = Infinity
+  private lingersForLong = false
+
+  constructor(
+    private readonly endpoint: HttpEndpoint,
+    private readonly owner: Owner,
+    /** How many connections the pool had made before. */
+    readonly serial: number
+  ) {
+    this.parser = new ReplyParser(
+      {
+        onReply: (status, body, isLast) => this.onReply(status, body, isLast),
+        onTooLarge: (detail) => this.onTooLarge(detail)
+      },
+      endpoint.maxReplyBytes
+    )
+    this.pace = new Pace(endpoint.attemptTimeout)
+    this.progressAt = this.runningTime()
+    this.repliedAt = this.progressAt
+    // One buffer serves all reads of the connection. A stream would allocate a buffer for each read.
+    const buffer = Buffer.allocUnsafeSlow(readBytes)
+    const onread: Net.OnReadOpts = {
+      buffer,
+      callback: (length) => {
+        this.onData(buffer.subarray(0, length))
+        return true
+      }
+    }
+    this.dialing = new Dialing(
+      endpoint,
+      onread,
+      (socket) => this.onReady(socket),
+      (error) => (error === undefined ? this.onClosedByNode() : this.onError(error))
+    )
+  }
+
+  private onReady(socket: Net.Socket): void {
+    this.socket = socket
+    socket.setNoDelay(true)
+    socket.setKeepAlive(true, keepAliveDelay)
+    socket.on("drain", () => this.onUploaded())
+    socket.on("end", () => {
+      this.parser.end()
+      this.onClosedByNode()
+    })
+    socket.on("error", (error) => this.onError(error))
+    socket.on("close", () => this.onClosedByNode())
+    this.owner.onWritable()
+  }
+
+  /** The time of the monotonic clock, without the pauses of this process. */
+  private runningTime(now = this.endpoint.now()): number {
+    return now - this.endpoint.paused(now)
+  }
+
+  /** Whether the connection waits for requests, after at least this many replies. */
+  isIdleAfter(replies: number): boolean {
+    return this.inFlight.length === 0 && this.replies >= replies
+  }
+
+  /** Requests written that have no reply. */
+  get load(): number {
+    return this.inFlight.length
+  }
+
+  get isReady(): boolean {
+    return this.socket !== undefined
+  }
+
+  /** How many requests can be written now. */
+  get room(): number {
+    if (this.socket === undefined || this.draining || this.isUploading || this.socket.writableNeedDrain) return 0
+    return Math.min(this.endpoint.pipelining - this.inFlight.length, this.owner.limit.requests - this.requests)
+  }
+
+  /** Writes waiting requests, `share` at most, as far as the pipeline and the socket's buffer have room. */
+  write(share: number): void {
+    const { socket } = this
+    if (socket === undefined) return
+    const now = this.endpoint.now()
+    const writtenAt = this.runningTime(now)
+    const half = Math.max(Math.ceil(share / 2), smallWrite)
+    let left = share
+    while (left > 0) {
+      if (this.inFlight.length === 0) this.pace.resume(writtenAt)
+      const room = Math.min(this.room, this.pace.window - this.inFlight.length)
+      const most = Math.min(left, room, half)
+      const batch = this.owner.queue.take(most, now, this.inFlight, this.pace.delay, room, writtenAt)
+      if (batch === undefined) return
+      left -= batch.requests
+      this.requests += batch.requests
+      this.parser.outstanding += batch.requests
+      if (batch.bytes === undefined) socket.write(batch.text, "utf8")
+      else {
+        socket.cork()
+        socket.write(batch.text, "utf8")
+        this.upload(socket, batch.bytes)
+        socket.uncork()
+      }
+    }
+  }
+
+  /** Writes a long body in parts, so that each part that the socket takes counts as progress. */
+  private upload(socket: Net.Socket, bytes: Uint8Array): void {
+    this.isUploading = bytes.length > progressBytes
+    if (!this.isUploading) {
+      socket.write(bytes)
+      return
+    }
+    socket.write(bytes.subarray(0, progressBytes), () => {
+      if (this.closed) return
+      this.upload(socket, bytes.subarray(progressBytes))
+      this.onUploaded()
+    })
+  }
+
+  private onUploaded(): void {
+    this.progressAt = this.runningTime()
+    this.repliedAt = this.progressAt
+    this.pace.uploaded(this.progressAt)
+    this.owner.onWritable()
+  }
+
+  /**
+   * Ends requests that have taken too long, and returns the earliest deadline in flight. An attempt times out after
+   * `attemptTimeout` without progress: no reply to it or to an earlier request, no {@link progressBytes} of a reply
+   * that someone waits for, no requests accepted by the socket. The connection then takes no more requests.
+   *
+   * So a long reply may take until its request's deadline. If it is not complete by then, it was no progress after all:
+   * its attempt has timed out, and so have the attempts that waited behind it.
+   */
+  expire(tick: Tick): number {
+    const { attemptTimeout } = this.endpoint
+    const since = tick.now - tick.paused - attemptTimeout
+    if (!this.isReady) {
+      if (this.progressAt <= since) {
+        const missing = this.dialing.isResolving ? "no answer from the name servers" : "no connection"
+        this.fail({ reason: "ConnectTimeout", detail: `${missing} in ${attemptTimeout} ms` })
+      } else this.dialing.proceed()
+      return Infinity
+    }
+    let nextDeadline = Infinity
+    let late = 0
+    const { oldest } = this.inFlight
+    const timeout: Failure = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
+    const isStuck = () => this.progressAt <= since || oldest?.isWanted !== true
+    for (const request of this.inFlight) {
+      const isOverdue = request.writtenAt <= since && this.repliedAt <= since
+      if (!isOverdue || !isStuck()) request.expire(tick, isOverdue && request === oldest ? timeout : deadlinePassed)
+      if (isOverdue && isStuck()) {
+        late += 1
+        request.settle(timeout)
+      }
+      if (!request.isSettled) nextDeadline = Math.min(nextDeadline, request.deadline)
+    }
+    if (late > 0) this.drain()
+    if (late > 0 && this.inFlight.length > 1) this.owner.onBlocked()
+    if (this.lingersForLong) this.outlive()
+    else if (Number.isFinite(this.fullBefore)) this.lingersForLong = true
+    else if (this.draining) this.closeIfUnused()
+    return nextDeadline
+  }
+
+  /** Ends every request and closes the connection at once. */
+  fail(failure: Failure, first: Failure = failure): void {
+    if (this.closed) return
+    this.closed = true
+    this.count(0)
+    this.dialing.cancel()
+    this.socket?.destroy()
+    let next = first
+    for (let request = this.inFlight.shift(); request !== undefined; request = this.inFlight.shift()) {
+      request.settle(next)
+      next = failure
+    }
+    this.drain(this.isReady ? undefined : failure)
+    this.owner.onClosed(this)
+  }
+
+  /**
+   * Takes no more requests, but stays open for a while: if the node does not close the connection, it has no request
+   * limit.
+   */
+  linger(connectionsMade: number): void {
+    this.fullBefore = connectionsMade
+    this.drain()
+  }
+
+  /** Takes no more requests, and closes once it has had its replies. */
+  retire(): void {
+    this.drain()
+  }
+
+  /** Lifts the assumed request limit and closes this connection, which the node has left open beyond that limit. */
+  outlive(): void {
+    this.owner.limit.lift()
+    this.fail(idle)
+  }
+
+  /** Takes the connection out of the pool. Replies to requests in flight still arrive. */
+  private drain(failure?: Failure): void {
+    if (this.draining) return
+    this.draining = true
+    this.owner.onDraining(this, failure)
+  }
+
+  /**
+   * Closes the connection if no request has used it for `idleTimeout` milliseconds. Returns when to look again:
+   * infinite once it is closed.
+   */
+  closeIfIdle(now: number, idleTimeout: number): number {
+    if (!this.isReady || this.inFlight.length > 0) return now + idleTimeout
+    const idleAt = this.progressAt + this.endpoint.paused(now) + idleTimeout
+    if (now < idleAt) return idleAt
+    // From now on, a restart of the node goes unnoticed.
+    this.endpoint.onDisconnect(true)
+    this.fail(idle)
+    return Infinity
+  }
+
+  private closeIfUnused(): void {
+    for (const request of this.inFlight) if (!request.isSettled) return
+    this.fail(idle)
+  }
+
+  private count(read: number): void {
+    const written = this.socket?.bytesWritten ?? 0
+    this.endpoint.onBytes(read, written - this.counted)
+    this.counted = written
+  }
+
+  private onData(chunk: Buffer): void {
+    this.count(chunk.length)
+    const { replies } = this
+    const violation = this.parser.push(chunk)
+    this.partial += chunk.length
+    if (this.replies !== replies || this.partial >= progressBytes) {
+      this.partial = 0
+      if (this.replies !== replies || this.isAwaited) this.onProgress(this.replies - replies)
+    }
+    if (violation !== undefined) this.onViolation(violation)
+  }
+
+  private onReply(status: number, body: string, isLast: boolean): void {
+    this.replies += 1
+    this.inFlight.shift()?.settle({ status, body })
+    if (isLast) this.onLastReply()
+    else if (this.draining) {
+      this.closeIfUnused()
+      // A request of which only a part was sent waits again.
+      this.owner.onUnprocessed([])
+    } else {
+      const { limit } = this.owner
+      if (this.replies < limit.requests || limit.isOutlived()) this.owner.onWritable()
+      else this.owner.onFull(this)
+    }
+  }
+
+  /** Whether someone waits for the reply that is being read, and it may be long. */
+  private get isAwaited(): boolean {
+    const { oldest } = this.inFlight
+    return oldest?.isWanted === true && !this.owner.isUrgent(oldest)
+  }
+
+  /** Records progress. `replies` is the number of replies read, which is 0 for a large part of a reply. */
+  private onProgress(replies: number): void {
+    const now = this.endpoint.now()
+    const paused = this.endpoint.paused(now)
+    if (paused - this.paused > this.endpoint.attemptTimeout * blockedShare) this.pace.blocked()
+    this.paused = paused
+    this.progressAt = now - paused
+    if (replies > 0) this.repliedAt = this.progressAt
+    this.pace.measure(replies, this.progressAt)
+    this.owner.replyCount += 1
+  }
+
+  /** The reply that is being read is too large. Its request fails now, but keeps its place until the reply's end. */
+  private onTooLarge(detail: string): void {
+    for (const request of this.inFlight) {
+      request.settle({ reason: "ReplyTooLarge", detail })
+      return
+    }
+  }
+
+  /** The node has announced that it closes the connection after this reply: it will not process later requests. */
+  private onLastReply(): void {
+    this.noteLimit(true)
+    const unprocessed = [...this.inFlight]
+    this.inFlight.clear()
+    this.fail(closedByNode)
+    this.owner.onUnprocessed(unprocessed)
+  }
+
+  private onViolation({ detail, reason }: ReplyError): void {
+    this.fail(
+      { reason: "Reset", detail: "the connection was closed after a reply that could not be read" },
+      { reason, detail }
+    )
+  }
+
+  private onError(error: Error): void {
+    this.parser.end(true)
+    const { detail, reason } = failureOfSystemError(error, "Unreachable")
+    this.noteLimit(false)
+    if (!this.closed) this.endpoint.onDisconnect(false)
+    this.fail({ reason: this.isReady ? "Reset" : reason, detail })
+  }
+
+  private onClosedByNode(): void {
+    this.noteLimit(false)
+    if (!this.closed) this.endpoint.onDisconnect(false)
+    this.fail(this.isReady ? closedByNode : { ...closedByNode, reason: "Unreachable" })
+  }
+
+  /**
+   * The node closes the connection. If it announced that, or requests are in flight, the node may have a request limit.
+   */
+  private noteLimit(announced: boolean): void {
+    if (!this.closed && (announced || this.inFlight.length > 0)) this.owner.onCutOff(this, this.replies, announced)
+  }
+}
+
+const closedByNode: Failure = { reason: "Reset", detail: "the node closed the connection" }
+
+const idle: Failure = { reason: "Reset", detail: "the connection was idle" }
+
+const deadlinePassed: Failure = { reason: "Deadline", detail: "no reply before the deadline" }

@@ -1,0 +1,134 @@
+/**
+ * Watches a cluster from outside: each node is probed separately, with its own timeout, so that a frozen node delays no
+ * other. State, dialect, round trip and entries are measured here. The rows of metrics come from the servers, and are
+ * fetched when a new one can be available.
+ *
+ * @example
+ * import { Effect, Stream } from "effect"
+ * import { Monitor, SocketTransport } from "effect-ghostdb"
+ *
+ * const program = Effect.gen(function* () {
+ *   const monitor = yield* Monitor.make({ nodes: ["10.0.0.1", "10.0.0.2"] })
+ *   yield* Stream.runForEach(monitor.changes, ({ nodes }) => Effect.log([...nodes.values()]))
+ * }).pipe(Effect.scoped, Effect.provide(SocketTransport.layer))
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as FiberMap from "effect/FiberMap"
+import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Latest from "../../core/runtime/Latest.js"
+import type { Transport } from "../transport/Transport.js"
+import * as MonitorState from "./MonitorState.js"
+import * as Probe from "./Probe.js"
+
+export type { MonitorEvent, MonitorState, NodeView, RoundTrip, Totals } from "./MonitorState.js"
+export { placement, quantile, roundTripSummary, totals } from "./MonitorState.js"
+export * as Rates from "./Rates.js"
+
+/**
+ * The nodes that a {@link Monitor} watches, and its other options.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface MonitorOptions extends Probe.ProbeOptions {
+  /** Addresses as a nodes file holds them. */
+  readonly nodes: ReadonlyArray<string>
+  /** Later lists of all nodes. Default: none. */
+  readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined
+  /** The time between a node's answer, or its timeout, and the next probe. Default 1 second. */
+  readonly interval?: DurationLike | ShortText | undefined
+  /** Whether to fetch entries and rows of metrics, in addition to pings. Default `true`. */
+  readonly metrics?: boolean | undefined
+}
+
+/**
+ * A monitor of a cluster.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Monitor {
+  readonly state: Effect.Effect<MonitorState.MonitorState>
+  /** The current state, then each new one. A slow consumer gets only the latest. */
+  readonly changes: Stream.Stream<MonitorState.MonitorState>
+}
+
+/**
+ * Watches until the scope closes. Invalid options are a defect.
+ *
+ * @category constructors
+ * @since 0.1.0
+ */
+export const make = Effect.fnUntraced(function* ({
+  changes = Stream.empty,
+  interval: between = "1 second",
+  metrics = true,
+  nodes,
+  ...options
+}: MonitorOptions): Effect.fn.Return<Monitor, never, Transport | Scope.Scope> {
+  const interval = durationMillis("interval", between)
+  const probe = yield* Probe.make(options)
+  const state = yield* Latest.make(MonitorState.make(nodes, yield* Clock.currentTimeMillis))
+
+  const readRows = (node: string, dialect: Probe.Pong["dialect"]) =>
+    Effect.flatMap(Clock.currentTimeMillis, (now) =>
+      MonitorState.wantsRows(state.current, node, now)
+        ? Effect.all(
+            { snitch: probe.snitchMetrics(node, dialect), watchdog: probe.watchdogMetrics(node, dialect) },
+            { concurrency: 2 }
+          ).pipe(
+            Effect.flatMap((rows) => state.update((self, now) => MonitorState.rowsRead(self, node, rows, now))),
+            Effect.ignore
+          )
+        : Effect.void
+    )
+
+  /** A node's first ping after an outage includes the time to connect, so a second one is measured. */
+  const measuredPing = (node: string) =>
+    Effect.suspend(() =>
+      state.current.nodes.get(node)?.status === "live"
+        ? probe.ping(node)
+        : Effect.zipRight(probe.ping(node), probe.ping(node))
+    )
+
+  const probeOnce = (node: string) =>
+    Effect.flatMap(Effect.either(measuredPing(node)), (answer) => {
+      if (Either.isLeft(answer))
+        return state.update((self, now) => MonitorState.unanswered(self, node, answer.left, now))
+      const { dialect } = answer.right
+      const alive = state.update((self, now) => MonitorState.answered(self, node, answer.right, now))
+      if (!metrics) return alive
+      const count = Effect.orElseSucceed(probe.nodeSize(node, dialect), () => Option.none<number>()).pipe(
+        Effect.flatMap((entries) => state.update((self, now) => MonitorState.counted(self, node, entries, now)))
+      )
+      return alive.pipe(Effect.zipRight(count), Effect.zipRight(readRows(node, dialect)))
+    })
+
+  const loops = yield* FiberMap.make<string>()
+  const follow = (node: string) =>
+    Fibers.outside(Effect.repeat(probeOnce(node), Schedule.spaced(interval)), (loop) =>
+      FiberMap.run(loops, node, loop, { onlyIfMissing: true })
+    )
+  yield* Effect.forEach(nodes, follow, { discard: true })
+
+  const reload = (next: ReadonlyArray<string>) =>
+    Effect.gen(function* () {
+      const left = [...state.current.nodes.keys()].filter((node) => !next.includes(node))
+      yield* state.update((self, now) => MonitorState.reloaded(self, next, now))
+      yield* Effect.forEach(left, (node) => Effect.zipRight(FiberMap.remove(loops, node), probe.release(node)))
+      yield* Effect.forEach(next, follow, { discard: true })
+    })
+  yield* Fibers.forkScoped(Stream.runForEach(changes, reload))
+  yield* state
+    .update(MonitorState.ticked)
+    .pipe(Effect.repeat(Schedule.fixed(Math.max(interval, 100))), Effect.delay(interval), Fibers.forkScoped)
+
+  return { state: state.get, changes: state.changes }
+})

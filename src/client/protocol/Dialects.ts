@@ -1,0 +1,92 @@
+/** The dialects by name, and the ping that tells them apart. */
+import * as Schema from "effect/Schema"
+import type { Dialect } from "../../core/model/Dialect.js"
+import { isRecord, parse } from "../../core/model/JsonCodec.js"
+import { type Claim, isIdOrEmpty } from "../../core/model/RingId.js"
+import { bad, notOk, ok } from "./Decode.js"
+import { envelopes, gobj } from "./Gobj.js"
+import type { Protocol, Request } from "./Protocol.js"
+import { fencedV1, v1 } from "./V1.js"
+
+/** The protocol of each dialect. */
+export const protocols: { readonly [D in Dialect]: Protocol } = {
+  v1,
+  v2: gobj("v2"),
+  raft: gobj("raft")
+}
+
+/** The same for nodes of this package, which have fences. */
+const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
+
+/**
+ * The protocol for a node. A client with a configured dialect has not asked whether the node has fences. It sends them
+ * anyway, because other servers ignore unknown members.
+ */
+export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
+  (hasFences === false ? protocols : fencedProtocols)[dialect]
+
+const isV2 = Schema.is(envelopes.v2)
+
+const isRaft = Schema.is(envelopes.raft)
+
+/** What a node says of itself. */
+export interface Greeting {
+  readonly dialect: Dialect
+  /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Published servers keep both. */
+  readonly replaces: boolean
+  /** A fence, which only nodes of this package have. */
+  readonly fence: string | undefined
+  /** The id of its clients' ring, if it was asked and compares rings. It is empty while the node knows none. */
+  readonly ring: string | undefined
+  /** Whether a client has lately found another node behind this one's name, if it was asked. */
+  readonly hasNamesake?: true
+}
+
+/**
+ * The handshake: a ping that also asks whether the node replaces entries, and for a fence. Only a node that does takes
+ * notice, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never see them.
+ * The form of the reply shows the server's dialect.
+ */
+export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
+  command: "ping",
+  encode: () => '{"Replaces":null,"Fence":""}',
+  decode: (reply) => {
+    if (reply.status !== 200) return notOk(reply)
+    const parsed = parse(reply.body)
+    const { Fence, Gobj, Namesake, Replaces, Ring } = isRecord(parsed) ? parsed : {}
+    const replaces = Replaces === true
+    const isV1 = reply.body === "" || (replaces && Gobj === undefined)
+    const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
+    return dialect === undefined
+      ? bad("the body is not an answer to a ping")
+      : ok({
+          dialect,
+          replaces,
+          fence: typeof Fence === "string" ? Fence : undefined,
+          ring: isIdOrEmpty(Ring) ? Ring : undefined,
+          ...(Namesake === true ? { hasNamesake: true as const } : {})
+        })
+  }
+}
+
+/** A handshake that also compares rings. */
+export const greetWith = (claim: Claim): typeof greet => ({
+  ...greet,
+  encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
+})
+
+/** A handshake that also asks whether the node has a namesake, or tells it so. */
+export const greetAbout = (Namesake: boolean): typeof greet => ({
+  ...greet,
+  encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })
+})
+
+/** A ping that asks for nothing but the dialect. */
+export const ping: Omit<Request<Dialect>, "whenTooLarge"> = {
+  command: "ping",
+  encode: () => "{}",
+  decode: (reply) => {
+    const greeting = greet.decode(reply)
+    return greeting.ok ? ok(greeting.answer.dialect) : greeting
+  }
+}

@@ -1,0 +1,74 @@
+/** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
+
+import { decodeRedirect } from "../../core/model/Fallback.js"
+import * as HandoffMessages from "../../core/model/HandoffMessages.js"
+import { parse, wrapped } from "../../core/model/JsonCodec.js"
+import type { JsonText, Reply } from "../../core/model/Wire.js"
+import { bad, notOk, ok } from "./Decode.js"
+import type { Protocol, ReplyReader, Request } from "./Protocol.js"
+
+const redirectStart = '{"Returned":"'
+
+/** Reads a reply that may be a redirect. */
+export const redirectable =
+  <A>(read: ReplyReader<A>): ReplyReader<A> =>
+  (reply) => {
+    const { body, status } = reply
+    if (!body.startsWith(redirectStart) || status !== 200) return read(reply)
+    const redirect = decodeRedirect(body.slice(redirectStart.length, body.indexOf('"', redirectStart.length)))
+    return redirect === undefined
+      ? bad("the redirect is malformed")
+      : { ok: false, fault: { reason: "Redirected", redirect } }
+  }
+
+const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
+  const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)},"Seen":"${seen}"}`
+  return typeof json === "string" ? json.slice(0, -1) + member : wrapped("", json.subarray(0, -1), member)
+}
+
+/** The request of a client that cannot reach these owners. */
+const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): Request<A> => ({
+  command: request.command,
+  earlier: request.earlier,
+  encode: () => withAbsent(request.encode(), absent, seen()),
+  whenTooLarge: request.whenTooLarge,
+  decode: redirectable(request.decode)
+})
+
+/** The protocol of a fallback node of these owners. `seen` has ages, so it is read when a request is sent. */
+export const onFallback = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
+  ...protocol,
+  absent,
+  get: (...args) => inPlaceOf(absent, seen, protocol.get(...args)),
+  put: (...args) => inPlaceOf(absent, seen, protocol.put(...args)),
+  add: (...args) => inPlaceOf(absent, seen, protocol.add(...args)),
+  delete: (...args) => inPlaceOf(absent, seen, protocol.delete(...args)),
+  flush: inPlaceOf(absent, seen, protocol.flush)
+})
+
+export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
+
+const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown) => A | undefined): OwnRequest<A> => ({
+  command: "handover",
+  encode: () => JSON.stringify(HandoffMessages.encode(message)),
+  decode: (reply: Reply) => {
+    if (reply.status !== 200) return notOk(reply)
+    const answer = read(parse(reply.body))
+    return answer === undefined ? bad("the body is not an answer to a handover") : ok(answer)
+  }
+})
+
+/** The messages that a node answers with its status. */
+export type WithStatus = Exclude<HandoffMessages.Message, { _tag: "Collect" | "TakeFences" }>
+
+export const send = (message: WithStatus): OwnRequest<HandoffMessages.Status> =>
+  requestOf(message, HandoffMessages.decodeStatus)
+
+export const collect = (
+  owner: string,
+  isBack: boolean
+): OwnRequest<HandoffMessages.Hints | typeof HandoffMessages.busy> =>
+  requestOf({ _tag: "Collect", owner, isBack }, HandoffMessages.decodeHints)
+
+export const takeFences = (keys: ReadonlyArray<string>, isExact: boolean): OwnRequest<HandoffMessages.Fences> =>
+  requestOf({ _tag: "TakeFences", keys, isExact }, HandoffMessages.decodeFences)

@@ -1,0 +1,181 @@
+/**
+ * The three dialects of GhostDB's servers: requests out, replies in. Pure; knows neither nodes nor connections.
+ *
+ * A {@link Protocol} makes a {@link Request} for each command: where it is posted, its body, and how its reply is read.
+ * Reading never throws: a reply that does not answer the command is a `BadReply` {@link Fault}.
+ */
+
+import * as Option from "effect/Option"
+import { Hit, miss, type Read, type Written } from "../../core/model/Answer.js"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { Redirect } from "../../core/model/Fallback.js"
+import { type Fence, isBroken } from "../../core/model/Fence.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.js"
+import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
+import type { JsonText, Reply } from "../../core/model/Wire.js"
+
+/** A node has not carried a command out, and asks for a step of the handoff first. Users never see this. */
+export interface Redirected {
+  readonly reason: "Redirected"
+  readonly redirect: Redirect
+}
+
+/** The meaning of a reply: the answer to the command, or why there is none. */
+export type Decoded<A> =
+  | { readonly ok: true; readonly answer: A }
+  | { readonly ok: false; readonly fault: Fault | Redirected }
+
+/** One command in one dialect. */
+export interface Request<A> {
+  /** The command's name on the wire, without the leading slash. */
+  readonly command: string
+  /** Makes the body. Throws if the value cannot be encoded. */
+  readonly encode: () => JsonText
+  /**
+   * What a node must carry out before it, in this order, unless it replaces entries by itself: a published server does
+   * not drop the old entry at a `put`, but forgets to free it, and later expires or evicts the new one in its place.
+   */
+  readonly earlier?: ReadonlyArray<Omit<Request<unknown>, "whenTooLarge">> | undefined
+  /** The answer if the request is too large to be sent. */
+  readonly whenTooLarge: A
+  readonly decode: (reply: Reply) => Decoded<A>
+}
+
+/** The number of entries that a count means: servers forget to count some, and take them off all the same. */
+export const entriesOf = (size: Option.Option<number>): Option.Option<number> =>
+  Option.map(size, (count) => Math.max(0, count))
+
+/** What a `get` may ask besides the value. Only nodes of this package answer it. */
+export interface Question {
+  /** The node answers whether this fence still holds, instead of reading the entry. */
+  readonly fence?: Fence | undefined
+  /** The node adds how long the entry has left. */
+  readonly withTimeLeft?: boolean | undefined
+}
+
+/** The requests of the commands on keys. `json` makes the value's JSON, and `ttl` is whole seconds or -1. */
+interface OnKeys {
+  readonly get: (key: string, question?: Question) => Request<Read>
+  readonly put: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
+  readonly add: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
+  readonly delete: (key: string) => Request<DeleteResult>
+}
+
+/** Reads a reply. */
+export type ReplyReader<A> = (reply: Reply) => Decoded<A>
+
+/** The request of a command without arguments. */
+export const unkeyed = <A>(command: string, whenTooLarge: NoInfer<A>, decode: ReplyReader<A>): Request<A> => ({
+  command,
+  encode: () => "{}",
+  whenTooLarge,
+  decode
+})
+
+/** What a dialect says about keys: the bodies of requests, and the meaning of replies. */
+export interface KeyDialect {
+  readonly key: (key: string, question?: Question) => JsonText
+  readonly entry: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => JsonText
+  readonly found: (key: string) => ReplyReader<Read>
+  readonly put: (key: string) => ReplyReader<StoreResult>
+  readonly added: ReplyReader<StoreResult>
+  readonly removed: ReplyReader<DeleteResult>
+}
+
+/**
+ * A request that is made for each key. It is a class and not a literal, since V8 may assume that literals are
+ * long-lived: it then allocates them in the old space, where they keep all that they refer to from being collected.
+ */
+class KeyRequest<A> implements Request<A> {
+  constructor(
+    readonly command: string,
+    readonly encode: () => JsonText,
+    readonly whenTooLarge: A,
+    readonly decode: ReplyReader<A>
+  ) {}
+}
+
+/** A `put`, which a `delete` of the key goes before. */
+class PutRequest extends KeyRequest<Written> {
+  constructor(
+    private readonly key: string,
+    encode: () => JsonText,
+    decode: ReplyReader<Written>,
+    private readonly remove: (key: string) => Request<DeleteResult>
+  ) {
+    super("put", encode, "TOO_LARGE", decode)
+  }
+
+  get earlier(): ReadonlyArray<Request<DeleteResult>> {
+    return [this.remove(this.key)]
+  }
+}
+
+/** The member by which a node knows clients that understand it. A `put` gives a fence back. */
+export const memberOf = (fence?: Fence): string => (fence === undefined ? ',"Fence":""' : `,"Fence":"${fence.text}"`)
+
+/** The members of a request that names only a key. */
+export const membersOf = (question?: Question): string =>
+  question?.withTimeLeft === true ? `${memberOf(question.fence)},"Left":""` : memberOf(question?.fence)
+
+/** Reads a reply behind which a node has put the time that the entry has left. */
+const timed =
+  (read: ReplyReader<Read>): ReplyReader<Read> =>
+  (reply) => {
+    const [ending, millis] = /,"Left":(\d+)\}\n$/.exec(reply.body.slice(-32)) ?? []
+    if (ending === undefined) return read(reply)
+    const decoded = read({ ...reply, body: `${reply.body.slice(0, -ending.length)}}\n` })
+    if (!decoded.ok || decoded.answer._tag === "Miss") return decoded
+    return { ok: true, answer: new Hit(decoded.answer.value, Number(millis)) }
+  }
+
+/** Reads the reply to a `put` with a fence. An empty fence in it says that the fence did not hold. */
+const fenced =
+  (read: ReplyReader<Written>): ReplyReader<Written> =>
+  (reply) =>
+    reply.status === 200 && reply.body.endsWith(',"Fence":""}\n') ? { ok: true, answer: "REFUSED" } : read(reply)
+
+/** The commands on keys, which all dialects have. */
+export const onKeys = (dialect: KeyDialect): OnKeys => {
+  const remove = (key: string) => new KeyRequest("delete", () => dialect.key(key), "NOT_FOUND", dialect.removed)
+  return {
+    get: (key, question) => {
+      const decode = question?.withTimeLeft === true ? timed(dialect.found(key)) : dialect.found(key)
+      return new KeyRequest<Read>("get", () => dialect.key(key, question), miss, decode)
+    },
+    put: (key, json, ttl, fence) => {
+      const decode = fence === undefined ? dialect.put(key) : fenced(dialect.put(key))
+      const encode = () => dialect.entry(key, json, ttl, fence)
+      // A node that hands out fences replaces entries, and a `delete` would break the fence.
+      return fence === undefined || isBroken(fence)
+        ? new PutRequest(key, encode, decode, remove)
+        : new KeyRequest<Written>("put", encode, "TOO_LARGE", decode)
+    },
+    add: (key, json, ttl, fence) => {
+      const decode = fence === undefined ? dialect.added : fenced(dialect.added)
+      return new KeyRequest<Written>("add", () => dialect.entry(key, json, ttl, fence), "TOO_LARGE", decode)
+    },
+    delete: remove
+  }
+}
+
+/** The commands in one dialect. A command that the dialect lacks has an empty answer. */
+export interface Protocol extends OnKeys {
+  readonly dialect: Dialect
+  /** The owners in whose place a node is asked, as the member `Absent` names them. */
+  readonly absent?: string
+  /** Whether the server accepts the empty string as a key. */
+  readonly allowsEmptyKey: boolean
+  /** `ERR_FLUSH` from a published server means that the node is empty, and has miscounted its entries. */
+  readonly flush: Request<FlushResult>
+  /**
+   * The number of entries as the server counts them, which may be below 0: {@link entriesOf} reads it. None if the
+   * dialect has no such command.
+   */
+  readonly nodeSize: Request<Option.Option<number>>
+  /** The raft address of the leader, `<ip>:<port>`; none while there is none, and in dialects without one. */
+  readonly getLeader: Request<Option.Option<string>>
+  readonly getSnitchMetrics: Request<ReadonlyArray<SnitchMetrics>>
+  readonly getWatchdogMetrics: Request<ReadonlyArray<WatchdogMetrics>>
+}

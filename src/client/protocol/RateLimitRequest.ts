@@ -1,0 +1,44 @@
+/** The command `count` of this package's nodes. It is written like an `add`, and answered like a `get`. */
+import { type CountReply, type CountRequest, isCountReply } from "../../core/model/RateLimitProtocol.js"
+import type { Reply } from "../../core/model/Wire.js"
+import { bad, ok } from "./Decode.js"
+import type { Protocol, Request } from "./Protocol.js"
+
+/** `UNKNOWN`: the node has no such command. `NOT_STORED`: the request or the count is too large. */
+export type CountResult = CountReply | "UNKNOWN" | "NOT_STORED"
+
+/**
+ * Whether a reply says that the node lacks the command. A v1 node answers an unknown command with 404. The other
+ * statuses are those of a proxy that passes known paths only.
+ */
+const isUnknown = ({ body, status }: Reply): boolean =>
+  status === 200 ? body.endsWith('"Error":"INVALID_COMMAND_ERR"}\n') : status >= 403 && status <= 405
+
+export const count = (protocol: Protocol, key: string, request: CountRequest): Request<CountResult> => {
+  const { command, decode, encode } = protocol.get(key)
+  // A raft server would write an unknown command to its log. Its client only gets here when it did not know the dialect yet.
+  if (protocol.dialect === "raft") {
+    return {
+      command,
+      encode,
+      whenTooLarge: "NOT_STORED",
+      decode: (reply) => {
+        const found = decode(reply)
+        return found.ok ? ok("UNKNOWN") : found
+      }
+    }
+  }
+  return {
+    command: "count",
+    encode: protocol.add(key, () => JSON.stringify(request), 0).encode,
+    whenTooLarge: "NOT_STORED",
+    decode: (reply) => {
+      if (isUnknown(reply)) return ok("UNKNOWN")
+      const found = decode(reply)
+      if (!found.ok) return found
+      if (found.answer._tag === "Miss") return ok("NOT_STORED")
+      const value: unknown = found.answer.value
+      return isCountReply(value) ? ok(value) : bad("the value is not an answer to a count")
+    }
+  }
+}

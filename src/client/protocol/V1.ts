@@ -1,0 +1,100 @@
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { Hit, Miss, type Read } from "../../core/model/Answer.js"
+import { jsonText, parse, stringOf, wrapped } from "../../core/model/JsonCodec.js"
+import {
+  bad,
+  deleteOutcome,
+  enveloped,
+  flushOutcome,
+  miss,
+  none,
+  notOk,
+  ok,
+  snitchRows,
+  storeOutcome,
+  watchdogRows
+} from "./Decode.js"
+import { redirectable } from "./HandoffRequests.js"
+import { type Decoded, type KeyDialect, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.js"
+
+/**
+ * A v1 server's reply about a key: to `get` and, as an echo, to `put`. Only a miss on a node of this package has a
+ * fence.
+ */
+const pair = enveloped(
+  Schema.Struct({
+    Key: Schema.String,
+    Value: Schema.String,
+    TTL: Schema.Number,
+    Fence: Schema.optional(Schema.String)
+  }),
+  "v1"
+)
+
+/** A v1 server's reply to everything else. Other dialects have a `Gobj` beside the message. */
+const message = enveloped(Schema.Struct({ Message: Schema.String, Gobj: Schema.optional(Schema.Undefined) }), "v1")
+
+/** Metrics rows of a v1 server are JSON text inside the message. */
+const messageRows = <A>(read: (u: unknown) => Decoded<A>) => message((reply) => read(parse(reply.Message)))
+
+/** Reads a reply about one key. A reply with another key belongs to another request. */
+const pairOf = <A>(key: string, read: (value: string, fence: string | undefined) => Decoded<A>) =>
+  pair((reply) => (reply.Key === key ? read(reply.Value, reply.Fence) : bad("the reply is about another key")))
+
+const readValue = (text: string, fence: string | undefined): Decoded<Read> => {
+  if (text === "CACHE_MISS") return fence === undefined ? miss : ok(new Miss({ text: fence }))
+  // Other clients may have stored text that is not JSON: the text is the value.
+  const value = parse(text)
+  return ok(new Hit(value === undefined ? text : value))
+}
+
+const stored: Decoded<"STORED"> = ok("STORED")
+
+const keyDialect = (hasFences: boolean): KeyDialect => {
+  const own = hasFences ? memberOf : () => ""
+  return {
+    key: (key, question) => `{"Key":${JSON.stringify(key)}${hasFences ? membersOf(question) : ""}}`,
+    entry: (key, json, ttl, fence) =>
+      wrapped(
+        `{"Key":${JSON.stringify(key)},"Value":`,
+        jsonText(JSON.stringify(stringOf(json()))),
+        `,"TTL":${ttl}${own(fence)}}`
+      ),
+    found: (key) => redirectable(pairOf(key, readValue)),
+    put: (key) => redirectable(pairOf(key, () => stored)),
+    added: redirectable(message((reply) => storeOutcome(reply.Message))),
+    removed: redirectable(message((reply) => deleteOutcome(reply.Message)))
+  }
+}
+
+const keyCommands = onKeys(keyDialect(false))
+
+/** A command that this dialect does not have. */
+const lacking = (command: string) =>
+  unkeyed<Option.Option<never>>(command, Option.none(), (reply) => (reply.status === 404 ? none : notOk(reply)))
+
+/** A key that no user has. */
+const filler = "\u0001flush"
+
+/** The protocol of v1 servers. */
+export const v1: Protocol = {
+  dialect: "v1",
+  allowsEmptyKey: false,
+  ...keyCommands,
+  flush: {
+    command: "flush",
+    encode: () => "{}",
+    // A server that was full believes that it still is after a flush, and ends at the next put. A delete corrects that.
+    earlier: [keyCommands.put(filler, () => "0", 1), keyCommands.delete(filler)],
+    whenTooLarge: "ERR_FLUSH",
+    decode: message((reply) => flushOutcome(reply.Message))
+  },
+  nodeSize: lacking("nodeSize"),
+  getLeader: lacking("getLeader"),
+  getSnitchMetrics: unkeyed("getSnitchMetrics", [], messageRows(snitchRows)),
+  getWatchdogMetrics: unkeyed("getWatchdogMetrics", [], messageRows(watchdogRows))
+}
+
+/** The protocol of this package's nodes in that dialect. */
+export const fencedV1: Protocol = { ...v1, ...onKeys(keyDialect(true)) }

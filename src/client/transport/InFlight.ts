@@ -1,0 +1,58 @@
+/**
+ * Requests in flight, for transports whose requests end early only by an interruption. A caller waits by a callback, so
+ * that its wait ends when the node is dead, even if the request cannot be interrupted.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberId from "effect/FiberId"
+import type * as Scope from "effect/Scope"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { Reply } from "../../core/model/Wire.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { foundDead } from "./Faults.js"
+import type { Connections } from "./Transport.js"
+
+/** The requests in flight to each node. */
+export interface InFlight extends Pick<Connections, "interrupt"> {
+  /**
+   * Runs a request in its own fiber. Ends with its result, or with `Reset` on `interrupt`; a request that is still in
+   * flight is then interrupted, and nobody waits for it.
+   */
+  readonly run: (node: string, request: Effect.Effect<Reply, Fault>) => Effect.Effect<Reply, Fault>
+}
+
+/** Starts without requests. When the scope closes, the requests in flight are interrupted. */
+export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
+  const byNode = new Map<string, Set<(exit: Exit.Exit<Reply, Fault>) => void>>()
+
+  const run: InFlight["run"] = (node, request) =>
+    Effect.uninterruptibleMask((restore) =>
+      Effect.flatMap(Effect.forkIn(Effect.interruptible(request), scope), (fiber) =>
+        restore(
+          Fibers.async<Reply, Fault>((resume) => {
+            const requests = byNode.get(node) ?? new Set()
+            byNode.set(node, requests)
+            const end = (exit: Exit.Exit<Reply, Fault>) => {
+              if (!requests.delete(end)) return
+              if (requests.size === 0 && byNode.get(node) === requests) byNode.delete(node)
+              fiber.unsafeInterruptAsFork(FiberId.none)
+              resume(exit)
+            }
+            requests.add(end)
+            fiber.addObserver(end)
+            return Effect.sync(() => end(Exit.interrupt(FiberId.none)))
+          })
+        )
+      )
+    )
+
+  return {
+    run,
+    interrupt: (node) =>
+      Effect.sync(() => {
+        for (const end of [...(byNode.get(node) ?? [])]) end(interrupted)
+      })
+  }
+})
+
+const interrupted = Exit.fail(foundDead)

@@ -1,0 +1,207 @@
+/**
+ * Looks up the names of nodes and of Redis servers. Node.js cannot cancel a lookup, and runs only two at a time in the
+ * whole process. So all clients share one of the two threads, and the program keeps the other thread however many names
+ * get no answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later
+ * attempts.
+ *
+ * A name's last addresses stand in only where the attempt would fail otherwise. Another server may have them by now,
+ * and would confirm a delete that the named server never gets.
+ */
+import dns, { type LookupAddress } from "node:dns"
+import { perProcess } from "../../core/model/perProcess.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import type { AddressUser } from "../http/Dialing.js"
+import * as NameServers from "./NameServers.js"
+
+export type OnAnswer = (error: NodeJS.ErrnoException | null, addresses: ReadonlyArray<LookupAddress>) => void
+
+type Options = Pick<dns.LookupOptions, "family" | "hints">
+
+/** A lookup is slow after this many milliseconds, and may have left its attempt too little time to connect. */
+const slowAfter = 250
+
+/** The last addresses stand in after this share of an attempt's time. */
+const awaitedShare = 3 / 4
+
+/** For an attempt that follows a slow lookup, the last addresses stand in after this many milliseconds. */
+const shortPatience = 20
+
+/** A lookup that has waited for a thread for this many milliseconds tries to borrow the program's thread. */
+const borrowAfter = 50
+
+/**
+ * A lookup that has run for this many milliseconds may have lost its packet, and tries to borrow the program's thread
+ * for a repetition. This is also the pause between two tries to borrow it.
+ */
+const repeatAfter = 900
+
+/** After a failed attempt to connect, the next attempt follows within this many milliseconds. */
+const nextAttemptWithin = 3000
+
+/**
+ * A lookup is given up after this many milliseconds. The system's resolver ends sooner, but a replacement of
+ * `dns.lookup` may never call back.
+ */
+const lostAfter = 60_000
+
+/** So many names are remembered. */
+const maxNames = 4096
+
+/**
+ * The number of threads that this package uses. libuv gives lookups half of its threads, and one of them is left to the
+ * program if there are several.
+ */
+const ownThreads = (): number => Math.max(Math.ceil((Number(process.env.UV_THREADPOOL_SIZE) || 4) / 2) - 1, 1)
+
+const after = (millis: number, f: () => void) => AsyncContext.outside(() => setTimeout(f, millis).unref())
+
+interface Waiter extends AddressUser {
+  /** Undefined once the last addresses have stood in. */
+  onAnswer: OnAnswer | undefined
+}
+
+class Name {
+  /** The last addresses, until the name servers deny the name. */
+  last: ReadonlyArray<LookupAddress> | undefined
+  waiters: Array<Waiter> = []
+  /** When the lookup that is due was first and last asked for. */
+  since = 0
+  askedAt = 0
+  running = 0
+  /** When the last lookup has ended, and whether it was slow. */
+  endedAt = 0
+  wasSlow = false
+  /** Whether the name servers have just answered for this name, so that its lookup may borrow the program's thread. */
+  isVouchedFor = false
+  vouchAt = 0
+  /**
+   * Whether a lookup was slow on the borrowed thread all the same. The name may borrow again only after a quick lookup.
+   */
+  hasMisled = false
+
+  constructor(
+    readonly host: string,
+    readonly options: Options
+  ) {}
+
+  standIn(waiter: Waiter): void {
+    const { onAnswer } = waiter
+    if (this.last === undefined || onAnswer === undefined) return
+    waiter.onAnswer = undefined
+    onAnswer(null, this.last)
+  }
+
+  answer(...[error, addresses]: Parameters<OnAnswer>): void {
+    if (error === null) this.last = addresses
+    else if (error.code === "ENOTFOUND") this.last = undefined
+    for (const waiter of this.waiters.splice(0)) {
+      if (error !== null) this.standIn(waiter)
+      const { onAnswer } = waiter
+      waiter.onAnswer = undefined
+      if (onAnswer !== undefined) onAnswer(error, addresses)
+      else if (error === null) waiter.onCorrection(addresses.map(({ address }) => address))
+    }
+  }
+}
+
+class Lookups {
+  private readonly names = new Map<string, Name>()
+  /** The names whose lookup waits or runs, in the order in which they were asked for. */
+  private readonly due = new Set<Name>()
+  private running = 0
+
+  lookUp(host: string, options: Options, onAnswer: OnAnswer, user: AddressUser): void {
+    const name = this.nameOf(host, options)
+    const now = performance.now()
+    const waiter: Waiter = { ...user, onAnswer }
+    if (!this.due.has(name)) name.since = now
+    name.askedAt = now
+    name.waiters = [...name.waiters.filter(({ isWaiting }) => isWaiting()), waiter]
+    this.due.add(name)
+    const followsSlow = name.wasSlow && now < name.endedAt + nextAttemptWithin
+    const patience = followsSlow ? shortPatience : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
+    // An answer that has arrived while the process was blocked is read first.
+    after(Math.max(name.since + patience - now, 0), () => setImmediate(() => name.standIn(waiter)))
+    after(borrowAfter, () => this.vouchFor(name))
+    this.proceed()
+  }
+
+  private nameOf(host: string, { family = 0, hints = 0 }: Options): Name {
+    const key = `${host} ${family} ${hints}`
+    const name = this.names.get(key) ?? new Name(host, { family, hints })
+    this.names.delete(key)
+    const [oldest = key] = this.names.set(key, name).keys()
+    if (this.names.size > maxNames) this.names.delete(oldest)
+    return name
+  }
+
+  /** Asks the name servers directly, so that a name that has an answer does not wait behind names that have none. */
+  private vouchFor(name: Name): void {
+    const now = performance.now()
+    const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
+    if (!this.due.has(name) || !isHeldUp || name.hasMisled || now < name.vouchAt) return
+    name.vouchAt = now + repeatAfter
+    NameServers.knowAtOnce(name.host).then(
+      (isKnown) => {
+        name.isVouchedFor = isKnown && this.due.has(name)
+        this.proceed()
+      },
+      () => {}
+    )
+  }
+
+  private proceed(): void {
+    const now = performance.now()
+    for (const name of this.due) {
+      // The next attempt will need the answer, even if the attempt that has asked is over.
+      const isWanted = now < name.askedAt + nextAttemptWithin || name.waiters.some(({ isWaiting }) => isWaiting())
+      if (!isWanted && name.running === 0) this.due.delete(name)
+    }
+    while (this.running <= ownThreads()) {
+      const isBorrowed = this.running === ownThreads()
+      const waiting = isBorrowed ? [] : [...this.due].filter(({ running }) => running === 0)
+      const next =
+        [...this.due].find(({ isVouchedFor }) => isVouchedFor) ?? waiting.find(({ wasSlow }) => !wasSlow) ?? waiting[0]
+      if (next === undefined) return
+      AsyncContext.outside(() => this.start(next, isBorrowed))
+    }
+  }
+
+  private start(name: Name, isBorrowed: boolean): void {
+    const startedAt = performance.now()
+    let isOver = false
+    const end: OnAnswer = (error, addresses) => {
+      if (isOver) return
+      isOver = true
+      clearTimeout(timer)
+      this.running--
+      name.running--
+      // If a repetition has overtaken this lookup, this answer is the older one, and is ignored.
+      if (name.since <= startedAt && this.due.delete(name)) {
+        name.endedAt = performance.now()
+        name.wasSlow = name.endedAt > startedAt + slowAfter
+        name.hasMisled = name.wasSlow && (isBorrowed || name.hasMisled)
+        name.isVouchedFor = false
+        name.answer(error, addresses)
+      }
+      this.proceed()
+    }
+    const timer = after(lostAfter, () => end(Object.assign(new Error("no answer"), { code: "EAI_AGAIN" }), []))
+    this.running++
+    name.running++
+    name.isVouchedFor = false
+    // No answer may arrive before the socket that has asked has its listeners.
+    const endSoon: OnAnswer = (error, addresses = []) => process.nextTick(end, error, addresses)
+    try {
+      dns.lookup(name.host, { ...name.options, all: true }, endSoon)
+    } catch (error) {
+      endSoon(error instanceof Error ? error : new Error(String(error)), [])
+    }
+  }
+}
+
+/**
+ * Gives the addresses of a host, in a later turn. If the lookup is too slow for the attempt, the host's last addresses
+ * stand in.
+ */
+export const lookUp: Lookups["lookUp"] = (...args) => perProcess("lookups", () => new Lookups()).lookUp(...args)

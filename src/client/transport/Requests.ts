@@ -1,0 +1,253 @@
+/**
+ * The requests of transports that send each one separately, over connections that they do not manage: a limited number
+ * to a node at a time, in order of arrival. Further requests wait unencoded, and neither attempt nor deadline needs an
+ * interruption to end.
+ */
+
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberId from "effect/FiberId"
+import type * as Scope from "effect/Scope"
+import { defaults, isTlsSet } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { format, parseAddress } from "../../core/model/NodeAddress.js"
+import { illegal, shown } from "../../core/model/shown.js"
+import { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Deadlines from "../../core/runtime/Deadlines.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { closed, foundDead, queueTimeout } from "./Faults.js"
+import { makeTimers } from "./Timers.js"
+import type { Connections, TransportSettings } from "./Transport.js"
+
+/**
+ * Sends a request, and reads the reply. Never rejects; `signal` is aborted when nobody waits for it any more.
+ * `onProgress` is called for each {@link progressBytes} of the reply.
+ */
+export type Send = (
+  url: string,
+  json: JsonText,
+  signal: AbortSignal,
+  onProgress: () => void
+) => Promise<Exit.Exit<Reply, Fault>>
+
+/** This many bytes of a reply are progress, as over sockets. */
+const progressBytes = 64 * 1024
+
+/** Whether a reply of this length may take longer than an attempt, and so must be read in parts. */
+export const isLong = (length: number): boolean => length >= progressBytes
+
+/**
+ * Makes a function that counts the bytes of a reply as they arrive, and returns their total. It calls `onProgress` for
+ * each {@link progressBytes}.
+ */
+export const counter = (onProgress: () => void): ((bytes: number) => number) => {
+  let size = 0
+  let counted = 0
+  return (bytes) => {
+    size += bytes
+    if (size - counted >= progressBytes) {
+      counted = size
+      onProgress()
+    }
+    return size
+  }
+}
+
+/** The requests of one client. */
+export interface Requests extends Required<Pick<Connections, "interrupt" | "release" | "replyCount">> {
+  /** A post by `send`, which is called when its turn comes. */
+  readonly post: (send: Send, ...request: Parameters<Connections["post"]>) => Effect.Effect<Reply, Fault>
+}
+
+/** How the requests are sent. */
+export interface RequestsOptions {
+  /** The maximum number of requests in flight to one node. */
+  readonly concurrency: number
+  /** See {@link Connections.isolatesCallers}. */
+  readonly isolatesCallers: boolean
+}
+
+/** A request that has not ended. */
+interface OpenRequest {
+  /** Ends the request, unless it has ended already. */
+  readonly end: (exit: Exit.Exit<Reply, Fault>) => void
+  /** When the request must have ended, unless its caller is gone, in milliseconds of the monotonic clock. */
+  goneAt: number
+}
+
+/** A node's requests. */
+interface NodeRequests {
+  /** The node's base URL, to which the command's name is appended. */
+  readonly url: string
+  readonly turns: ReturnType<typeof makeTurns>
+  readonly open: Set<OpenRequest>
+  replyCount: number
+}
+
+/** The options that differ from their defaults, and that only a transport with connections of its own can follow. */
+const ignoredOptions = (settings: TransportSettings): ReadonlyArray<string> => [
+  ...(settings.protocol === "https" && isTlsSet(settings.tls) ? ["tls"] : []),
+  ...(["connections", "idleTimeout", "pipelining"] as const).filter((name) => settings[name] !== defaults[name])
+]
+
+/** Starts without requests. Requests in flight when the scope closes fail. */
+export const make = Effect.fnUntraced(function* (
+  settings: TransportSettings,
+  { concurrency, isolatesCallers }: RequestsOptions
+): Effect.fn.Return<Requests, never, Scope.Scope> {
+  const { attemptTimeout, port: defaultPort, protocol } = settings
+  if (!(Number.isSafeInteger(concurrency) && concurrency >= 1)) {
+    const problem = `concurrency must be a whole number, 1 or more, not ${shown(concurrency)}`
+    return yield* Effect.die(illegal(problem))
+  }
+  const ignored = ignoredOptions(settings)
+  if (ignored.length > 0) {
+    yield* Effect.logWarning(`GhostDB ignores ${ignored.join(", ")}: this transport leaves connections to the platform`)
+  }
+  const clock = yield* Effect.clock
+  const nodes = new Map<string, NodeRequests>()
+  const now = () => Fibers.now(clock)
+  const deadlines = yield* Deadlines.make(true)
+  const timers = makeTimers(deadlines, now, attemptTimeout)
+  let isClosed = false
+
+  const nodeOf = (address: string): NodeRequests => {
+    const known = nodes.get(address)
+    if (known !== undefined) return known
+    const { host, port } = parseAddress(address, defaultPort)
+    const url = `${protocol}://${format(host, port)}/`
+    const node: NodeRequests = { url, turns: makeTurns(concurrency), open: new Set(), replyCount: 0 }
+    nodes.set(address, node)
+    return node
+  }
+  const drop = (address: string, fault: Fault) =>
+    Effect.sync(() => {
+      const open = nodes.get(address)?.open ?? []
+      nodes.delete(address)
+      for (const { end } of [...open]) end(Exit.fail(fault))
+    })
+  /**
+   * Ends requests whose caller is gone: a cancelled request of a Worker takes its timers with it, and ends nothing
+   * itself.
+   */
+  const dropGone = ({ open }: NodeRequests) => {
+    const time = now()
+    for (const request of [...open]) if (request.goneAt < time) request.end(Exit.fail(closed))
+  }
+  yield* Effect.addFinalizer(() => {
+    isClosed = true
+    timers.stop()
+    return Effect.forEach([...nodes.keys()], (address) => drop(address, closed), { discard: true })
+  })
+
+  return {
+    post: (send, address, command, body, deadline = Infinity, { urgent = false } = {}) =>
+      Effect.async<Reply, Fault>((resume) => {
+        if (isClosed) return resume(Exit.fail(closed))
+        const node = nodeOf(address)
+        if (isolatesCallers) dropGone(node)
+        /** Set once the request has been sent. */
+        let abort: AbortController | undefined
+        const ownTimers = isolatesCallers ? makeTimers(deadlines, now, attemptTimeout) : timers
+        const settle = bound(isolatesCallers, (exit: Exit.Exit<Reply, Fault>) => {
+          if (isolatesCallers) ownTimers.stop()
+          if (Exit.isFailure(exit)) abort?.abort()
+          resume(exit)
+        })
+        const end = (exit: Exit.Exit<Reply, Fault>) => {
+          if (!node.open.delete(request)) return
+          ownTimers.remove(timer)
+          if (!urgent) node.turns.give(start)
+          settle(exit)
+        }
+        const request: OpenRequest = { end, goneAt: deadline + attemptTimeout }
+        const start = bound(isolatesCallers, () => {
+          if (!node.open.has(request)) return
+          const time = now()
+          if (time >= deadline) return end(Exit.fail(queueTimeout))
+          request.goneAt = Math.min(deadline, time + attemptTimeout) + attemptTimeout
+          ownTimers.sent(timer)
+          abort = new AbortController()
+          const onProgress = () => {
+            node.replyCount += 1
+            ownTimers.progressed(timer)
+          }
+          void encodeAndSend(send, `${node.url}${command}`, body, abort.signal, onProgress).then((exit) => {
+            if (Exit.isSuccess(exit) && exit.value.status !== withheld.status) node.replyCount += 1
+            end(exit)
+          })
+        })
+        node.open.add(request)
+        const timer = ownTimers.add(deadline, (fault) => end(Exit.fail(fault)))
+        if (urgent) start()
+        else if (!node.turns.take(start)) ownTimers.waiting(timer)
+        return Effect.sync(() => end(Exit.interrupt(FiberId.none)))
+      }),
+    replyCount: (address) => nodes.get(address)?.replyCount ?? 0,
+    interrupt: (address) => drop(address, foundDead),
+    release: (address) => drop(address, closed)
+  }
+})
+
+const encodeAndSend = async (
+  send: Send,
+  url: string,
+  body: Body,
+  signal: AbortSignal,
+  onProgress: () => void
+): Promise<Exit.Exit<Reply, Fault>> => {
+  let json: JsonText | undefined
+  try {
+    json = textOf(body)
+  } catch (defect) {
+    return Exit.die(defect)
+  }
+  return json === undefined ? Exit.succeed(withheld) : send(url, json, signal, onProgress)
+}
+
+/**
+ * Binds `f` to the context of the current request, whoever calls it later. If callers are isolated, `f` also runs as
+ * part of that request: on Workers, a promise continues in the request that made it.
+ */
+const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
+  if (!isolatesCallers) return AsyncContext.bind(f)
+  let call = f
+  void new Promise<A>((resolve) => {
+    call = resolve
+  }).then(f)
+  return call
+}
+
+/**
+ * Requests take turns in the order of their arrival, `limit` at a time. Each is identified by the function that starts
+ * it.
+ */
+const makeTurns = (limit: number) => {
+  let free = limit
+  const waiting = new Set<() => void>()
+  return {
+    /** Starts a request if it is its turn. Otherwise it waits, and the result is false. */
+    take: (start: () => void): boolean => {
+      if (free === 0) {
+        waiting.add(start)
+        return false
+      }
+      free--
+      start()
+      return true
+    },
+    /** Ends a request's turn, or takes it out of the queue. */
+    give: (start: () => void): void => {
+      if (waiting.delete(start)) return
+      const [next] = waiting
+      if (next === undefined) free++
+      else {
+        waiting.delete(next)
+        // The start is deferred, so that a caller that ends all requests of a node can end the next request before it
+        // starts.
+        queueMicrotask(next)
+      }
+    }
+  }
+}

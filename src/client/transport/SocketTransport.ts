@@ -1,0 +1,412 @@
+/**
+ * The transport of `GhostDBLive`: HTTP/1.1 on `node:net` and `node:tls` sockets, a fixed number of connections to each
+ * node, pipelined, the requests of one tick in one or two writes, replies matched to requests in order.
+ */
+
+import { AsyncResource } from "node:async_hooks"
+import * as Dns from "node:dns"
+import * as Net from "node:net"
+import * as Tls from "node:tls"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Redacted from "effect/Redacted"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { stringOf } from "../../core/model/JsonCodec.js"
+import { format, parseAddress } from "../../core/model/NodeAddress.js"
+import { type Body, type Reply, textOf, withheld } from "../../core/model/Wire.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Deadlines from "../../core/runtime/Deadlines.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Registry from "../../core/runtime/Registry.js"
+import * as Telemetry from "../../core/telemetry/Telemetry.js"
+import { blockedShare, type HttpEndpoint } from "../http/Connection.js"
+import { ConnectionPool, released } from "../http/ConnectionPool.js"
+import type { Failure } from "../http/Failure.js"
+import {
+  LaterRequest,
+  type Payload,
+  PendingRequest,
+  type Requester,
+  requestText,
+  type Tick
+} from "../http/RequestQueue.js"
+import * as Certificates from "./Certificates.js"
+import { lookUp } from "./Lookups.js"
+import {
+  type Connections,
+  type EarlierRequest,
+  type Exchange,
+  type Exchanges,
+  type Names,
+  Transport,
+  type TransportSettings
+} from "./Transport.js"
+
+/**
+ * How {@link layer} connects, for programs that speak to nodes without a client. `onDisconnect` is called when a
+ * connection to a node is lost, before its requests fail.
+ *
+ * @category constructors
+ * @since 0.1.0
+ */
+export const connect = Effect.fnUntraced(function* (
+  settings: TransportSettings,
+  onDisconnect: (node: string, isIdle?: boolean) => void = () => {}
+) {
+  AsyncContext.provide(AsyncResource)
+  const clock = yield* Effect.clock
+  const now = () => Fibers.now(clock)
+  const registry = yield* Registry.current
+  const secureContext = settings.protocol === "https" ? Certificates.secureContext(settings.tls) : undefined
+  const pools = new Map<string, ConnectionPool>()
+  const deadlines = yield* Deadlines.make(true)
+  const { endBy, paused } = endLate(pools, settings.attemptTimeout, now, deadlines)
+  const onConnect = closeIdle(pools, settings.idleTimeout, now, deadlines)
+  let closed = false
+
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      closed = true
+      for (const pool of pools.values()) pool.close()
+      pools.clear()
+    })
+  )
+
+  const surroundings = { registry, secureContext, now, paused, onConnect }
+
+  const poolOf = (node: string): ConnectionPool => {
+    let pool = pools.get(node)
+    if (pool === undefined) {
+      const resolve = resolverOf(parseAddress(node, settings.port).host)
+      pool = makePool(node, settings, {
+        ...surroundings,
+        resolve,
+        onDisconnect: (isIdle) => onDisconnect(node, isIdle)
+      })
+      pools.set(node, pool)
+    }
+    return pool
+  }
+
+  const release = (node: string) =>
+    Effect.sync(() => {
+      pools.get(node)?.close()
+      pools.delete(node)
+    })
+
+  const send = <A, E>(
+    node: string,
+    command: string,
+    exchange: Exchange<A, E>,
+    deadline: number,
+    urgent: boolean,
+    caller: Fibers.Caller
+  ): Effect.Effect<A, E> =>
+    Fibers.wait(caller, (resume) => {
+      const single = new OneRequester(exchange, resume, caller)
+      if (closed) return single.settle(0, released)
+      const pool = poolOf(node)
+      pool.send(requestOf(pool, command, single, 0, deadline, exchange.earlier), urgent)
+      endBy(deadline)
+    })
+
+  const post: Connections["post"] = (node, command, body, deadline = Infinity, { urgent = false } = {}) =>
+    Fibers.withCaller((_, caller) => send(node, command, posted(body), deadline, urgent, caller))
+
+  let visits = 0
+  const names: Names = {
+    addressesOf: (node) => addressesOf(parseAddress(node, settings.port).host, settings.attemptTimeout),
+    postAt:
+      (address) =>
+      (node, ...request) =>
+        Effect.suspend(() => {
+          // The key of this extra pool cannot collide with a node, since no node has a blank in its address.
+          const visit = `${node} ${visits++}`
+          const resolve = resolverOf(address)
+          pools.set(visit, makePool(node, settings, { ...surroundings, resolve, onDisconnect: () => {} }))
+          return Effect.ensuring(post(visit, ...request), release(visit))
+        })
+  }
+
+  const connections: Connections = {
+    post,
+    names,
+    exchange: (node, command, exchange, deadline, caller) => send(node, command, exchange, deadline, false, caller),
+    postMany: (node, command, exchanges, deadline) =>
+      Effect.sync(() => {
+        if (closed) {
+          for (let i = 0; i < exchanges.size; i++) exchanges.onFault(i, released)
+          return () => {}
+        }
+        const pool = poolOf(node)
+        const several = new ManyRequester(exchanges)
+        for (let i = 0; i < exchanges.size; i++) {
+          pool.send(requestOf(pool, command, several, i, deadline, exchanges.earlier?.(i)), false)
+        }
+        endBy(deadline)
+        return () => several.withdraw()
+      }),
+    handlesEarlier: true,
+    replyCount: (node) => pools.get(node)?.replyCount ?? 0,
+    interrupt: (node) => Effect.sync(() => pools.get(node)?.interrupt()),
+    release
+  }
+  return connections
+})
+
+const requestOf = (
+  pool: ConnectionPool,
+  command: string,
+  requester: Requester,
+  index: number,
+  deadline: number,
+  earlier: ReadonlyArray<EarlierRequest> | undefined
+): PendingRequest => {
+  const head = pool.head(command)
+  if (earlier === undefined) return new PendingRequest(head, requester, index, deadline)
+  const texts = earlier.map(({ command, encode }) => requestText(pool.head(command), stringOf(encode())))
+  return new LaterRequest(head, requester, index, deadline, texts)
+}
+
+/** The exchange of a `post`. */
+const posted = (body: Body): Exchange<Reply, Fault> => ({
+  body: () => textOf(body),
+  onReply: Exit.succeed,
+  onFault: Exit.fail
+})
+
+/**
+ * The sender of a single request. It passes the failures of http/ on as faults, and the compiler checks here that they
+ * fit.
+ */
+class OneRequester<A, E> implements Requester {
+  constructor(
+    private readonly exchange: Exchange<A, E>,
+    private readonly resume: (next: Effect.Effect<A, E>) => void,
+    private readonly caller: Fibers.Caller
+  ) {}
+
+  isWanted(): boolean {
+    return Fibers.isWaiting(this.caller)
+  }
+
+  /** A body that is withheld or throws ends the command, and is not sent. */
+  payload(): Payload | undefined {
+    try {
+      const text = this.exchange.body()
+      if (text === undefined) this.resume(this.exchange.onReply(withheld))
+      return text
+    } catch (defect) {
+      this.resume(Exit.die(defect))
+      return undefined
+    }
+  }
+
+  settle(_: number, outcome: Reply | Failure): void {
+    if (!this.isWanted()) return
+    let next: Effect.Effect<A, E>
+    try {
+      next = "reason" in outcome ? this.exchange.onFault(outcome) : this.exchange.onReply(outcome)
+    } catch (defect) {
+      next = Exit.die(defect)
+    }
+    this.resume(next)
+  }
+}
+
+/** The sender of many requests of one command. */
+class ManyRequester implements Requester {
+  private isWithdrawn = false
+
+  constructor(private readonly exchanges: Exchanges) {}
+
+  /** Withdraws the requests, so that their outcomes are not reported. */
+  withdraw(): void {
+    this.isWithdrawn = true
+  }
+
+  isWanted(): boolean {
+    return !this.isWithdrawn
+  }
+
+  payload(index: number): Payload | undefined {
+    return this.exchanges.body(index)
+  }
+
+  settle(index: number, outcome: Reply | Failure): void {
+    if (this.isWithdrawn) return
+    if ("reason" in outcome) this.exchanges.onFault(index, outcome)
+    else this.exchanges.onReply(index, outcome)
+  }
+}
+
+/**
+ * Ends requests that have taken too long, with one timer for all connections, which rests while nothing is in flight.
+ * `endBy` must be called for each request. The timer's delays show for how long this process was `paused`.
+ */
+const endLate = (
+  pools: ReadonlyMap<string, ConnectionPool>,
+  attemptTimeout: number,
+  now: () => number,
+  deadlines: Deadlines.Deadlines
+): Pick<HttpEndpoint, "paused"> & { readonly endBy: (deadline: number) => void } => {
+  const interval = Math.max(attemptTimeout / 16, 1)
+  let wakesAt = Infinity
+  let cancel = () => {}
+  let pausedBefore = 0
+
+  // A timer that is overdue counts at once, because replies may be read before it runs. A small part of its delay does
+  // not count: a silent node must time out even if the event loop is always busy, after ten turns or more.
+  const paused = (time: number) => pausedBefore + Math.max(time - wakesAt - interval / 2, 0)
+
+  const sleep = () => {
+    const start = now()
+    pausedBefore = paused(start)
+    let nextDeadline = Infinity
+    for (const pool of pools.values()) nextDeadline = Math.min(nextDeadline, pool.nextDeadline)
+    wakesAt = start + Math.min(Math.max(nextDeadline - start, 1), interval)
+    cancel()
+    cancel = deadlines.add(wakesAt, wake)
+  }
+
+  // Replies that arrived while the process was busy elsewhere are read before anything times out. The timer runs again
+  // meanwhile: otherwise a test clock could skip it, which would look like a blocked process.
+  const wake = () => {
+    const time = now()
+    const blockedSince = time - wakesAt > attemptTimeout * blockedShare ? wakesAt : Infinity
+    setImmediate(pass, { now: time, paused: paused(time), blockedSince })
+    sleep()
+  }
+
+  const pass = (tick: Tick) => {
+    for (const pool of pools.values()) pool.expire(tick)
+    if ([...pools.values()].some((pool) => pool.busy)) return
+    cancel()
+    pausedBefore = paused(now())
+    wakesAt = Infinity
+  }
+
+  return {
+    paused,
+    endBy: (deadline) => {
+      if (deadline < wakesAt || wakesAt === Infinity) sleep()
+    }
+  }
+}
+
+/**
+ * Closes connections that no request has used for `idleTimeout` milliseconds, with one timer for all of them. The
+ * function that it returns must be called when a connection is made.
+ */
+const closeIdle = (
+  pools: ReadonlyMap<string, ConnectionPool>,
+  idleTimeout: number,
+  now: () => number,
+  deadlines: Deadlines.Deadlines
+): (() => void) => {
+  let isWatching = !Number.isFinite(idleTimeout)
+  const look = () => {
+    const time = now()
+    let next = Infinity
+    for (const pool of pools.values()) next = Math.min(next, pool.closeIdle(time, idleTimeout))
+    isWatching = next < Infinity
+    if (isWatching) deadlines.add(Math.max(next, time + idleTimeout / 16), look)
+  }
+  return () => {
+    if (isWatching) return
+    isWatching = true
+    deadlines.add(now() + idleTimeout, look)
+  }
+}
+
+/** What the pools of a transport share, and callbacks for when a connection is made or lost. */
+interface Surroundings extends Pick<HttpEndpoint, "now" | "paused" | "onDisconnect" | "resolve"> {
+  readonly registry: Registry.Registry
+  readonly secureContext: Tls.SecureContext | undefined
+  readonly onConnect: () => void
+}
+
+/** Orders the addresses so that IPv4 and IPv6 alternate, since one of the two families may lead nowhere. */
+const inTurns = (found: ReadonlyArray<Dns.LookupAddress>): ReadonlyArray<string> => {
+  const isFirst = ({ family }: Dns.LookupAddress) => family === found[0]?.family
+  const firsts = found.filter(isFirst)
+  const others = found.filter((address) => !isFirst(address))
+  const turns = firsts.flatMap((address, at) => [address, ...others.slice(at, at + 1)])
+  return [...turns, ...others.slice(firsts.length)].map(({ address }) => address)
+}
+
+const resolverOf = (host: string): HttpEndpoint["resolve"] => {
+  if (Net.isIP(host) !== 0) return (callback) => callback(null, [host])
+  // These are the hints of `net.connect`: they leave out the addresses of a family that this machine does not use.
+  const hints = process.platform === "win32" ? 0 : Dns.ADDRCONFIG
+  return (callback, user) => lookUp(host, { hints }, (error, found) => callback(error, inTurns(found)), user)
+}
+
+const addressesOf = (host: string, attemptTimeout: number): ReturnType<Names["addressesOf"]> =>
+  Fibers.async((resume) => {
+    if (Net.isIP(host) !== 0) return resume(Effect.succeed(undefined))
+    let isWaiting = true
+    const onAnswer = (_: unknown, addresses: ReadonlyArray<string>) => {
+      isWaiting = false
+      resume(Effect.succeed(addresses))
+    }
+    resolverOf(host)(onAnswer, { attemptTimeout, isWaiting: () => isWaiting, onCorrection: () => {} })
+    return Effect.sync(() => {
+      isWaiting = false
+    })
+  })
+
+const makePool = (
+  node: string,
+  settings: TransportSettings,
+  { now, onConnect, onDisconnect, paused, registry, resolve, secureContext }: Surroundings
+): ConnectionPool => {
+  const { host, port } = parseAddress(node, settings.port)
+  // Server name indication allows neither an IP address nor a final dot.
+  const servername = settings.tls.servername ?? (Net.isIP(host) === 0 ? host.replace(/\.$/, "") : undefined)
+  const headers = Object.entries(settings.headers).map(([name, value]) => `${name}: ${Redacted.value(value)}\r\n`)
+  return new ConnectionPool(
+    {
+      resolve,
+      connect: (address, onread) => {
+        onConnect()
+        const to = { host: address, port, onread }
+        // A connection serves many requests, and belongs to none.
+        return AsyncContext.outside(() =>
+          secureContext === undefined
+            ? Net.connect(to)
+            : Tls.connect({
+                ...to,
+                secureContext,
+                ...(servername === undefined ? {} : { servername }),
+                rejectUnauthorized: settings.tls.rejectUnauthorized ?? true,
+                ALPNProtocols: ["http/1.1"]
+              })
+        )
+      },
+      readyEvent: secureContext === undefined ? "connect" : "secureConnect",
+      maxReplyBytes: settings.maxReplyBytes,
+      attemptTimeout: settings.attemptTimeout,
+      now,
+      paused,
+      onBytes: (read, written) => {
+        Telemetry.read(registry, read)
+        Telemetry.wrote(registry, written)
+      },
+      onDisconnect,
+      pipelining: settings.pipelining
+    },
+    settings.connections,
+    (command) =>
+      `POST /${command} HTTP/1.1\r\nHost: ${format(host, port)}\r\nContent-Type: application/json\r\n${headers.join("")}Content-Length: `
+  )
+}
+
+/**
+ * The transport over sockets of Node.js, with its own connections: `connections` to each node, made when first needed.
+ *
+ * @category layers
+ * @since 0.1.0
+ */
+export const layer: Layer.Layer<Transport> = Layer.succeed(Transport, { connect })

@@ -1,0 +1,95 @@
+/** Ends requests that take too long, with one timer for all of them. */
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type * as Deadlines from "../../core/runtime/Deadlines.js"
+import { lateForDeadline, queueTimeout } from "./Faults.js"
+
+/** The time of one request, in milliseconds of the monotonic clock. */
+export interface RequestTimer {
+  readonly deadline: number
+  readonly expire: (fault: Fault) => void
+  /** The slices that are left of the attempt; 0 while the request waits to be sent. */
+  slices: number
+  sliceEndsAt: number
+  /** The number of slices that the attempt has used. It exceeds `slicesOfAttempt` only while a reply arrives slowly. */
+  used: number
+}
+
+export interface Timers {
+  /** Adds a request, which `expire` ends: at most once, and not before `waiting` or `sent` is called. */
+  readonly add: (deadline: number, expire: (fault: Fault) => void) => RequestTimer
+  /** The request waits to be sent, until its deadline. */
+  readonly waiting: (timer: RequestTimer) => void
+  /** The request has been sent, and its attempt begins. */
+  readonly sent: (timer: RequestTimer) => void
+  /** A part of the reply has arrived: the attempt gets its whole time again, but not beyond the deadline. */
+  readonly progressed: (timer: RequestTimer) => void
+  readonly remove: (timer: RequestTimer) => void
+  /** Ends no more requests. */
+  readonly stop: () => void
+}
+
+/**
+ * The number of slices of an attempt. A blocked process uses up only one slice, so that an attempt lasts at least as
+ * many turns of the event loop.
+ */
+const slicesOfAttempt = 16
+
+/** Timers of requests that may take `attemptTimeout` milliseconds once they are sent. */
+export const makeTimers = (deadlines: Deadlines.Deadlines, now: () => number, attemptTimeout: number): Timers => {
+  const slice = attemptTimeout / slicesOfAttempt
+  const running = new Set<RequestTimer>()
+  let wakesAt = Infinity
+  let cancel = () => {}
+
+  const wakeAt = (time: number) => {
+    if (time >= wakesAt) return
+    cancel()
+    wakesAt = time
+    cancel = deadlines.add(time, wake)
+  }
+  const timeout: Fault = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
+  const begin = (timer: RequestTimer) => {
+    timer.slices = slicesOfAttempt
+    timer.sliceEndsAt = now() + slice
+  }
+  const expire = (timer: RequestTimer, fault: Fault) => {
+    running.delete(timer)
+    // Replies that have arrived while the process was busy are read first.
+    setTimeout(timer.expire, 0, fault)
+  }
+  const wake = () => {
+    wakesAt = Infinity
+    const time = now()
+    for (const timer of running) {
+      if (timer.deadline <= time) {
+        expire(timer, timer.slices === 0 ? queueTimeout : timer.used < slicesOfAttempt ? lateForDeadline : timeout)
+      } else if (timer.sliceEndsAt <= time) {
+        timer.slices--
+        timer.used++
+        timer.sliceEndsAt = time + slice
+        if (timer.slices === 0) expire(timer, timeout)
+      }
+    }
+    let next = Infinity
+    for (const { deadline, sliceEndsAt } of running) next = Math.min(next, deadline, sliceEndsAt)
+    wakeAt(next)
+  }
+
+  return {
+    add: (deadline, expire) => {
+      const timer: RequestTimer = { deadline, expire, slices: 0, sliceEndsAt: Infinity, used: 0 }
+      running.add(timer)
+      return timer
+    },
+    waiting: ({ deadline }) => wakeAt(deadline),
+    sent: (timer) => {
+      begin(timer)
+      wakeAt(Math.min(timer.deadline, timer.sliceEndsAt))
+    },
+    progressed: begin,
+    remove: (timer) => {
+      running.delete(timer)
+    },
+    stop: () => cancel()
+  }
+}

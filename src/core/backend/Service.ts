@@ -1,0 +1,197 @@
+/** Derives the public service from a back end, and finds the back end of any service. */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
+import type * as Option from "effect/Option"
+import { toOption, toStoreResult } from "../model/Answer.js"
+import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
+import type { Json } from "../model/Json.js"
+import { Losses } from "../model/JsonLosses.js"
+import { checkTtl, logWarnings } from "../model/misuse.js"
+import { perProcess } from "../model/perProcess.js"
+import { Ttl } from "../model/Ttl.js"
+import * as Callers from "../runtime/Callers.js"
+import * as Fibers from "../runtime/Fibers.js"
+import {
+  type Backend,
+  type Entry,
+  type EveryCommand,
+  type KeyResult,
+  type Read,
+  type Results,
+  version
+} from "./Backend.js"
+import * as Batch from "./Batch.js"
+import * as ClientContext from "./ClientContext.js"
+import * as FailOpen from "./FailOpen.js"
+import * as FromService from "./FromService.js"
+import * as Interception from "./Interception.js"
+import { announcingWrites } from "./Middleware.js"
+import * as ReservedKeys from "./ReservedKeys.js"
+
+const id = Symbol.for(`effect-ghostdb/${version}`)
+
+/** A service from {@link make} has this member. A wrapper that is made as `{ ...db, get }` copies it. */
+interface Derived {
+  readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
+}
+
+/** Makes the service of a new client, with the middleware that its options ask for. */
+export const ofClient = (
+  parts: Omit<Backend, "failsOpen" | "isNear"> & EveryCommand,
+  options: { readonly failOpen: boolean }
+): GhostDBService => {
+  const backend = announcingWrites({ ...parts, failsOpen: false, isNear: false })
+  return make(options.failOpen ? FailOpen.failOpen(backend) : backend)
+}
+
+export const make = (backend: Backend): GhostDBService => {
+  const store = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) => {
+    const stored = intercepted((via) =>
+      afterWarnings(backend, command, [{ key, value }], via.store(backend, command, { key, value, ttl }))
+    )
+    const result = Effect.map(Batch.only(stored), toStoreResult)
+    return ttl === Ttl.forever ? result : checkTtl(command, key, ttl, result)
+  }
+  const members: GhostDBService = {
+    ...backend.admin,
+    get: (key) => Fibers.withCaller((fiber) => read(backend, key, fiber)),
+    put: (key, value, ttl = Ttl.forever) => store("put", key, value, ttl),
+    add: (key, value, ttl = Ttl.forever) => store("add", key, value, ttl),
+    delete: (key) => Batch.only(intercepted((via) => via.delete(backend, key)))
+  }
+  const service: GhostDBService & Derived = { ...members, [id]: { backend, members } }
+  return service
+}
+
+const toAnswer = (read: Read) => Effect.succeed(toOption(read))
+
+const read = (backend: Backend, key: string, fiber: Fiber.RuntimeFiber<unknown, unknown>) => {
+  if (Interception.of(fiber) !== undefined)
+    return Effect.flatMap(
+      intercepted((via) => via.get(backend, key)),
+      toAnswer
+    )
+  const held = backend.peek?.(key, fiber)
+  return held === undefined ? Effect.flatMap(backend.get(key), toAnswer) : toAnswer(held)
+}
+
+/** This is `service.get` for a caller that has its fiber at hand, which saves the hot path a step. */
+export const get = (
+  service: GhostDBService & Derived,
+  key: string,
+  fiber: Fiber.RuntimeFiber<unknown, unknown>
+): ReturnType<GhostDBService["get"]> => {
+  const derived = service[id]
+  return derived?.members !== undefined && service.get === derived.members.get
+    ? read(derived.backend, key, fiber)
+    : service.get(key)
+}
+
+/**
+ * Runs a command through the interceptor that `FromService` has left in the fiber, if there is one. The command itself
+ * runs without it, since what middleware sends to other services is not part of the wrapper's call.
+ */
+const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.flatMap(Interception.current, (via) =>
+    via === undefined ? command(Interception.direct) : Interception.within(undefined, command(via))
+  )
+
+const lossesOf = /* @__PURE__ */ ClientContext.slot(() => new Losses())
+
+/**
+ * Warns of values that JSON does not keep as they were given. A store needs no such check: its schema has checked the
+ * value.
+ */
+const afterWarnings = <A>(
+  { context }: Backend,
+  name: string,
+  entries: ReadonlyArray<Pick<Entry, "key" | "value">>,
+  write: Results<A>
+): Results<A> => {
+  const warnings = entries.flatMap(({ key, value }) => lossesOf(context).warnings(name, key, value))
+  return warnings.length === 0 ? write : Effect.zipRight(logWarnings(warnings), write)
+}
+
+const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
+
+/**
+ * Finds the back end of a service. If a user has written or replaced any member, the original back end would bypass
+ * that member, so the service gets an adapter that calls it.
+ */
+export const backendOf = (service: GhostDBService & Derived): Backend => {
+  const derived = service[id]
+  // A mock, such as that of `Layer.mock`, may answer for every member with a stub.
+  if (derived?.members !== undefined && isUnchanged(service, derived.members)) return derived.backend
+  const adapter = adapters.get(service) ?? FromService.make(service, derived?.backend)
+  adapters.set(service, adapter)
+  return adapter
+}
+
+/**
+ * Names the group of callers whose requests may form a batch. A batch runs with the services of its first request, and
+ * a wrapper may take a tenant's name from those services. So behind a wrapper, only callers with the same services form
+ * a batch. `caller` gives the name that `Callers` has for the caller's services.
+ */
+export const groupOf = (service: GhostDBService, caller: () => string): string =>
+  backendOf(service).wrapper === undefined ? Callers.nameOf(service) : `${Callers.nameOf(service)} ${caller()}`
+
+const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean =>
+  service.get === members.get &&
+  service.put === members.put &&
+  service.add === members.add &&
+  service.delete === members.delete &&
+  service.flush === members.flush &&
+  service.ping === members.ping &&
+  service.nodeSize === members.nodeSize &&
+  service.leader === members.leader &&
+  service.getSnitchMetrics === members.getSnitchMetrics &&
+  service.getWatchdogMetrics === members.getWatchdogMetrics &&
+  service.topology === members.topology &&
+  service.ring === members.ring
+
+const failingOpen = /* @__PURE__ */ new WeakMap<GhostDBService, GhostDBService>()
+
+/** Makes a service fail open. The result is kept, because only callers of the same back end share loads. */
+export const failOpen = (service: GhostDBService): GhostDBService => {
+  const open = failingOpen.get(service) ?? make(FailOpen.failOpen(backendOf(service)))
+  failingOpen.set(service, open)
+  return open
+}
+
+// The commands on many keys are no members of the service: a wrapper that changes `get` changes `getMany` with it.
+
+type ByKey<A> = Effect.Effect<ReadonlyMap<string, KeyResult<A>>>
+
+export const getMany = (backend: Backend, keys: Iterable<string>): ByKey<Option.Option<Json>> => {
+  const distinct = Batch.distinctKeys(keys)
+  return Effect.map(backend.getMany(distinct.map(ReservedKeys.ofUser)), (results) =>
+    Batch.zip(
+      distinct,
+      results.map((result) => Either.map(result, toOption))
+    )
+  )
+}
+
+export const storeMany = (
+  backend: Backend,
+  command: "put" | "add",
+  pairs: Iterable<readonly [key: string, value: unknown]>,
+  ttl: Ttl = Ttl.forever
+): ByKey<StoreResult> => {
+  const distinct = Batch.distinctEntries(pairs)
+  const entries = Array.from(distinct, ([key, value]) => ({ key: ReservedKeys.ofUser(key), value, ttl }))
+  // A wrapper passes each value to a service, which checks it.
+  const checked = backend.wrapper === undefined ? entries : []
+  return Effect.map(afterWarnings(backend, `${command}Many`, checked, backend[command](entries)), (results) =>
+    Batch.zip(
+      distinct.keys(),
+      results.map((result) => Either.map(result, toStoreResult))
+    )
+  )
+}
+
+export const deleteMany = (backend: Backend, keys: Iterable<string>): ByKey<DeleteResult> => {
+  const distinct = Batch.distinctKeys(keys)
+  return Effect.map(backend.delete(distinct.map(ReservedKeys.ofUser)), (results) => Batch.zip(distinct, results))
+}

@@ -1,0 +1,73 @@
+/**
+ * A server may lose a `flush` like any other write. No list of keys says what it removed, so it is run again: only on
+ * the server that may have lost it, a few times at most, and with a line in the log.
+ *
+ * Tag versions stay. The entries that a restored version was made for are gone from all servers.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Runtime from "effect/Runtime"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import { maxAttempts, type Warn } from "../consistency/Repairs.js"
+import type { Server } from "../servers/Server.js"
+import { type CallEnvironment, now } from "./Call.js"
+import { entryScans } from "./Flush.js"
+
+/**
+ * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and
+ * again must not be emptied each time.
+ */
+const maxRepetitions = 3
+
+const repeated = "GhostDB: Redis may have lost a flush, so this server's entries are removed again"
+const givenUp =
+  "GhostDB: Redis may have lost a flush, which could not be repeated: old values may be back, so flush again"
+
+/** Makes the function that is told when `server` may have lost writes, and `heirs` have its keys. */
+export const make = Effect.fnUntraced(function* (
+  env: CallEnvironment,
+  context: ClientContext.ClientContext,
+  warn: Warn
+): Effect.fn.Return<(server: Server, heirs: ReadonlyArray<Server>) => void> {
+  const runFork = Runtime.runFork(yield* Effect.runtime())
+  /**
+   * The servers that are being scanned, and which repetition that is. A scan may outlast the server's record of its
+   * flush.
+   */
+  const running = new Map<Server, number>()
+  const repetitionsOn = (server: Server) => server.writes.flush?.repetitions ?? running.get(server)
+
+  /**
+   * Scans a server and removes its entries. Each step has its own deadline, so the scan ends however large the database
+   * is. After a restart of the server, the scan starts over.
+   */
+  const repeat = Effect.fnUntraced(function* (server: Server) {
+    const scans = entryScans(env)
+    for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
+      const result = yield* Effect.either(scans.run(server, () => now(env) + env.settings.deadline))
+      // The server may lose the last removals, however long ago the scan began.
+      if (Either.isRight(result)) return server.flushed(repetitionsOn(server) ?? 0)
+      if (attempts === maxAttempts) return warn(givenUp, { ...result.left.failures[0], node: server.name })
+      yield* Effect.sleep("1 second")
+    }
+  })
+
+  return (server, heirs) => {
+    const repetitions = repetitionsOn(server)
+    if (repetitions === undefined) return
+    for (const heir of heirs) {
+      if (repetitions === maxRepetitions) {
+        heir.writes.flush = undefined
+        warn(givenUp, { node: heir.name })
+        continue
+      }
+      heir.flushed(repetitions + 1)
+      warn(repeated, { node: heir.name })
+      const isRunning = running.has(heir)
+      running.set(heir, repetitions + 1)
+      if (isRunning) continue
+      const ended = Effect.sync(() => running.delete(heir))
+      runFork(ClientContext.fork(context, Effect.ensuring(repeat(heir), ended)))
+    }
+  }
+})

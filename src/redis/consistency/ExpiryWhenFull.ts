@@ -1,0 +1,20 @@
+/** Lets a tag expire on a server that is full and evicts nothing. Its entries would otherwise keep their old values. */
+
+import * as Scripts from "../connection/ClaimScripts.js"
+import type { OnReply, ServerConnection } from "../connection/Connection.js"
+import { entryArgs } from "./Claims.js"
+
+/**
+ * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the
+ * script fails too, the version is removed, which invalidates the entries that have recorded it. The callback then
+ * still gets the refusal, so the write is retried.
+ */
+export const despiteFull =
+  (connection: ServerConnection, key: string, text: string | Buffer, seconds: number, onReply: OnReply): OnReply =>
+  (refusal, reply) => {
+    if (refusal?.detail.startsWith("OOM") !== true) return onReply(refusal, reply)
+    Scripts.replace.run(connection, key, ["", ...entryArgs(text, seconds)], (fault) => {
+      if (fault === undefined) onReply(undefined, "OK")
+      else connection.send("unlink", [key], () => onReply(refusal, reply))
+    })
+  }

@@ -1,0 +1,98 @@
+/** Routes a key's commands in a Cluster: to the master of its slot, and then wherever that master redirects them. */
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { OnReply } from "../connection/Connection.js"
+import { Redirection } from "../connection/Faults.js"
+import { mget } from "../connection/Gets.js"
+import { unknownHost } from "../discovery/Layout.js"
+import type { Address } from "../discovery/MasterSource.js"
+import type { Route, Server } from "./Server.js"
+
+export const slotCount = 16_384
+
+/** The remainders of CRC-16/XMODEM for each byte. */
+const remainders = /* @__PURE__ */ Uint16Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte << 8
+  for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1
+  return crc
+})
+
+/** The slot of a key, or of its hash tag, as the specification of Redis Cluster defines it. */
+export const slotOf = (key: string): number => {
+  const open = key.indexOf("{")
+  const close = open < 0 ? -1 : key.indexOf("}", open)
+  let crc = 0
+  for (const byte of Buffer.from(close > open + 1 ? key.slice(open + 1, close) : key)) {
+    crc = ((crc << 8) & 0xffff) ^ (remainders[(crc >> 8) ^ byte] ?? 0)
+  }
+  return crc % slotCount
+}
+
+/**
+ * The target of a moving slot sends a command back unless `ASKING` came first. The detail begins with `ASK`, not with
+ * `NOPERM`, because the command itself is allowed, and is served once the slot has moved.
+ */
+const sentBack: Fault = {
+  reason: "BadReply",
+  detail: "ASK: the servers redirect the command to each other: while a slot moves, the user needs the right +asking"
+}
+
+const unsettled: Fault = { reason: "BadReply", detail: "MOVED: the servers do not agree on who has the key's slot" }
+
+const unnamed: Fault = { reason: "BadReply", detail: "MOVED: the key's server lacks a cluster-announce-hostname" }
+
+/** A slot has moved to a master that discovery has yet to name. */
+const undiscovered = (cause: Fault | undefined): Fault =>
+  cause === undefined
+    ? unsettled
+    : { reason: "Unreachable", detail: `the key's new master cannot be found: ${cause.detail}` }
+
+const ignore = () => {}
+
+/** Gives the servers that `MOVED` and `ASK` name. */
+export interface Redirections {
+  readonly moved: (slot: number, announced: Address) => Server | undefined
+  readonly importing: (announced: Address) => Server
+  readonly refresh: () => void
+  readonly discoveryFault: Fault | undefined
+}
+
+export class ClusterRoute implements Route {
+  server: Server
+
+  constructor(
+    private readonly servers: Redirections,
+    private readonly master: Server
+  ) {
+    this.server = master
+  }
+
+  /** Reads one key by itself. Reads are not batched, since several keys would need a request for each slot. */
+  get(key: string, onReply: OnReply): void {
+    mget(this, [key], [onReply])
+  }
+
+  send(name: string, args: Array<string | Buffer>, onReply: OnReply): void {
+    const go = (server: Server, isAsked: boolean, before: ReadonlyArray<Server>) => {
+      if (isAsked) server.send("asking", [], ignore)
+      server.send(name, args, (fault, reply) => {
+        this.server = server
+        if (!(fault instanceof Redirection)) return onReply(fault, reply)
+        const { host, isForGood, port, slot } = fault.target
+        if (host === unknownHost) {
+          this.servers.refresh()
+          return onReply(unnamed, undefined)
+        }
+        const address = { host: host || (server.address?.host ?? ""), port }
+        const next = isForGood ? this.servers.moved(slot, address) : this.servers.importing(address)
+        const visited = [...before, server]
+        if (next === undefined) return onReply(undiscovered(this.servers.discoveryFault), undefined)
+        if (!visited.includes(next)) return go(next, !isForGood, visited)
+        if (isAsked || !isForGood) return onReply(isAsked ? sentBack : unsettled, undefined)
+        // Where addresses keep their roles, an open connection may still lead to the master from before a failover.
+        for (const one of visited) one.renew()
+        onReply(unsettled, undefined)
+      })
+    }
+    go(this.master, false, [])
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * What a client has written to one server a moment ago. Replication does not wait for writes, and a server may start
+ * again from an older snapshot: then it lacks the last writes, and answers with the values that they replaced.
+ */
+import { crc32 as crc32OfBytes } from "node:zlib"
+import type { JsonText } from "../../core/model/Wire.js"
+import { crc32 } from "../../core/ring/Ring.js"
+
+/**
+ * For how many milliseconds a confirmed write may still be lost. That is longer than a master that is cut off from its
+ * group goes on taking writes: `cluster-node-timeout` in a Cluster, and `min-replicas-max-lag` under Sentinel, both at
+ * their defaults.
+ */
+export const lossWindow = 20_000
+
+/** What a key holds after a write: the checksum of a text, or `nothing`. */
+export type Content = number
+
+/** The content of a key after a delete. */
+export const nothing: Content = 0
+
+export const contentOf = (text: JsonText): Content =>
+  // A native call costs as much as a hundred characters.
+  (typeof text === "string" && text.length < 100 ? crc32(text) : crc32OfBytes(text) | 0) || 1
+
+/** The size of a chunk, in bytes. */
+const size = 1 << 14
+
+/** The byte that ends a key in a chunk. No UTF-8 text has it. */
+const end = 0xff
+
+/**
+ * A buffer of recorded writes. They are kept as bytes, because the garbage collector would copy tens of thousands of
+ * strings again and again.
+ */
+class Chunk {
+  private readonly bytes: Buffer
+  private length = 0
+  /** All writes in this chunk were made before this time. */
+  until = Infinity
+
+  constructor(atLeast: number) {
+    this.bytes = Buffer.allocUnsafe(Math.max(size, atLeast))
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.length + bytes <= this.bytes.length && this.until === Infinity
+  }
+
+  add(key: string, content: Content): void {
+    const { bytes } = this
+    const start = bytes.writeInt32LE(content, this.length)
+    let at = start
+    for (let i = 0; i < key.length; i++) {
+      const code = key.charCodeAt(i)
+      if (code > 0x7f) {
+        at = start + bytes.write(key, start)
+        break
+      }
+      // For short keys, this loop is faster than a native call.
+      bytes[at++] = code
+    }
+    bytes[at++] = end
+    this.length = at
+  }
+
+  *[Symbol.iterator](): Iterator<readonly [key: string, content: Content]> {
+    for (let start = 0; start < this.length; ) {
+      const next = this.bytes.indexOf(end, start + 4)
+      yield [this.bytes.toString("utf8", start + 4, next), this.bytes.readInt32LE(start)]
+      start = next + 1
+    }
+  }
+}
+
+/** A `flush` that has removed a server's entries. The removed keys are not recorded. */
+export interface LastFlush {
+  readonly at: number
+  /** How often the client has run it again. */
+  readonly repetitions: number
+}
+
+export class LastWrites {
+  private chunks: Array<Chunk> = []
+  flush: LastFlush | undefined
+
+  get isEmpty(): boolean {
+    return this.chunks.length === 0 && this.flush === undefined
+  }
+
+  add(key: string, content: Content): void {
+    const bytes = 4 + 3 * key.length + 1
+    let last = this.chunks.at(-1)
+    if (last === undefined || !last.hasRoomFor(bytes)) {
+      last = new Chunk(bytes)
+      this.chunks.push(last)
+    }
+    last.add(key, content)
+  }
+
+  /** Stamps the undated writes with the time `now`, and returns whether there were any. */
+  date(now: number): boolean {
+    const undated = this.chunks.filter(({ until }) => until === Infinity)
+    for (const chunk of undated) chunk.until = now
+    return undated.length > 0
+  }
+
+  /** Forgets what was written until `time`, since the server can be trusted not to lose it. */
+  forget(time: number): void {
+    this.chunks = this.chunks.filter(({ until }) => until > time)
+    if (this.flush !== undefined && this.flush.at <= time) this.flush = undefined
+  }
+
+  /** Removes the writes, and gives what each key should hold. */
+  take(): ReadonlyMap<string, Content> {
+    const contents = new Map<string, Content>()
+    for (const chunk of this.chunks.splice(0)) for (const [key, content] of chunk) contents.set(key, content)
+    return contents
+  }
+}

@@ -1,0 +1,426 @@
+/**
+ * The account of one master: where it is, who it is, whether it answers, and which writes it may still lose. Commands,
+ * repairs and tracking read the account. It keeps a connection to the master, and reconnects whenever the connection
+ * ends.
+ */
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type * as Deadlines from "../../core/runtime/Deadlines.js"
+import { Connection, type OnReply, type ServerConnection } from "../connection/Connection.js"
+import {
+  forgotten,
+  isDemoted,
+  isForbidden,
+  isPassing,
+  isUnwell,
+  needsNoPassword,
+  notConnected,
+  paused,
+  silent
+} from "../connection/Faults.js"
+import { batched } from "../connection/Gets.js"
+import { afterRunningFor, countdown, later, pauseAfter } from "../connection/Timers.js"
+import type { Deployment } from "../deployment/Deployment.js"
+import type { Address } from "../discovery/MasterSource.js"
+import { type Content, LastWrites, lossWindow } from "./LastWrites.js"
+import { WriteGate } from "./WriteGate.js"
+
+export interface ServerEnvironment {
+  readonly deployment: Deployment
+  readonly now: () => number
+  readonly deadlines: Deadlines.Deadlines
+  /** The server has got or lost its connection, or its outage has begun or ended. */
+  readonly changed: (server: Server) => void
+  /** The server has ceased to answer or to serve, so it may have a successor. */
+  readonly failed: () => void
+  /** A different server process may be answering, which may lack the last writes. It has got no command yet. */
+  readonly replaced: (server: Server) => void
+  /** A setting has no effect on this server. */
+  readonly ignored: (warning: string) => void
+}
+
+/** Sends a key's commands. `server` is the server that has got the last command. */
+export interface Route extends ServerConnection {
+  readonly server: Server
+}
+
+/** While a server may lose writes, it is asked at this interval whether it still answers, in milliseconds. */
+const probeInterval = 5000
+
+/** `renew` replaces no connection that is younger than this, in milliseconds. */
+const minAge = 1000
+
+/** A server that was busy answers all its connections together, but one reply may lead by this many milliseconds. */
+const maxLead = 250
+
+const notReady: Fault = {
+  reason: "Reset",
+  detail: "the server is not ready: it may be loading its data, or be a proxy that hangs up at INFO"
+}
+const noMaster: Fault = { reason: "Reset", detail: "the Sentinels name a server that is a replica" }
+const stranger: Fault = { reason: "Reset", detail: "a server of another Cluster has the master's address" }
+const closed: Fault = { reason: "Reset", detail: "the client is closed" }
+
+/** Whether `INFO` is refused by a server that serves other commands. */
+const lacksInfo = (fault: Fault): boolean =>
+  isForbidden(fault.detail) || (fault.detail.startsWith("ERR") && !isPassing(fault))
+
+/** What a new connection finds out. */
+interface Greeting {
+  readonly run: string
+  /** The number by which the server knows the connection, unless a proxy hides it. */
+  readonly clientId: unknown
+}
+
+export class Server implements Route {
+  readonly server = this
+  readonly writes = new LastWrites()
+  readonly get: ServerConnection["get"] = batched(this)
+  address: Address | undefined
+  /** Who should be at the address, according to the Cluster or the Sentinels. */
+  id: string | undefined
+  /** The ID under which every node of the Cluster lists this server. */
+  private node: string | undefined
+  /** The connection, while it takes commands. */
+  connection: Connection | undefined
+  /**
+   * What the log and the topology show while the server counts as dead. Servers close idle connections, so a reset is
+   * an outage only if no other connection follows in time.
+   */
+  outage: Fault | undefined
+  /** Whether there has been no connection for `attemptTimeout`. */
+  isAway = false
+  /** Whether the address has refused the last connection, or has led to a replica or to another Cluster. */
+  isMisplaced = false
+  /** The server's `run_id`, which changes at a restart. It is "" if the user may not ask for it. */
+  private run: string | undefined
+  /** The latest connection, whether or not it takes commands yet. */
+  private attempt: Connection | undefined
+  /** A second connection, which finds out whether the server is silent or only the first connection is dead. */
+  private rival: Connection | undefined
+  private readonly gate = new WriteGate({
+    connect: (onReady, onClose) => this.openProbe(onReady, onClose),
+    after: (millis, f) => afterRunningFor(this.env.deadlines, this.env.now, millis, f),
+    changed: () => this.gateChanged()
+  })
+  /** The `run_id` of the server that the gate's last probe has reached. */
+  private probedRun: string | undefined
+  private clientId: unknown
+  /** Why the last connection has ended. */
+  private failure = notConnected
+  private failures = 0
+  private connectedAt = -Infinity
+  private demotedAt = -Infinity
+  private unwellAt = -Infinity
+  /** Whether the server has refused a command for `attemptTimeout`, and has not recovered since. */
+  private isRefusing = false
+  private isProbing = false
+  private isClosed = false
+  private cancelAttempt = () => {}
+  private cancelTimeout = () => {}
+
+  constructor(
+    readonly name: string,
+    private readonly env: ServerEnvironment
+  ) {
+    this.startTimeout()
+  }
+
+  /**
+   * Why there is no connection. A missing password comes first, since it also keeps discovery from finding a successor.
+   */
+  get fault(): Fault {
+    return (this.isClosed ? undefined : this.env.deployment.login?.fault()) ?? this.failure
+  }
+
+  /** A value that changes when the server may have restarted. */
+  get session(): unknown {
+    return this.run || this.connection
+  }
+
+  /** Whether the server has lately refused a command because of its state, as a master that is cut off does. */
+  get isUnwell(): boolean {
+    return this.env.now() < this.unwellAt + probeInterval
+  }
+
+  /** Connects to `address`, unless `id` is that of the present server. After a redirection, there is no `id`. */
+  locate(address: Address, id?: string, node?: string): void {
+    const isSame = this.address !== undefined && (id === this.id || this.id === undefined)
+    this.id = id
+    this.node = node
+    if (isSame) return
+    this.address = address
+    this.isMisplaced = false
+    this.connect()
+  }
+
+  /** Replaces a connection that leads to another server than its address does now. */
+  renew(): void {
+    if (this.connection !== undefined && this.env.now() >= this.connectedAt + minAge) this.connect()
+  }
+
+  send(name: string, args: Array<string | Buffer>, onReply: OnReply): void {
+    // The failure comes in a later turn, so that a caller who retries at once cannot starve the reconnection.
+    const fault = this.connection === undefined ? this.fault : this.gate.refusalOf(name, args)
+    if (fault === undefined) this.connection?.send(name, args, onReply)
+    else setImmediate(onReply, fault, undefined)
+  }
+
+  /** Whether a command with this fault should fail without a retry, because other commands have waited in vain. */
+  isHopeless(fault: Fault): boolean {
+    const { gate } = this
+    return this.isAway || (this.isRefusing && isUnwell(fault)) || (gate.isHopeless && fault === gate.fault)
+  }
+
+  /** Records that a command has been retried for `attemptTimeout`, and has ended with `fault`. */
+  exhausted(fault: Fault): void {
+    this.isRefusing ||= isUnwell(fault)
+  }
+
+  /**
+   * Records a served command. A server may serve some commands and refuse others, so it counts as refusing until
+   * `attemptTimeout` after its last refusal.
+   */
+  served(): void {
+    if (this.isRefusing) this.isRefusing = this.env.now() < this.unwellAt + this.attemptTimeout
+  }
+
+  /** Records a confirmed write, after which the key holds `content`. */
+  wrote(key: string, content: Content): void {
+    this.writes.add(key, content)
+    this.startProbing()
+  }
+
+  /** The server has confirmed a flush, or is about to get it again. */
+  flushed(repetitions: number): void {
+    this.writes.flush = { at: this.env.now(), repetitions }
+    this.startProbing()
+  }
+
+  /** Notes why the server cannot be reached. */
+  fail(fault: Fault): void {
+    // A refusal says more than a closed connection, so it stays the reason until the server serves commands.
+    if (fault.reason !== "Reset" || this.failure.reason !== "BadReply") this.failure = fault
+    if (fault.reason !== "Reset" || this.isAway || this.outage !== undefined) this.outage = this.fault
+    this.failures++
+    this.env.changed(this)
+  }
+
+  /**
+   * Ends the account. When the client closes (`isEnd`), commands that were sent still go out: nobody waits for the
+   * release of a claim, which may be the last thing that a short program does.
+   */
+  close(isEnd: boolean): void {
+    this.isClosed = true
+    this.isAway = isEnd
+    this.connection = undefined
+    this.cancelAttempt()
+    this.cancelTimeout()
+    this.rival?.close()
+    this.gate.stop()
+    if (isEnd) this.failure = closed
+    if (isEnd) this.attempt?.end(closed)
+    else this.attempt?.close()
+  }
+
+  private get attemptTimeout(): number {
+    return this.env.deployment.settings.attemptTimeout
+  }
+
+  private startTimeout(): void {
+    this.cancelTimeout = afterRunningFor(this.env.deadlines, this.env.now, this.attemptTimeout, () => {
+      this.isAway = true
+      if (this.failures > 0) this.outage = this.fault
+      this.env.changed(this)
+    })
+  }
+
+  private connect(): void {
+    const { address, attempt } = this
+    if (address === undefined || this.isClosed) return
+    attempt?.close()
+    this.cancelAttempt()
+    this.attempt = this.open(address, (connection, greeting) => this.adopt(connection, greeting, this.attemptTimeout))
+  }
+
+  private openProbe(onReady: () => void, onClose: (fault: Fault) => void): Connection {
+    const greeted = (_: Connection, { run }: Greeting) => {
+      this.probedRun = run
+      onReady()
+    }
+    // The gate probes only while the server has a connection, and so an address.
+    return this.open(this.address as Address, greeted, onClose)
+  }
+
+  private gateChanged(): void {
+    const { fault } = this.gate
+    if (fault !== undefined) this.outage = fault
+    // If the probe has reached another server that takes writes, the connection still leads to the replica.
+    if (fault === undefined && this.probedRun !== this.run) this.connect()
+    else this.endOutage()
+  }
+
+  private open(
+    address: Address,
+    onReady: (connection: Connection, greeting: Greeting) => void,
+    onClose?: (fault: Fault) => void
+  ): Connection {
+    const { deployment } = this.env
+    let isGreeting = false
+    const connection: Connection = new Connection(() => deployment.dial(address), deployment.settings, {
+      onOpen: () => {
+        isGreeting = true
+        this.greet(connection).then(
+          (greeting) => connection.fault === undefined && onReady(connection, greeting),
+          (fault: Fault) => connection.close(fault)
+        )
+      },
+      onClose: (fault) => {
+        onClose?.(fault)
+        if (connection === this.rival) this.rival = undefined
+        if (connection !== this.attempt) return
+        this.lose(isGreeting && !this.connection && fault === notConnected ? notReady : fault)
+      },
+      onRefusal: (fault) => this.refused(connection, fault),
+      onStall: () => this.challenge(connection, address)
+    })
+    return connection
+  }
+
+  /**
+   * Replaces a silent connection if the server answers only a new one. A busy server answers both, so it keeps its
+   * connection, and gets no command twice.
+   */
+  private challenge(old: Connection, address: Address): void {
+    if (old !== this.connection || this.rival !== undefined || !old.canDiscard) return
+    // A proxy that answers the greeting by itself does not show whether its server is busy.
+    if (this.run === "" && this.clientId === undefined) return
+    const heard = old.socket?.bytesRead
+    const { attemptTimeout, deadline } = this.env.deployment.settings
+    const lead = Math.min(maxLead, attemptTimeout, deadline / 8)
+    const left = deadline - old.stallAfter - lead
+    this.rival = this.open(address, (rival, greeting) => {
+      const decide = () => (old.socket?.bytesRead === heard ? this.replace(old, rival, greeting, left) : rival.close())
+      countdown(lead, () => rival === this.rival || undefined, decide)()
+    })
+  }
+
+  /** Replaces `old` with `rival`. `left` is the time until the deadline of the command that has had no reply. */
+  private replace(old: Connection, rival: Connection, greeting: Greeting, left: number): void {
+    // A proxy may still hold commands of the old connection, which must not arrive after later ones.
+    const isKnown = this.clientId !== undefined && greeting.run !== "" && greeting.run === this.run
+    if (isKnown) rival.send("client", ["kill", "id", String(this.clientId)], () => {})
+    this.rival = undefined
+    this.attempt = rival
+    this.gate.shut(paused)
+    old.close(forgotten)
+    this.adopt(rival, greeting, left)
+  }
+
+  /** Finds out whether the server is ready, and who it is. The promise is rejected with a `Fault`. */
+  private async greet(connection: Connection): Promise<Greeting> {
+    const { env, node } = this
+    const { db, isUnderSentinel } = env.deployment
+    if (db !== 0) await this.select(connection, db)
+    const [info, hello, nodes] = await Promise.all([
+      connection.ask("info").then(String, (fault) => (lacksInfo(fault) ? "" : Promise.reject(fault))),
+      // Unlike `CLIENT ID`, this needs no right.
+      connection.ask("hello").catch(() => undefined),
+      node === undefined ? "" : connection.ask("cluster", "NODES").then(String, () => "")
+    ])
+    if (/^loading:1/m.test(info)) return Promise.reject(notReady)
+    if (isUnderSentinel && /^role:slave/m.test(info)) return Promise.reject(noMaster)
+    // Another pod may have got the address.
+    if (node !== undefined && nodes.includes("myself") && !nodes.includes(node)) return Promise.reject(stranger)
+    const [, run = ""] = /^run_id:(\w+)/m.exec(info) ?? []
+    return { run, clientId: Array.isArray(hello) && hello.includes("id") ? hello[hello.indexOf("id") + 1] : undefined }
+  }
+
+  /** Lets a connection take commands. If the gate is shut, writes wait up to `patience` milliseconds for it to open. */
+  private adopt(connection: Connection, { clientId, run }: Greeting, patience: number): void {
+    const isReplaced = this.run !== undefined && (run === "" || run !== this.run)
+    this.run = run
+    this.probedRun = run
+    this.clientId = clientId
+    this.connection = connection
+    this.connectedAt = this.env.now()
+    this.failure = notConnected
+    this.failures = 0
+    this.isAway = false
+    this.isMisplaced = false
+    this.cancelTimeout()
+    this.gate.check(patience)
+    if (isReplaced) this.env.replaced(this)
+    this.startProbing()
+    this.endOutage()
+  }
+
+  private select(connection: Connection, db: number): Promise<unknown> {
+    return connection.ask("select", `${db}`).catch((fault: Fault) => {
+      const isLasting = !isPassing(fault) && !fault.detail.startsWith("NOAUTH")
+      if (!isLasting || this.env.deployment.isDbOptional !== true) return Promise.reject(fault)
+      return this.env.ignored(`GhostDB ignores the client's db: ${db}, as the client itself does: ${fault.detail}`)
+    })
+  }
+
+  /**
+   * Ends the outage if the server has recovered. A new connection alone ends no outage while writes are held back, or
+   * soon after a refusal as a replica: the address may lead to masters and replicas by turns.
+   */
+  private endOutage(): void {
+    if (this.connection === undefined) return
+    const end = this.demotedAt + this.attemptTimeout
+    if (this.env.now() < end) this.env.deadlines.add(end, () => this.endOutage())
+    else if (this.gate.fault === undefined) this.outage = undefined
+    this.env.changed(this)
+  }
+
+  private lose(fault: Fault): void {
+    if (this.isClosed) return
+    if (this.connection !== undefined) this.startTimeout()
+    if (fault === silent || isDemoted(fault)) this.gate.shut(fault === silent ? paused : fault)
+    this.connection = undefined
+    this.rival?.close()
+    this.gate.stop()
+    this.isMisplaced = fault === noMaster || fault === stranger || fault.reason === "Refused"
+    this.fail(fault)
+    // If the function that gives the password has failed, the longest pause keeps it from being called again at once.
+    const pause = pauseAfter(fault.reason === "Unreachable" ? Infinity : this.failures)
+    this.cancelAttempt = later(pause, () => this.connect())
+    if (this.failures === 1) this.env.failed()
+  }
+
+  private refused(connection: Connection, fault: Fault): void {
+    if (needsNoPassword(fault)) this.env.ignored("GhostDB ignores the password, since Redis asks for none")
+    if (isUnwell(fault)) {
+      const isNew = !this.isUnwell
+      this.unwellAt = this.env.now()
+      if (isNew) this.env.failed()
+    }
+    if (!isDemoted(fault) || connection !== this.connection) return
+    this.demotedAt = this.env.now()
+    // The address may lead to the new master by now.
+    connection.close(fault)
+  }
+
+  /**
+   * Starts to ping the server until its last writes are safe. A write is forgotten only when the server has answered
+   * long after it, and not when time has merely passed: however long a failover takes, it can lose the last writes
+   * before the master fell silent.
+   */
+  private startProbing(since?: number): void {
+    if (this.isProbing || this.connection === undefined || this.writes.isEmpty) return
+    this.isProbing = true
+    const { deadlines, now } = this.env
+    deadlines.add((since ?? now()) + probeInterval, () => {
+      const sentAt = now()
+      // A master that is cut off from its group answers, but takes no writes.
+      const isCutOff = !this.writes.date(sentAt) && sentAt < this.unwellAt + lossWindow
+      this.send("ping", [], (fault) => {
+        const hasAnswered = fault === undefined || isForbidden(fault.detail)
+        if (hasAnswered && !isCutOff) this.writes.forget(sentAt - lossWindow)
+        this.isProbing = false
+        this.startProbing(sentAt)
+      })
+    })
+  }
+}

@@ -1,0 +1,272 @@
+/** The masters of one server, of a group under Sentinel, or of a Cluster, and which of them has a key. */
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import * as Deadlines from "../../core/runtime/Deadlines.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { fieldOf } from "../connection/Fields.js"
+import type { Deployment } from "../deployment/Deployment.js"
+import { Directory } from "../discovery/Directory.js"
+import { type Address, type Master, nameOf } from "../discovery/MasterSource.js"
+import { ClusterRoute, slotCount, slotOf } from "./ClusterRoute.js"
+import { lossWindow } from "./LastWrites.js"
+import { type Route, Server, type ServerEnvironment } from "./Server.js"
+
+export interface ServersEvents {
+  /** The masters have changed, or whether one of them answers. */
+  readonly changed: () => void
+  /** The last writes to `server` may be lost. Its keys belong to `heirs`, which have got no command for them yet. */
+  readonly doubt?: (server: Server, heirs: ReadonlyArray<Server>) => void
+  /** A setting has no effect on a server. Each warning comes once. */
+  readonly ignored?: (warning: string) => void
+}
+
+export interface ServersOptions extends Pick<ServerEnvironment, "deployment" | "now" | "deadlines"> {
+  readonly warn: (message: string) => void
+}
+
+export class Servers {
+  /**
+   * The servers that take writes, connected or not. Until a Cluster has answered, its first address stands for them.
+   */
+  masters: readonly [Server, ...Array<Server>]
+  /** A text that changes with the masters and their slots. */
+  layout = ""
+  /**
+   * These callbacks wait for a server. They are called when a server answers or is given up, and when the masters
+   * change.
+   */
+  readonly waiting = new Set<() => void>()
+  /** These callbacks are told each time that a server without slots is found to import one. */
+  readonly onImport = new Set<(announced: Address) => void>()
+  /** These callbacks are told when another server has taken the place of a master. */
+  readonly onDoubt = new Set<() => void>()
+  private readonly byName = new Map<string, Server>()
+  private slots: Array<Server | undefined> = []
+  /** The servers that have no slot yet but are importing one, and when a command was last redirected to each. */
+  private readonly importers = new Map<Server, number>()
+  private directory: Directory | undefined
+  private events: ServersEvents | undefined
+  private readonly env: ServerEnvironment
+  private isClosed = false
+
+  constructor(private readonly options: ServersOptions) {
+    const warned = new Set<string>()
+    this.env = {
+      ...options,
+      changed: ({ connection, isAway }) => this.changed(connection !== undefined || isAway),
+      failed: () => this.refresh(),
+      replaced: (server) => this.doubt(server, [server]),
+      ignored: (warning) => {
+        if (!warned.has(warning)) this.events?.ignored?.(warning)
+        warned.add(warning)
+      }
+    }
+    this.masters = [this.add(options.deployment.name)]
+  }
+
+  /** Connects. */
+  start(events: ServersEvents): void {
+    const { deployment, warn } = this.options
+    const [first] = this.masters
+    this.events = events
+    const { source } = deployment
+    if (typeof source !== "function") first.locate(source)
+    else {
+      this.directory = new Directory(source, deployment.settings, {
+        found: (masters) => this.follow(masters),
+        failed: (fault) => first.address === undefined && this.masters[0] === first && first.fail(fault),
+        isTroubled: () => this.masters.some(({ connection, isUnwell }) => connection === undefined || isUnwell),
+        occasion: () => ({
+          isSuspect: this.masters.some(({ isAway, isMisplaced, isUnwell }) => isAway || isMisplaced || isUnwell),
+          isConnected: this.masters.some(({ connection }) => connection !== undefined)
+        }),
+        warn
+      })
+    }
+  }
+
+  /** The name that stands in failures which belong to no server in particular. */
+  get name(): string {
+    return this.options.deployment.name
+  }
+
+  /** Whether the keys of one command must be in one slot. */
+  get isCluster(): boolean {
+    return this.options.deployment.isCluster
+  }
+
+  /** Why discovery cannot ask who the masters are; undefined while it can. */
+  get discoveryFault(): Fault | undefined {
+    return this.options.deployment.login?.fault() ?? this.directory?.fault
+  }
+
+  /** The masters, and the servers that have entries of a moving slot before they have a slot. */
+  get holders(): ReadonlyArray<Server> {
+    return [...this.masters, ...this.importers.keys()]
+  }
+
+  /** The master of a key. If the key's slot has no master, this is the first master, which reports that. */
+  of(key: string): Server {
+    return (this.isCluster ? this.slots[slotOf(key)] : undefined) ?? this.masters[0]
+  }
+
+  /** The route for the commands on a key. */
+  route(key: string): Route {
+    return this.isCluster ? new ClusterRoute(this, this.of(key)) : this.masters[0]
+  }
+
+  /** Asks who the masters are, beginning with the node `from`. `then` is told whether any node has answered. */
+  refresh(from?: Address, then?: (isKnown: boolean) => void): void {
+    if (this.directory === undefined) then?.(true)
+    else this.directory.refresh(from, then)
+  }
+
+  /** Finds out now whether the addresses in the options have moved to other servers. */
+  checkSeeds(): void {
+    void this.directory?.seeds.survey()
+  }
+
+  /**
+   * Follows a `MOVED`. Gives the slot's master, unless that server is new among the masters: it may have been a replica
+   * that lacks the last writes, so it gets commands only when the whole layout shows whose place it has taken.
+   */
+  moved(slot: number, announced: Address): Server | undefined {
+    const address = this.options.deployment.translate(announced)
+    const server = this.masters.find(({ name }) => name === nameOf(address))
+    if (server === undefined) this.refresh(address)
+    else if (slot < slotCount) this.slots[slot] = server
+    return server
+  }
+
+  /** Gives the server that is importing a slot. */
+  importing(announced: Address): Server {
+    const address = this.options.deployment.translate(announced)
+    const server = this.byName.get(nameOf(address)) ?? this.add(nameOf(address))
+    if (server.address === undefined) server.locate(address)
+    if (this.masters.includes(server)) return server
+    const isNew = !this.importers.has(server)
+    this.importers.set(server, this.options.now())
+    if (isNew) this.changed(false)
+    for (const tell of this.onImport) tell(announced)
+    return server
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.options.deployment.login?.interrupt()
+    this.directory?.close()
+    for (const server of this.byName.values()) server.close(true)
+    this.wake()
+  }
+
+  private add(name: string): Server {
+    const server = new Server(name, this.env)
+    // A redirection may arrive after the client has closed.
+    if (this.isClosed) server.close(true)
+    this.byName.set(name, server)
+    return server
+  }
+
+  private doubt(server: Server, heirs: ReadonlyArray<Server>): void {
+    this.events?.doubt?.(server, heirs)
+    for (const tell of this.onDoubt) tell()
+  }
+
+  private wake(): void {
+    for (const go of [...this.waiting]) go()
+  }
+
+  /** Reports a change. `decides` says whether the waiting commands are woken, since they can go on or give up. */
+  private changed(decides: boolean): void {
+    this.events?.changed()
+    if (!decides) return
+    this.wake()
+    // Commands that were refused in this turn of the event loop have not begun to wait yet.
+    setImmediate(() => this.wake())
+  }
+
+  /** Takes over the masters that the Cluster or the Sentinels name. */
+  private follow(found: ReadonlyArray<Master>): void {
+    const before = this.masters
+    const listed = new Set<Server>()
+    const slots: Array<Server | undefined> = new Array(this.isCluster ? slotCount : 0)
+    for (const { address, id, listedAs, name, slots: [first, last] = [0, -1] } of found) {
+      const server = this.byName.get(name) ?? this.add(name)
+      if (!listed.has(server)) server.locate(address, id, listedAs)
+      listed.add(server)
+      this.importers.delete(server)
+      slots.fill(server, first, last + 1)
+    }
+    const left = before.filter((server) => !listed.has(server))
+    const gone = left.flatMap((server) => {
+      const own = this.slots.flatMap((owner, slot) => (owner === server ? [slot] : []))
+      const heirs = [...new Set(own.flatMap((slot) => slots[slot] ?? []))]
+      if (own.length === 0 || heirs.length > 0) return [{ heirs, server }]
+      // This master is missing from the answer, but no other has its slots. The node that answered may not know it yet,
+      // or may take it for dead, so the master keeps its slots.
+      for (const slot of own) slots[slot] = server
+      listed.add(server)
+      return []
+    })
+    const [first = before[0], ...rest] = listed
+    this.masters = [first, ...rest]
+    this.slots = slots
+    this.layout = found.map(({ id, slots }) => `${id} ${slots}`).join()
+    for (const [server, usedAt] of this.importers) {
+      if (this.options.now() > usedAt + lossWindow) gone.push({ heirs: [], server })
+    }
+    for (const { heirs, server } of gone) this.retire(server, heirs, before)
+    if (gone.length > 0 || this.masters.length !== before.length) this.changed(true)
+  }
+
+  /**
+   * Gives up a server that is no master any more. A server that answers, and whose slots have gone to other masters,
+   * has handed its keys over and lost nothing.
+   */
+  private retire(server: Server, heirs: ReadonlyArray<Server>, masters: ReadonlyArray<Server>): void {
+    const promoted = heirs.filter((heir) => !masters.includes(heir))
+    const isDoubtful = promoted.length > 0 || (server.address !== undefined && server.connection === undefined)
+    this.byName.delete(server.name)
+    this.importers.delete(server)
+    server.close(false)
+    if (isDoubtful) this.doubt(server, promoted)
+  }
+}
+
+/** The servers, which are not connected before `start`. The connections close with the scope. */
+export const make = Effect.fnUntraced(function* (
+  deployment: Deployment,
+  deadlines: Deadlines.Deadlines
+): Effect.fn.Return<Servers, never, Scope.Scope> {
+  const clock = yield* Effect.clock
+  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const warn = (message: string) => void runFork(Effect.logWarning(message))
+  return yield* Effect.acquireRelease(
+    Effect.sync(() => new Servers({ deployment, deadlines, now: () => Fibers.now(clock), warn })),
+    (servers) => Effect.sync(() => servers.close())
+  )
+})
+
+/** Whether a server belongs to a Cluster. Waits until it answers. */
+export const belongsToCluster = Effect.fnUntraced(function* (deployment: Deployment) {
+  const servers = yield* make(deployment, yield* Deadlines.make(false))
+  return yield* Effect.async<boolean>((resume) => {
+    const answer = (isCluster: boolean) => resume(Effect.succeed(isCluster))
+    // A failure that is no refusal has ended the connection, and the next connection asks again.
+    const ask = () => {
+      const { connection } = servers.masters[0]
+      connection?.send("cluster", ["SLOTS"], (fault) => {
+        if (fault === undefined) return answer(true)
+        if (fault.reason !== "BadReply") return
+        if (!fault.detail.startsWith("NOPERM")) return answer(false)
+        // `HELLO` needs no right. If it shows a Cluster, the first command names the right that is missing.
+        connection.send("hello", [], (fault, hello) => {
+          if (fault === undefined || fault.reason === "BadReply") answer(fieldOf(hello, "mode") === "cluster")
+        })
+      })
+    }
+    servers.start({ changed: ask })
+  })
+}, Effect.scoped)

@@ -1,0 +1,62 @@
+/** The servers as the client sees them, for `GhostDB.topology` and the log. */
+import * as DateTime from "effect/DateTime"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type * as Stream from "effect/Stream"
+import type { DeadNode, LiveNode, Topology } from "../../core/model/Topology.js"
+import * as Latest from "../../core/runtime/Latest.js"
+import type { Server } from "./Server.js"
+
+export interface Changes {
+  /** The current state, then its changes, until the scope closes. */
+  readonly changes: Stream.Stream<Topology>
+  /** Reads the accounts of the masters again. */
+  readonly changed: (masters: ReadonlyArray<Server>) => void
+}
+
+const none: Topology = { live: [], dead: [], placement: "ring", leader: Option.none() }
+
+const names = (nodes: ReadonlyArray<{ readonly node: string }>) => nodes.map(({ node }) => node).join()
+
+/** Gives the topology from the accounts of the masters. It is the same object if no server has changed. */
+const next = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Utc): Topology => {
+  const live: Array<LiveNode> = []
+  const dead: Array<DeadNode> = []
+  for (const { name: node, outage: fault } of masters) {
+    if (fault === undefined) {
+      live.push(before.live.find((known) => known.node === node) ?? { node, dialect: Option.none(), since: now })
+    } else {
+      const since = before.dead.find((known) => known.node === node)?.since ?? now
+      dead.push({ node, failure: { node, ...fault }, since })
+    }
+  }
+  const isSame = names(live) === names(before.live) && names(dead) === names(before.dead)
+  return isSame ? before : { ...none, live, dead }
+}
+
+/** Logs which servers do not answer any more, and which do again. */
+const log = (before: Topology, after: Topology): Effect.Effect<void> =>
+  Effect.forEach(
+    [
+      ...after.dead
+        .filter(({ node }) => !before.dead.some((known) => known.node === node))
+        .map(({ failure }) => Effect.logWarning("GhostDB: Redis does not answer").pipe(Effect.annotateLogs(failure))),
+      ...after.live
+        .filter(({ node }) => before.dead.some((known) => known.node === node))
+        .map(({ node }) => Effect.logInfo("GhostDB: Redis answers again").pipe(Effect.annotateLogs({ node })))
+    ],
+    (line) => line,
+    { discard: true }
+  )
+
+/** Makes the topology, which starts without servers. */
+export const make = Effect.fnUntraced(function* (): Effect.fn.Return<Changes, never, Scope.Scope> {
+  const servers = yield* Latest.make(none, { onUpdate: log })
+  const runFork = Runtime.runFork(yield* Effect.runtime())
+  return {
+    changes: servers.changes,
+    changed: (masters) => void runFork(servers.update((before, now) => next(before, masters, DateTime.unsafeMake(now))))
+  }
+})

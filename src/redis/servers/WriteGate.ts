@@ -1,0 +1,104 @@
+/**
+ * Keeps writes from a server that answers reads, but may not take writes: it has paused them, or has become a replica.
+ * A paused write would hold up all reads behind it, and a new connection says nothing about writes. So a probe on a
+ * connection of its own finds out when writes work again.
+ */
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { mark } from "../connection/ClaimScripts.js"
+import type { Connection } from "../connection/Connection.js"
+import { isDemoted, silent } from "../connection/Faults.js"
+import { later } from "../connection/Timers.js"
+
+export interface GateEnvironment {
+  /** Makes another connection to the server's address. */
+  readonly connect: (onReady: () => void, onClose: (fault: Fault) => void) => Connection
+  /** Calls `f` after so many milliseconds. Returns a function that cancels it. */
+  readonly after: (millis: number, f: () => void) => () => void
+  /** Called when the gate opens, and when writes have waited in vain (`isHopeless`). */
+  readonly changed: () => void
+}
+
+/** The milliseconds between two probes of a replica: while writes wait, while they fail, and while there are none. */
+const pauses = { waiting: 50, failing: 250, idle: 1000 }
+
+/** The key of a command that Redis holds back while it pauses writes, as it does with every script. */
+const keyOfWrite = (name: string, args: ReadonlyArray<string | Buffer>): string | Buffer | undefined => {
+  if (name === "set" || name === "unlink" || name === "lrem") return args[0]
+  return name === "evalsha" || name === "eval" ? args[2] : undefined
+}
+
+export class WriteGate {
+  /** Why writes are not sent; undefined while they are. */
+  fault: Fault | undefined
+  /** Whether writes have waited in vain, so that further ones fail at once. */
+  isHopeless = false
+  /** The key of the last write. The probe uses it, since it is in the server's slots and in the user's rights. */
+  private key: string | Buffer | undefined
+  /** Whether a write was turned away since the last probe. */
+  private isWanted = false
+  private cancelProbe = () => {}
+  private cancelTimeout = () => {}
+
+  constructor(private readonly env: GateEnvironment) {}
+
+  /** Gives the reason why a command must not be sent, if there is any. */
+  refusalOf(name: string, args: ReadonlyArray<string | Buffer>): Fault | undefined {
+    const key = keyOfWrite(name, args)
+    if (key === undefined) return undefined
+    this.key = key
+    this.isWanted = true
+    return this.fault
+  }
+
+  /** Shuts the gate, because the server's connection has ended in a way that a write may have caused. */
+  shut(fault: Fault): void {
+    if (this.key !== undefined) this.fault = fault
+  }
+
+  /** The server has a new connection. If the gate is shut, writes wait `patience` milliseconds for the probe. */
+  check(patience: number): void {
+    this.stop()
+    this.isHopeless = false
+    if (this.fault === undefined) return
+    this.cancelTimeout = this.env.after(patience, () => {
+      this.isHopeless = true
+      this.env.changed()
+    })
+    this.probe()
+  }
+
+  /** Ends the probe, because the server has no connection. */
+  stop(): void {
+    this.cancelProbe()
+    this.cancelTimeout()
+  }
+
+  /** Sends the probe: an `LREM` of a claim that nobody has. A paused server answers it as soon as the pause ends. */
+  private probe(): void {
+    let isOver = false
+    const cancel = () => {
+      isOver = true
+      probe.close()
+    }
+    const end = (fault: Fault | undefined) => {
+      if (isOver) return
+      cancel()
+      if (fault === silent) return this.probe()
+      // Any failure but `READONLY` opens the gate, so that a probe that cannot work holds back no writes.
+      if (fault === undefined || !isDemoted(fault)) return this.open()
+      const pause = this.isHopeless ? (this.isWanted ? pauses.failing : pauses.idle) : pauses.waiting
+      this.fault = fault
+      this.isWanted = false
+      this.cancelProbe = later(pause, () => this.probe())
+    }
+    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", mark], end), end)
+    this.cancelProbe = cancel
+  }
+
+  private open(): void {
+    this.cancelTimeout()
+    this.fault = undefined
+    this.isHopeless = false
+    this.env.changed()
+  }
+}

@@ -1,0 +1,105 @@
+/** The command `count`, by which a node counts a rate limit. `core/model/RateLimitProtocol.ts` explains it. */
+
+import type { Dialect } from "../../core/model/Dialect.js"
+import { parse, stringOf } from "../../core/model/JsonCodec.js"
+import * as RateCount from "../../core/model/RateCount.js"
+import { type CountRequest, elsewhere, isCountRequest, maxLead, onServer } from "../../core/model/RateLimitProtocol.js"
+import { serverSlack, Ttl, ttlForServer } from "../../core/model/Ttl.js"
+import type { JsonText } from "../../core/model/Wire.js"
+import type { Write } from "./Keyspace.js"
+import { type NodeReply, ok } from "./ServerDialect.js"
+
+/** The reply to the last request of a sender that changed the count. */
+type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
+
+const isReceipt = (u: unknown): u is Receipt =>
+  Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
+
+/**
+ * The number of receipts that a count keeps in its own entry. Further senders get an entry each, so that the count stays
+ * small. Redis has a lower limit, because its scripts parse receipts more slowly.
+ */
+const fewOnNodes = 16
+
+/** No request and no count is longer. Parsing a large value would take many times its size in memory. */
+const maxLength = 100_000
+
+// In v1, a value is a document inside a string.
+const documentOf = (dialect: Dialect, json: JsonText | undefined): unknown => {
+  if (json === undefined || json.length > maxLength) return undefined
+  const value = parse(stringOf(json))
+  return dialect === "v1" && typeof value === "string" ? parse(value) : value
+}
+
+const valueOf = (dialect: Dialect, document: string): string => (dialect === "v1" ? JSON.stringify(document) : document)
+
+/** Reads the value of a request; undefined if it is malformed. */
+export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest | undefined => {
+  const request = documentOf(dialect, value)
+  return isCountRequest(request) ? request : undefined
+}
+
+export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
+
+/**
+ * Whether a key holds a count, also one that is kept for another node or by the clients. Such an entry is spent
+ * `serverSlack` before it expires.
+ */
+export const isCountKey = (key: string): boolean => key.includes("\u0001RateLimiter:") && /:head[01]$/.test(key)
+
+/** Returns the value of the reply, and what to store if the count has changed. */
+export const count = (
+  dialect: Dialect,
+  { inherited, retriedFor, sender, serial, takes }: CountRequest,
+  key: string,
+  read: (key: string) => JsonText | undefined,
+  now: number,
+  fewReceipts = fewOnNodes
+): { readonly reply: string; readonly writes?: ReadonlyArray<Write> } => {
+  const document = documentOf(dialect, read(key))
+  const stored = RateCount.isVersion(document) ? document : undefined
+  const isOwn = stored !== undefined && stored.number % 2 === 0
+  if (stored !== undefined && !isOwn && inherited === undefined) {
+    return { reply: valueOf(dialect, JSON.stringify({ now, isForeign: true })) }
+  }
+  const receipts =
+    isOwn && "receipts" in stored && Array.isArray(stored.receipts) ? stored.receipts.filter(isReceipt) : []
+  const receiptKey = `${key}:${sender}:receipt`
+  const pointer = receipts.find((receipt) => receipt[0] === elsewhere && receipt[2] > now)
+  const apart = pointer && documentOf(dialect, read(receiptKey))
+  const repeated = (isReceipt(apart) ? [...receipts, apart] : receipts).find(
+    (receipt) => receipt[0] === sender && receipt[1] >= serial
+  )
+  if (repeated !== undefined) return { reply: valueOf(dialect, repeated[3]) }
+
+  const last = !isOwn && inherited !== undefined && inherited.number >= (stored?.number ?? 0) ? inherited : stored
+  const found =
+    last !== undefined && last.count.at > now + maxLead
+      ? RateCount.shifted(last.count, now - last.count.at)
+      : last?.count
+  const reply = JSON.stringify({ now, count: found })
+  const next = RateCount.after(takes, found, now)
+  if (next === undefined || (isOwn && next === stored.count)) return { reply: valueOf(dialect, reply) }
+
+  const others = receipts.filter((receipt) => receipt !== pointer && receipt[0] !== sender && receipt[2] > now)
+  const receipt: Receipt = [sender, serial, now + retriedFor, reply]
+  const isCrowded = pointer !== undefined || others.length >= fewReceipts
+  const version = {
+    id: `${sender}-${serial}`,
+    first: onServer,
+    number: 2 * Math.floor((last?.number ?? 0) / 2) + 2,
+    count: next,
+    receipts: [...others, isCrowded ? [elsewhere, 0, Math.max(pointer?.[2] ?? 0, receipt[2]), ""] : receipt]
+  }
+  const put = (key: string, document: unknown, expiresAt: number): Write => ({
+    _tag: "Put",
+    key,
+    entry: { value: valueOf(dialect, JSON.stringify(document)), expiresAt }
+  })
+  const left = Math.max(0, Math.ceil(next.until - now))
+  const counted = put(key, version, ttlForServer(left) === Ttl.forever ? Infinity : now + left + serverSlack)
+  return {
+    reply: valueOf(dialect, reply),
+    writes: isCrowded ? [put(receiptKey, receipt, receipt[2]), counted] : [counted]
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * Lets long requests give way to short ones. One of them is answered in each turn of the event loop, and between two
+ * turns the node answers whatever short requests have arrived on other connections.
+ */
+
+import type { Unfinished } from "./PartialRequests.js"
+
+/** A request is long from this many bytes on. Checking a shorter one takes less than half a millisecond. */
+const longRequest = 128 * 1024
+
+export class Turns {
+  /** What continues each connection that waits, in the order in which they came. */
+  private readonly waiting: Array<() => void> = []
+
+  constructor(private readonly unfinished: Unfinished) {}
+
+  /**
+   * Whether a request of that many bytes should wait. Requests that wait keep their memory, so none does while that
+   * could make the node refuse others.
+   */
+  shouldWait(bytes: number): boolean {
+    return bytes >= longRequest && this.unfinished.bytes <= this.unfinished.limit / 2
+  }
+
+  /** Calls `resume` in a turn of its own. */
+  wait(resume: () => void): void {
+    if (this.waiting.push(resume) === 1) setImmediate(this.next)
+  }
+
+  private readonly next = (): void => {
+    const resume = this.waiting.shift()
+    if (this.waiting.length > 0) setImmediate(this.next)
+    resume?.()
+  }
+}

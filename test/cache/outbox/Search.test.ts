@@ -1,0 +1,19 @@
+import { expect, it } from "@effect/vitest"
+import { Effect } from "effect"
+import type * as Notes from "../../../src/cache/outbox/apply/Notes.js"
+import * as Search from "../../../src/cache/outbox/apply/Search.js"
+
+it.effect("a survey of no lanes leaves a cursor from which a glance can start", () =>
+  Effect.gen(function* () {
+    const moment = { snapshot: { next: 700, running: [] }, roughStamp: "" }
+    const notes: Pick<Notes.Notes, "heads"> = { heads: () => Effect.succeed({ ...moment, heads: [] }) }
+    const settings = {
+      notes: notes as Notes.Notes,
+      lanes: [],
+      cursors: Search.start,
+      window: undefined,
+      isLeased: false
+    }
+    expect((yield* Search.survey(settings)).cursors.ofAll).toEqual({ from: 700, open: [] })
+  })
+)

@@ -1,0 +1,152 @@
+/** Each kind of write, through each library on each driver. The layer runs on the same driver, and never polls. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Fiber } from "effect"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Postgres from "../../../support/postgres.js"
+import { serverLayer, until } from "../support.js"
+import { exec, fill, isCached, type Library, migrate, pairs, promised, startIdle, withCache } from "./support.js"
+
+const rename = (id: number) => `update items set name = 'new' where id = ${id} returning id, name`
+const refuse = async (tx: Library, id: number) => {
+  await tx.run(rename(id))
+  throw new Error("refused")
+}
+
+/** Each kind gets an item, and says whether it changes that. */
+const kinds: ReadonlyArray<readonly [name: string, changes: boolean, run: (db: Library, id: number) => unknown]> = [
+  ["a statement", true, (db, id) => db.run(rename(id))],
+  ["a write in a WITH", true, (db, id) => db.run(`/* a */ with done as (${rename(id)}) select * from done`)],
+  ["a function that writes", true, (db, id) => db.run(`select "Rename"(${id}) as id`)],
+  ["a statement that fails", false, (db, id) => db.run(`update items set id = 20 where id = ${id}`)],
+  ["a transaction", true, (db, id) => db.transaction((tx) => tx.run(rename(id)))],
+  [
+    "a transaction that locks a row before another commits",
+    true,
+    (db, id) =>
+      db.transaction(async (tx) => [
+        await tx.run(`select id from items where id = ${id} for update`),
+        await tx.run(rename(id))
+      ])
+  ],
+  ["a savepoint", true, (db, id) => db.transaction((tx) => tx.transaction((inner) => inner.run(rename(id))))],
+  [
+    "a write before a savepoint that is rolled back",
+    true,
+    (db, id) =>
+      db.transaction(async (tx) => [
+        await tx.run(rename(id)),
+        await tx.transaction((inner) => refuse(inner, 20)).catch(String)
+      ])
+  ],
+  ["a rollback", false, (db, id) => db.transaction((tx) => refuse(tx, id))],
+  [
+    "a failed commit",
+    false,
+    (db, id) => db.transaction((tx) => tx.run(`update items set owner = 404 where id = ${id} returning id`))
+  ],
+  ["a statement after a failed commit", true, (db, id) => db.run(rename(id))]
+]
+
+const describeError = (error): unknown =>
+  error && { type: error.constructor.name, message: error.message, code: error.code, cause: describeError(error.cause) }
+
+const outcomeOf = (run: () => unknown) =>
+  promised(() =>
+    Promise.resolve(run()).then(
+      (value) => ({ value }),
+      (error) => ({ error: describeError(error) })
+    )
+  )
+
+const prepared = (connect) =>
+  Effect.gen(function* () {
+    const raw = yield* connect
+    yield* migrate(raw)
+    const rename = "update items set name = 'new' where id = $1 returning id"
+    yield* promised(() => exec(raw, `create function "Rename"(int) returns int language sql as $$${rename}$$`))
+    const driver = Outbox.driver(raw)
+    yield* startIdle({ driver })
+    return { raw, driver }
+  })
+
+describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
+  layer(serverLayer, { excludeTestServices: true })((it) => {
+    for (const { connect, name, use } of pairs) {
+      it.effect(`${name}: a write has invalidated when it returns, and gives what it gives without the hook`, () =>
+        withCache((log) =>
+          Effect.gen(function* () {
+            const { driver, raw } = yield* prepared(connect)
+            const [hooked, plain] = [use(driver), use(raw)]
+            for (const [at, [kind, changes, run]] of kinds.entries()) {
+              const id = at + 1
+              yield* fill(id, 20)
+              const outcome = yield* outcomeOf(() => run(hooked, id))
+              assert.deepStrictEqual([yield* isCached(id), yield* isCached(20)], [!changes, true], kind)
+              assert.strictEqual("value" in outcome, changes, `${kind}: ${JSON.stringify(outcome)}`)
+              assert.deepStrictEqual(outcome, yield* outcomeOf(() => run(plain, id)), kind)
+              yield* Outbox.awaitApplied
+            }
+            assert.deepStrictEqual(log, [])
+          })
+        )
+      )
+
+      it.effect(
+        `${name}: reads do not wait, writers that fill the pool do, and so does one whose caller hangs up`,
+        () =>
+          withCache((log) =>
+            Effect.gen(function* () {
+              const { driver, raw } = yield* prepared(connect)
+              const db = use(driver)
+
+              // Any wait would apply this note.
+              yield* fill(1)
+              yield* promised(() => exec(raw, rename(1)))
+              yield* promised(async () => {
+                await db.run("select * from items")
+                await db.transaction(async (tx) => {
+                  await tx.run("set local statement_timeout = 60000")
+                  await tx.run("select set_config('app.tenant', '7', true)")
+                  await tx.transaction((inner) => inner.run("with a as (select 1) select * from a, items"))
+                })
+              })
+              assert.isTrue(yield* isCached(1))
+
+              const ids = [2, 3, 4, 5, 6, 7, 8, 9]
+              yield* fill(...ids)
+              const write = (id: number) =>
+                Effect.zipRight(
+                  promised(() => db.transaction((tx) => tx.run(rename(id)))),
+                  isCached(id)
+                )
+              // Transactions that begin by a statement cannot share one connection.
+              const concurrency = /Client of pg|Kysely on PGlite/.test(name) ? 1 : "unbounded"
+              assert.notInclude(yield* Effect.forEach(ids, write, { concurrency }), true)
+
+              yield* fill(10)
+              const hasWritten = yield* Effect.makeLatch()
+              let commit = () => {}
+              const mayCommit = new Promise<void>((resolve) => {
+                commit = resolve
+              })
+              const caller = yield* Effect.fork(
+                promised(() =>
+                  db.transaction(async (tx) => {
+                    await tx.run(rename(10))
+                    Effect.runSync(hasWritten.open)
+                    await mayCommit
+                  })
+                )
+              )
+              yield* Effect.zipRight(hasWritten.await, Fiber.interrupt(caller))
+              commit()
+              yield* until(Effect.map(isCached(10), (is) => !is))
+              yield* Outbox.awaitApplied
+              assert.deepStrictEqual(log, [])
+            })
+          )
+      )
+    }
+  })
+})

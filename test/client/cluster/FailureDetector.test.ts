@@ -1,0 +1,140 @@
+import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Effect, Fiber, Option, Schedule } from "effect"
+import { GhostDB } from "effect-ghostdb"
+import { topologyNow } from "../../support/clients.js"
+import * as HostileServer from "../../support/HostileServer.js"
+import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../../support/scene.js"
+
+/** Answers HTTP 500 to commands on the given keys, and correctly to all others. */
+const failing =
+  (keys: ReadonlyArray<string>): HostileServer.Behaviour =>
+  (exchange) =>
+    HostileServer.hostilities[keys.includes(exchange.request.key) ? "answers HTTP 500" : "answers as it should"](
+      exchange
+    )
+
+describe.concurrent("suspect failures", () => {
+  it.scopedLive("three in a row from different commands kill a node that answers its pings", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene()
+      yield* Effect.gen(function* () {
+        yield* hostile.behave("answers HTTP 500")
+        yield* failureOf(GhostDB.get(keys[0]))
+        yield* failureOf(GhostDB.put(keys[0], 1))
+        assert.isTrue(isLive(hostile)(yield* topologyNow))
+        assert.strictEqual(yield* GhostDB.delete(keys[0]), "NOT_FOUND")
+        assert.isFalse(isLive(hostile)(yield* topologyNow))
+        assert.include(yield* GhostDB.ping, hostile.address)
+      }).pipe(Effect.provide(context))
+    })
+  )
+
+  it.scopedLive("those of one command count as one", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene({ retry: Schedule.recurs(9) })
+      yield* Effect.gen(function* () {
+        yield* hostile.behave("answers HTTP 500")
+        const from = hostile.requests.length
+        yield* failureOf(GhostDB.get(keys[0]))
+        yield* failureOf(GhostDB.get(keys[0]))
+        assert.isTrue(isLive(hostile)(yield* topologyNow))
+        const since = hostile.requests.slice(from).map(({ command }) => command)
+        assert.deepStrictEqual(since, [...Arr.replicate("get", 10), "ping", ...Arr.replicate("get", 10), "ping"])
+      }).pipe(Effect.provide(context))
+    })
+  )
+
+  it.scopedLive("a node that has not answered is pinged even if the command has run out of time", () =>
+    Effect.gen(function* () {
+      const hostile = yield* HostileServer.make()
+      yield* Effect.gen(function* () {
+        yield* greet
+        yield* hostile.behave("accepts and never answers", "badly")
+        // A ping proves nothing while this process is held up. The commands themselves never reach the threshold.
+        const isDead = Effect.map(topologyNow, (topology) => !isLive(hostile)(topology))
+        for (let i = 0; i < 100 && !(yield* isDead); i++) yield* failureOf(GhostDB.get("key"))
+        assert.isTrue(yield* isDead)
+      }).pipe(Effect.provide(client([hostile], { attemptTimeout: "1s", deadline: "1s", failureThreshold: 1e6 })))
+    })
+  )
+
+  it.scopedLive("a batch gives up a failed node while it still waits for another", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys, others, sound } = yield* scene({ attemptTimeout: "1 hour", deadline: "1 hour" })
+      yield* sound.behave("accepts and never answers")
+      yield* hostile.stop
+      const batch = yield* Effect.forkScoped(Effect.provide(GhostDB.getMany([...keys, ...others]), context))
+      yield* Effect.provide(
+        topologyWhere((topology) => !isLive(hostile)(topology)),
+        context
+      )
+      assert.isTrue(Option.isNone(yield* Fiber.poll(batch)))
+    })
+  )
+
+  it.scopedLive("a success in between clears them", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene()
+      yield* Effect.gen(function* () {
+        yield* hostile.behave(failing([keys[0]]))
+        for (let round = 0; round < 3; round++) {
+          yield* failureOf(GhostDB.get(keys[0]))
+          yield* failureOf(GhostDB.get(keys[0]))
+          yield* GhostDB.get(keys[1] ?? "")
+        }
+        assert.isTrue(isLive(hostile)(yield* topologyNow))
+      }).pipe(Effect.provide(context))
+    })
+  )
+
+  it.scopedLive("a ping does not clear them", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene()
+      yield* Effect.gen(function* () {
+        yield* hostile.behave("answers HTTP 500")
+        yield* failureOf(GhostDB.get(keys[0]))
+        assert.include(yield* GhostDB.ping, hostile.address)
+        yield* failureOf(GhostDB.get(keys[0]))
+        assert.include(yield* GhostDB.ping, hostile.address)
+        yield* GhostDB.get(keys[0])
+        assert.isFalse(isLive(hostile)(yield* topologyNow))
+      }).pipe(Effect.provide(context))
+    })
+  )
+
+  it.scopedLive("a revived node is half-open: a single one before its first success kills it", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene(revivals)
+      yield* Effect.gen(function* () {
+        yield* hostile.behave("answers HTTP 500", "badly")
+        yield* GhostDB.get(keys[0])
+        assert.isFalse(isLive(hostile)(yield* topologyNow))
+        yield* hostile.behave("answers HTTP 500", "well")
+        yield* topologyWhere(isLive(hostile))
+        // Its next revival may come before anyone sees it dead. But only its death leads to the other node's miss.
+        const from = hostile.requests.length
+        assert.deepStrictEqual(yield* GhostDB.get(keys[0]), Option.none())
+        assert.isTrue(hostile.requests.slice(from).some(({ command }) => command === "get"))
+      }).pipe(Effect.provide(context))
+    })
+  )
+
+  it.scopedLive("a revived node that has served a command is treated like any other", () =>
+    Effect.gen(function* () {
+      const { context, hostile, keys } = yield* scene(revivals)
+      yield* Effect.gen(function* () {
+        yield* hostile.behave(failing([keys[0]]), "badly")
+        yield* GhostDB.ping
+        yield* hostile.stop
+        yield* GhostDB.get(keys[0])
+        yield* hostile.start
+        yield* topologyWhere(isLive(hostile))
+        yield* hostile.behave(failing([keys[0]]))
+        yield* GhostDB.get(keys[1] ?? "")
+        yield* failureOf(GhostDB.get(keys[0]))
+        yield* failureOf(GhostDB.get(keys[0]))
+        assert.isTrue(isLive(hostile)(yield* topologyNow))
+      }).pipe(Effect.provide(context))
+    })
+  )
+})

@@ -1,0 +1,17 @@
+// Nothing here runs: the test is whether it compiles.
+import { describe, it } from "@effect/vitest"
+import type { Backend } from "../../../src/core/backend/Backend.js"
+import { withMiddleware } from "../../../src/core/backend/Middleware.js"
+
+declare const backend: Backend
+
+describe("middleware", () => {
+  it("lists every command, also one that a back end may lack", () => {
+    const { count, ...required } = backend
+    withMiddleware(backend, { ...required, count })
+    // @ts-expect-error It does not say what it does with `count`.
+    withMiddleware(backend, required)
+    // @ts-expect-error A spread does not say it either.
+    withMiddleware(backend, { ...backend })
+  })
+})

@@ -1,0 +1,44 @@
+/** The package beside versions of Effect whose private members have changed. Replaced because Effect 4 has others. */
+import { Effect, Option, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { describe, expect, it } from "vitest"
+import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.js"
+import { sqlClient } from "../../support/privateMembers.js"
+import { runChanged } from "../../support/renamed.js"
+
+const mark = { "(batch.delayEffect, {": "(batch.delayEffect, undefined, {" }
+const waiters = { ".resumes": ".waiters" }
+const key = { "sql/CurrentTransactionService": "sql/Innermost" }
+
+describe.concurrent("no resolver hangs, and no rolled-back value is served", () => {
+  it.each([
+    ["with the installed Effect, which lacks nothing", {}, []],
+    [
+      "if a resolver gets no scheduler",
+      mark,
+      [/Scheduler service in the context of a resolver, so a read/, /forks get their ids/]
+    ],
+    ["without the resumes of a Deferred", waiters, [/resumes of a Deferred, so reads/]],
+    ["if transactions have another key", key, [/CurrentTransactionService, so stores search/]]
+  ])("%s", async (_, changes, warnings) => {
+    const { missing, runs, untracked } = await runChanged("private-members", changes)
+    const run = { results: ["drinks/tea", "drinks", "drinks/tea"], afterRollback: ["committed", "committed"] }
+    expect(runs).toEqual([run, run])
+    expect(untracked).toBe(2)
+    expect(missing).toEqual(warnings.map((warning) => expect.stringMatching(warning)))
+    for (const warning of missing) expect(warning).toContain("Upgrade effect-ghostdb, or go back")
+  })
+})
+
+it("a callback after a commit stores nothing while it is in the transaction of another client", () =>
+  Effect.gen(function* () {
+    yield* Effect.promise(InternalsCheck.finished)
+    const rows = GhostDB.forSchema(Schema.String, { prefix: "row:" })
+    const [outer, inner] = [yield* sqlClient, yield* sqlClient]
+    const loaded: Array<string> = []
+    const load = Effect.map(Effect.orDie(rows.getOrElse("ada", Effect.succeed("uncommitted"))), (row) => {
+      loaded.push(row)
+    })
+    yield* outer.withTransaction(inner.withTransaction(inner.afterCommit(load)))
+    expect([loaded, yield* rows.get("ada")]).toEqual([["uncommitted"], Option.none()])
+  }).pipe(Effect.provide(GhostDBTest), Effect.runPromise))
