@@ -115,7 +115,7 @@ describe("the module of the service", () => {
     assert.isNotEmpty(policiesIn(await bundledBy(programWith(`GhostDB.forSchema(schema).get("key")`))))
     assert.deepStrictEqual(
       bundled.filter((name) =>
-        /^src\/(server|adapters|cli)\/|HttpClientTransport|FetchTransport|GhostDBTest/.test(name)
+        /^src\/(server|cache\/adapters|cli)\/|HttpClientTransport|FetchTransport|GhostDBTest/.test(name)
       ),
       []
     )

@@ -13,7 +13,7 @@ const outdir = process.argv[2] ?? join(root, "dist", "cli")
 
 const { metafile } = await build({
   absWorkingDir: root,
-  entryPoints: ["src/cli/main.ts", "src/cli/commands/serve/nodeProgram.ts"],
+  entryPoints: { main: "src/cli/main.ts", nodeProgram: "src/cli/commands/serve/nodeProgram.ts" },
   outdir,
   bundle: true,
   splitting: true,
@@ -29,7 +29,7 @@ const { metafile } = await build({
   logLevel: "warning"
 })
 
-copyFileSync(join(root, "src", "cli", "grafana-dashboard.json"), join(outdir, "grafana-dashboard.json"))
+copyFileSync(join(root, "src", "cli", "reports", "grafana-dashboard.json"), join(outdir, "grafana-dashboard.json"))
 
 // The page of `ghostdb ui`: one file, which the command reads when it starts.
 const pageFolder = join(root, "src", "cli", "commands", "ui", "page")

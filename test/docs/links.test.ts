@@ -73,13 +73,14 @@ describe("the documents", () => {
     })
   }
 
-  for (const file of ["src/README.md", ".github/CONTRIBUTING.md"]) {
+  const maps = ["", "cache/", "cache/outbox/", "client/", "core/", "redis/"].map((part) => `src/${part}README.md`)
+  for (const file of [...maps, ".github/CONTRIBUTING.md"]) {
     it(`${file}: the files that it names exist`, () => {
       const named = [...text(file).matchAll(/`((?:[a-z]+\/)+\w[\w.-]*\.\w+)`/gi)].map(([, name = ""]) => name)
       assert.isNotEmpty(named)
       for (const name of named) {
         assert.isTrue(
-          [name, join("src", name)].some((path) => existsSync(join(root, path))),
+          [name, join("src", name), join(dirname(file), name)].some((path) => existsSync(join(root, path))),
           name
         )
       }

@@ -25,12 +25,14 @@ const name = `${version}-${commit}`
 const out = fileURLToPath(new URL(name, import.meta.url))
 mkdirSync(out, { recursive: true })
 
+const cache = existsSync(join(folder, "dist/cache/adapters")) ? "cache/" : ""
+
 /** What the first entry point lacks. Releases before the last one have fewer. */
 const modules = {
-  KeyValueStore: "adapters/KeyValueStore.js",
-  Outbox: "outbox/Outbox.js",
-  Persistence: "adapters/Persistence.js",
-  RateLimiter: "adapters/RateLimiter.js",
+  KeyValueStore: `${cache}adapters/KeyValueStore.js`,
+  Outbox: `${cache}outbox/Outbox.js`,
+  Persistence: `${cache}adapters/Persistence.js`,
+  RateLimiter: `${cache}adapters/RateLimiter.js`,
   Redis: "redis/Redis.js",
   Reports: existsSync(join(folder, "dist/cache/stats")) ? "cache/stats/Reports.js" : "cache/Reports.js",
   StandaloneNode: "server/StandaloneNode.js"

@@ -91,20 +91,24 @@ const overlaps = (some: ReadonlyArray<Place>, others: ReadonlyArray<Place>): Rea
 
 /** The tests of sources that the folder with the same name in `test` does not have, or not alone. The first match counts. */
 const fitting: ReadonlyArray<readonly [source: RegExp, tests: RegExp]> = [
-  [/^src\/cache\/audit\//, /^test\/(cache\/audit|outbox\/(audits|sharing)\.)/],
+  [/^src\/cache\/audit\//, /^test\/cache\/(audit|outbox\/(audits|sharing)\.)/],
   [
-    /^src\/outbox\/(Declared|Guard|Kinds|Marks|TableTags)\.ts/,
-    /^test\/outbox\/(audits|history|sharing|table-costs|tables)\./
+    /^src\/cache\/outbox\/\w+\/(ColumnKinds|DeclaredTable|Guard|Marks|TableTags)\.ts/,
+    /^test\/cache\/outbox\/(audits|history|sharing|table-costs|tables)\./
   ],
-  [/^src\/cache\/tags\/OfTables\.ts/, /^test\/(cache\/tags|outbox\/tables)\./]
+  [/^src\/cache\/tags\/TableTagPrefix\.ts/, /^test\/cache\/(tags|outbox\/tables)\./]
 ]
 
 /** These files judge costs, which the switches of the mutants change, or repeat others, or run other processes. */
 const unfit = /\.more\.test\.ts$|^test\/cache\/(doc-examples|fast-parser|first-program|growth|stampede|two-copies)\./
 
+/** The folder of a source or a test beneath `src` or `test`. Some folders inside a part have tests of their own. */
+const areaOf = (file: string) =>
+  /^\w+\/(cache\/(?:adapters|database|near|outbox)|(?:client|core)\/(?!commands)\w+|\w+)\//.exec(file)?.[1] ?? file
+
 const testsFor = (source: string, all: ReadonlyArray<string>) => {
   const pattern = fitting.find(([sources]) => sources.test(source))?.[1]
-  const fits = (file: string) => pattern?.test(file) ?? file.startsWith(`test/${source.split("/")[1]}/`)
+  const fits = (file: string) => pattern?.test(file) ?? areaOf(file) === areaOf(source)
   return all.filter((file) => fits(file) && !unfit.test(file))
 }
 
@@ -158,4 +162,4 @@ export const requestOf = (root: string, args: ReadonlyArray<string>): Request =>
 
 /** Without these folders, the cases that need a server are skipped: they repeat others, and take longer. */
 export const needsServers = ({ tests }: Request): boolean =>
-  tests.some((file) => /^test\/(database|outbox|redis)\//.test(file))
+  tests.some((file) => /^test\/(cache\/database|cache\/outbox|redis)\//.test(file))

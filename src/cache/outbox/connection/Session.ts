@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import * as Compat from "../install/Compat.js"
 import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 
@@ -39,10 +38,17 @@ export interface Session extends Run {
 const level = "isolation level read committed"
 
 /**
+ * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. That
+ * trigger splits an updated note of many rows into a note for each row. Dropping it would lock the table against
+ * writers.
+ */
+const readsPacks = { "ghostdb.reads_packs": "on" }
+
+/**
  * The settings that a query can also make for itself. `synchronous_commit` is off, since a note that comes back after a
  * crash is only applied once more.
  */
-const lateSettings = { ...Compat.settings, synchronous_commit: "off" }
+const lateSettings = { ...readsPacks, synchronous_commit: "off" }
 
 const settings = {
   ...lateSettings,

@@ -59,10 +59,3 @@ export const installedBy = ({ formerName, ofMerge, ofUpdate, source, table }: In
         and ${has(table, ofUpdate)} and not ${has(table, ofMerge)}
         then '0.5.0 or an earlier release'
     end`
-
-/**
- * COMPAT(0.3.0, data): The setting that switches off the trigger `ghostdb_unpack`, which a table of 0.3.0 has. That
- * trigger splits an updated note of many rows into a note for each row. Dropping it would lock the table against
- * writers.
- */
-export const settings = { "ghostdb.reads_packs": "on" }
