@@ -52,7 +52,11 @@ const translator = () => {
     ]
     const replacement = replacements.find((path) => existsSync(path))
     if (replacement !== undefined) return readFile(replacement, "utf8")
-    return rewrite(file, await readFile(join(checkout, file), "utf8"), surface).text
+    const { text } = rewrite(file, await readFile(join(checkout, file), "utf8"), surface)
+    // The codemod adds imports of this project's helpers. Up to 0.5.0, their folder was not in `core`.
+    const isGrouped = existsSync(join(checkout, "src/core")) || !file.startsWith("src/")
+    const helpers = `${relative(dirname(file), "src") || "."}/runtime/Lacking.js`
+    return isGrouped ? text : text.replace(/"[./]+core\/runtime\/Lacking\.js"/, `"${helpers}"`)
   }
 }
 
