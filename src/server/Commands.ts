@@ -38,7 +38,7 @@ export interface NodeParts {
   readonly membership: Membership
   readonly handoff: Handoff
   readonly writes: RecentWrites
-  /** A raft member has none, since it holds all keys. */
+  /** The ring that the node's clients use. It is undefined for a raft member, which holds all keys. */
   readonly ring: RingInUse | undefined
   readonly metrics: NodeMetrics
   /** Whether the node imitates GhostDB's published servers, which know nothing that this package adds to requests. */
@@ -52,7 +52,10 @@ export type Commands = {
   ) => Answer
 }
 
-/** `place` is present if the node serves the request as a fallback node. `key` is the entry's key on this node. */
+/**
+ * Handles a command on one key. `key` is the key under which this node stores the entry. `place` is present if the node
+ * serves the request as a fallback node.
+ */
 type OnKey = (request: NodeRequest, now: number, key: string, place?: Place) => Answer
 
 const redirect = (to: Redirect): Answer => replyWith({ Returned: encodeRedirect(to) })
@@ -87,7 +90,10 @@ export const make = (parts: NodeParts): Commands => {
   const holds = (fence: string, key: string, place: Place | undefined) =>
     fences.holds(key, fence) && (place === undefined || fences.holds(fallbackPrefix, fence))
 
-  /** The fence of a miss. A tag version that is missing on a fallback node or in quarantine gets an epoch of its own. */
+  /**
+   * Makes the fence that is sent with a miss. For a tag version it includes the tag's epoch, which is a separate epoch
+   * on a fallback node or in quarantine.
+   */
   const fenceOf = (request: NodeRequest, key: string, place: Place | undefined): string => {
     const interim = place ?? handoff.quarantine
     if (!isTagVersion(request.key)) return fences.next(interim?.since)
@@ -116,13 +122,14 @@ export const make = (parts: NodeParts): Commands => {
       if (place === undefined) handoff.beforeWrite(key, now)
       const at = _tag === "Put" && !isImitation ? madeAt(request.key, value) : undefined
       const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now, true)?.value) ?? at)
-      // COMPAT(0.1.0, requests): Its clients send no fence, and write old tag versions again, which must be ignored. A
-      // client with a fence means a new version, whatever its clock says.
+      // COMPAT(0.1.0, requests): Clients of that release send no fence, and write old tag versions again, which must be
+      // ignored. A client with a fence means a new version, whatever its clock says.
       if (isOlder && request.fence === undefined) return reply(request)
       const isFill = fence !== "" && !isForWrite(fence)
       if (!isFill) recordWrite(request, key, now)
       const entry = { value: kept(value), expiresAt: ttl === -1 ? Infinity : now + ttl * 1000 }
-      // Clients that send no fence cannot tell that a tag version was lost, so theirs get no probation.
+      // Clients that send no fence cannot tell that a tag version was lost, so their versions are not put on probation,
+      // where they would be evicted first.
       const isTag = request.fence !== undefined && isOfTag(request.key)
       const isLoaded = isFill && (isTag ? !isForPut(value) : !Keyspace.isState(request.key))
       const write = isOlder
@@ -165,7 +172,7 @@ export const make = (parts: NodeParts): Commands => {
     flush: (body, now) => {
       const { absent, seen } = !isImitation && problemOf(body) === undefined ? ownMembers() : {}
       if (absent !== undefined) {
-        // The owners may have returned, and the client must flush them itself then.
+        // The owners may have returned, and the client must then send the flush to the owners themselves.
         const admitted = handoff.admit("", absent, seen, now)
         if (admitted !== undefined && admitted._tag !== "Place") return redirect(admitted)
         handoff.fallback.written(absent, undefined, now)

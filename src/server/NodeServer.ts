@@ -133,11 +133,11 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
       CacheNode.make({ ...options, raftHost: options.raftHost ?? host, onDrop: drops.report }),
       ({ leave }) => leave
     )
-    // Looked up once: the fiber runtime costs more than the whole command.
+    // The clock is looked up once, because running an effect for each request would cost more than the whole command.
     const clock = yield* Effect.clock
     const answer = (command: string, body: JsonText) =>
       node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
-    // `node:http` takes long to load: only who starts a server waits for it.
+    // `node:http` takes long to load, so it is imported only when a server starts.
     const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
     const listenOn = (port: number) =>
       Effect.mapError(

@@ -76,14 +76,14 @@ export interface RaftGroup {
 }
 
 /**
- * A node's place in its raft group. Each operation takes its time, in milliseconds since the epoch.
+ * A node's view of its raft group. Each operation is given the current time, in milliseconds since the epoch.
  *
  * @internal
  */
 export interface Membership {
   /** The member's raft address. */
   readonly address: string
-  /** Those of the whole group: any member may lead it next. */
+  /** The fences, which the whole group shares because any member may lead it next. */
   readonly fences: Fences
   /** Updates the group to this time: elections that have ended, writes that are due. */
   readonly settle: (now: number) => void
@@ -170,7 +170,7 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
     }
   })
 
-/** The state and the members' entries, which change only here. */
+/** Holds the group's state and its members' entries. Nothing else changes them. */
 class Group {
   state = GroupState.empty
   readonly lags = new Map<string, number>()
@@ -231,7 +231,7 @@ class Group {
     now: number
   ): void {
     this.settle(now)
-    // The writes that it received are in its log, which it applies after a restart.
+    // The writes that the member has received are in its log, which it would apply after a restart.
     if (GroupState.find(this.state, address)?.up === true) this.replicas.get(address)?.applyDue(Infinity)
     this.change(transition, now)
   }

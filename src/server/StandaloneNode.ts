@@ -26,10 +26,12 @@ import { type Figures, pages } from "./production/OperatorPages.js"
 import * as ProcessPauses from "./production/ProcessPauses.js"
 import * as TokenAuth from "./production/TokenAuth.js"
 
-/** How a node knows its clients, and they know it. Both can change while it runs. */
+/**
+ * The certificates and tokens by which a node and its clients authenticate each other. Both can change while it runs.
+ */
 export interface Credentials {
   readonly tls: Certificates.Certificates | undefined
-  /** Of these tokens, requests must carry one; none lets anyone in. */
+  /** A request must carry one of these bearer tokens. If the list is empty, every request is accepted. */
   readonly tokens: ReadonlyArray<string>
 }
 
@@ -67,16 +69,25 @@ const requestSeconds = 30
 /** How long clients have to read their last replies, in milliseconds. */
 const drainTime = 5000
 
-/** What the process takes besides entries and unfinished requests before it looks after its garbage. */
+/**
+ * The memory that the process may take besides entries and unfinished requests, before it forces a full garbage
+ * collection.
+ */
 const usualBytes = 72 * 1024 * 1024
 
-/** Shorter requests and replies leave no garbage that lasts. */
+/**
+ * A request and its reply count towards a forced garbage collection above this size. Shorter ones leave no lasting
+ * garbage.
+ */
 const longBytes = 64 * 1024
 
 /** Expired entries are swept once in this many seconds. */
 const sweepSeconds = 60
 
-/** Logs what the limits refuse, when it is called every second: at once, and then once a minute while it goes on. */
+/**
+ * Makes an effect, to be run every second, that logs how many connections and requests the limits have refused. It logs
+ * the first refusals at once, and further ones once a minute.
+ */
 const refusalReport = (listener: Listener): Effect.Effect<void> => {
   let reported = { refusedConnections: 0, refusedRequests: 0 }
   let pause = 0
@@ -101,7 +112,10 @@ const nextTurn = Effect.async<void>((resume) => {
   return Effect.sync(() => clearImmediate(turn))
 })
 
-/** Sweeps that many buckets, in slices between which the node answers requests. Returns whether there may be more. */
+/**
+ * Drops the expired entries of up to `buckets` hash buckets, in slices between which the node answers requests. Returns
+ * whether there may be more to drop.
+ */
 const sweep = Effect.fnUntraced(function* (entries: OffHeapKeyspace, buckets: number) {
   for (let left = buckets; entries.sweep(yield* Clock.currentTimeMillis, Math.min(left, bucketsAtOnce)); ) {
     left -= bucketsAtOnce
@@ -112,9 +126,9 @@ const sweep = Effect.fnUntraced(function* (entries: OffHeapKeyspace, buckets: nu
 })
 
 /**
- * What a node does without requests: it ends connections that take too long, reports refusals, and drops what has
- * expired, a little ten times a second if there is any. One fiber does it all: each timer would wake up a node that is
- * idle.
+ * Runs a node's background work: ends connections that take too long, logs refusals, and drops expired entries, a few
+ * at a time and ten times a second while there are any. One fiber does it all, because each further timer would wake up
+ * an idle node.
  */
 const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<never> => {
   const report = refusalReport(listener)
@@ -138,7 +152,7 @@ const lookAfter = (listener: Listener, entries: OffHeapKeyspace): Effect.Effect<
 export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNode, ServeError, Scope.Scope> =>
   Effect.gen(function* () {
     const { connections, dialect, entryBytes, host, metricsInterval, port, unfinishedBytes, version } = options
-    // Looked up once: the fiber runtime costs more than the whole command.
+    // The clock is looked up once, because running an effect for each request would cost more than the whole command.
     const clock = yield* Effect.clock
     const startedAt = clock.unsafeCurrentTimeMillis()
     const entries = new OffHeapKeyspace({ keyspaceSize: options.entries, maxMemory: entryBytes })

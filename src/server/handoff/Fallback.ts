@@ -1,6 +1,6 @@
 /**
- * A node as the fallback node of owners that clients cannot reach. It serves their keys in places apart from its own
- * (`Terms`), and notes which of them are written (`HintStore`).
+ * A node as the fallback node of owners that clients cannot reach. It stores their entries under prefixed keys, apart
+ * from its own entries (`Terms`), and notes which of them are written (`HintStore`).
  */
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.js"
 import { busy, type Hints } from "../../core/model/HandoffMessages.js"
@@ -40,17 +40,25 @@ export class Fallback {
     return this.#hints.owners(maxAnnounced)
   }
 
-  /** Where the entry of a key lies, given the request's members `Absent` and `Seen`. */
+  /**
+   * Finds where this node stores an absent owner's key, given the request's members `Absent` and `Seen`. Returns a
+   * redirect if the client's term is out of date.
+   */
   placeOf(key: string, absent: string, seen: string | undefined, now: number): Place | Redirect {
     return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now)
   }
 
-  /** The key of any entry on this node; undefined if the entry was given up. */
+  /**
+   * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry
+   * was given up.
+   */
   keyOf(place: string): string | undefined {
     return this.#terms.keyOf(place)
   }
 
-  /** A key of absent owners was written here. Without a key, all of them were. */
+  /**
+   * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
+   */
   written(absent: string, key: string | undefined, now: number): void {
     this.#addHint(
       decodeAbsent(absent).map(({ owner }) => owner),
@@ -59,7 +67,10 @@ export class Fallback {
     )
   }
 
-  /** Another SDK, which names no absent owner, has written a key. Copies for absent owners are old now, and so is theirs. */
+  /**
+   * Handles a write by another SDK, which names no absent owner. Any copy of the key that this node holds for an absent
+   * owner is old now, so it is deleted, and the owner gets a hint to drop its own copy.
+   */
   writtenPlainly(key: string, now: number): void {
     if (!this.#terms.isInUse) return
     const { entries, fences } = this.node
@@ -91,7 +102,10 @@ export class Fallback {
     this.node.writes.release()
   }
 
-  /** Asks a client from time to time to pass hints on: their writer may have ended, or be cut off from the owner. */
+  /**
+   * Returns, from time to time, a redirect that asks a client to pass hints on to their owner. The client that wrote
+   * the keys may have ended, or be cut off from the owner.
+   */
   errand(now: number): Redirect | undefined {
     const owner = this.#hints.takeReminder(now)
     return owner === undefined ? undefined : { _tag: "HasHints", owner }
@@ -104,8 +118,8 @@ export class Fallback {
   }
 
   /**
-   * Notes a written key for its absent owners. The first owner has the key. The others may have been its fallback
-   * nodes, and must drop what they hold as such.
+   * Notes a written key for its absent owners. The first owner gets the key as its hint. The others may have been its
+   * fallback nodes, so their hint tells them to drop all entries that they hold for other nodes.
    */
   #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number): void {
     this.node.fences.log?.hinted()

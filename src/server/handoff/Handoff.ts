@@ -29,13 +29,22 @@ export interface HandoffNode {
   readonly onDrop: OnDrop
 }
 
-/** How many filters a node applies at a time. Each takes half a MiB until all entries have been compared with it. */
+/**
+ * How many Bloom filters of written keys a node applies at a time. Each takes half a MiB until all entries have been
+ * compared with it.
+ */
 const maxFilters = 32
 
-/** When a quarantine is given up, so many bytes of verified entries are kept. They are copied for that. */
+/**
+ * When a quarantine is given up, the entries that were written during it are kept, up to this many bytes. They are
+ * copied, since the node then drops all entries.
+ */
 const maxRescuedBytes = 32 * 1024 * 1024
 
-/** A hint does not say how long a tag version was to live, so it gets the most that an expiry gives, in milliseconds. */
+/**
+ * The lifetime in milliseconds of a tag version that replaces a hinted one. A hint does not say how long the version
+ * was to live, so this is the longest lifetime that expiring a tag gives.
+ */
 const versionLife = 30 * 86_400_000 + serverSlack
 
 const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyArray<HandoffState.PeerReport> =>
@@ -78,13 +87,13 @@ export class Handoff {
     this.quarantine = undefined
   }
 
-  /** What the node's next run has to know, if this one ends now. */
+  /** Returns the state that the node's next run needs, if this run ends now. */
   pastAt(now: number): StartState.Past {
     const leftAt = HandoffState.behindSince(this.#state) ?? now
     return { leftAt, ...this.fallback.saved, ...this.node.fences.tagLosses.saved }
   }
 
-  // A client brings it up to date.
+  // The messages by which a client brings the node up to date.
 
   /** Handles a message of `/handover`, and returns the document of the reply. */
   receive(message: Messages.Message, now: number): object {
@@ -123,18 +132,21 @@ export class Handoff {
     return Messages.encodeStatus({ isBehind: HandoffState.isBehind(this.#state, lostAt), awaits: this.#awaits })
   }
 
-  // Commands ask it.
+  // What the node's commands ask before they run.
 
   /**
-   * Whether a command of this package's clients may run. Returns undefined for a key of the node's own, the entry's
-   * place for a key of `absent` owners, or a redirect.
+   * Decides whether a command of this package's clients may run. Returns undefined for a key that the node owns, the
+   * `Place` where it stores a key of `absent` owners, or a redirect if the command may not run yet.
    */
   admit(key: string, absent: string | undefined, seen: string | undefined, now: number): Place | Redirect | undefined {
     if (this.#state._tag === "Returning") return { _tag: "Returning" }
     return absent === undefined ? undefined : this.fallback.placeOf(key, absent, seen, now)
   }
 
-  /** Nodes never call each other. So from time to time, a node asks a reader to fetch hints for it, or to pass its own on. */
+  /**
+   * Returns, from time to time, a redirect that asks a reading client to fetch the hints that this node awaits, or to
+   * deliver the hints that it holds. Clients do that because nodes never call each other.
+   */
   errand(now: number): Redirect | undefined {
     return this.fallback.errand(now) ?? (this.quarantine?.takeReminder(now) ? { _tag: "Quarantined" } : undefined)
   }
@@ -143,7 +155,10 @@ export class Handoff {
     return this.quarantine?.hides(key) === true
   }
 
-  /** Comes before each write of a key of the node's own: a hidden entry must not influence it, or be served after it. */
+  /**
+   * Prepares the write of a key that the node owns. If a quarantine hides the key, its entry is deleted and the key
+   * counts as verified, since a hidden entry must not influence the write, or be served after it.
+   */
   beforeWrite(key: string, now: number): void {
     const { quarantine } = this
     if (quarantine === undefined || !quarantine.hides(key)) return
@@ -206,7 +221,8 @@ export class Handoff {
     fences.written(key)
     fences.tagLosses.written(key)
     const ends = renewsVersions && isTagVersion(key) && !isGeneration(key)
-    // COMPAT(0.2.0, data): Its entries would be valid again when the version has ended, unless the epoch changes.
+    // COMPAT(0.2.0, data): Entries of that release would be valid again once the new version expires, unless the epoch
+    // changes.
     if (ends) fences.tagLosses.lost(key, now)
     const write: Write = isTagVersion(key)
       ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)

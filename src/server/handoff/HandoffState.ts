@@ -16,7 +16,7 @@ export type HandoffState = {
       readonly _tag: "Returning"
       /** When the node left. This is unknown if it has started empty, or has paused only briefly. */
       readonly leftAt: number | undefined
-      /** What is still missing of an earlier absence. */
+      /** The peers whose hints are still missing from an earlier absence. */
       readonly awaited: Awaited
     }
   /** The node serves, but hides the entries from before its return, since an awaited peer may have replaced them. */
@@ -57,14 +57,14 @@ export const longPause = 1500
 export const maxPeers = 10_000
 
 /**
- * Whether a time is later than another. Those that come from the ages in messages have errors of rounding, which must
- * not decide between events of one instant. No request is served within the microsecond that is left open.
+ * Whether `time` is more than a microsecond later than `other`. Times that are computed from the ages in messages have
+ * rounding errors, which must not order events of the same instant. No request is served within a microsecond.
  */
 const isAfter = (time: number, other: number): boolean => time > other + 0.001
 
 const nobody: Awaited = new Map()
 
-/** A node that has never run before, so that nobody can have missed it. */
+/** The state of a node on its first run. No client can have written its keys elsewhere, so it needs no handoff. */
 export const initial: HandoffState = { _tag: "Serving", settledAt: -Infinity }
 
 export const awaitedOf = (self: HandoffState): Awaited => (self._tag === "Serving" ? nobody : self.awaited)
@@ -81,7 +81,10 @@ export const behindSince = (self: HandoffState): number | undefined => {
 export const isBehind = (self: HandoffState, lostAt: number | undefined): boolean =>
   self._tag === "Returning" || (lostAt !== undefined && !isAfter(self.settledAt, lostAt))
 
-/** The node was out of reach, from `at` on if that is known. An absence that no handoff has ended goes on. */
+/**
+ * The state after the node was out of reach, from `at` on if that is known. If no handoff has ended an earlier absence,
+ * the time at which that absence began is kept.
+ */
 export const left = (self: HandoffState, at: number | undefined): HandoffState => ({
   _tag: "Returning",
   settledAt: self.settledAt,
@@ -89,7 +92,10 @@ export const left = (self: HandoffState, at: number | undefined): HandoffState =
   awaited: awaitedOf(self)
 })
 
-/** The node's process did not run. After a short pause, the node takes hints, but awaits no peer that is out of reach. */
+/**
+ * The state after the node's process was paused. After a short pause, the node takes hints, but awaits no peer that is
+ * out of reach.
+ */
 export const paused = (self: HandoffState, since: number, now: number): HandoffState =>
   left(self, now - since >= longPause ? Math.max(since, self.settledAt) : undefined)
 

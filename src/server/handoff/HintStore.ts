@@ -8,7 +8,10 @@ import { Lru } from "../../core/runtime/Lru.js"
 import { maxOwners } from "./Terms.js"
 import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.js"
 
-/** The limit for all owners together, which is checked whenever so many characters were added. */
+/**
+ * The most characters that the hints of all owners may take together. It is checked each time that `checkedAfter`
+ * characters have been added.
+ */
 const maxOfAll = 1.5 * maxCharacters
 const checkedAfter = maxCharacters / 8
 
@@ -67,7 +70,7 @@ export class HintStore {
     return { id, keys }
   }
 
-  /** The owner has received the lease with this id. */
+  /** Forgets the hints of the lease with this id, because the owner has received them. */
   confirm(owner: string, id: number): void {
     const hints = this.#of(owner)
     if (hints.leased?.id !== id) return
@@ -102,7 +105,10 @@ export class HintStore {
     for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now)
   }
 
-  /** If all lists together are too large, the long ones become filters. Only then are any given up, the oldest first. */
+  /**
+   * Shrinks the hints if together they are too large. First the long lists become Bloom filters. If that is not enough,
+   * lists are replaced by "all keys", the oldest first.
+   */
   #makeRoom(): void {
     this.#unchecked = 0
     const lists = [...this.#byOwner].flatMap(([, hints]) => listsOf(hints))

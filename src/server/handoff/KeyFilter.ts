@@ -1,6 +1,6 @@
 /**
- * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Of the
- * other keys it takes 0.03 % for added after 100,000 additions, 3 % after 500,000, and 14 % after a million.
+ * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Its rate of
+ * false positives is 0.03 % after 100,000 additions, 3 % after 500,000, and 14 % after a million.
  */
 import { KeyHash } from "../node/KeyHash.js"
 
@@ -20,7 +20,7 @@ const indexesOf = (key: string): ReadonlyArray<number> => {
   return multipliers.map((multiplier) => Math.imul(ofKey, multiplier) >>> (32 - indexBits))
 }
 
-/** So many arguments of one call fit on any runtime's stack. */
+/** How many bytes are passed to one call of `String.fromCharCode`. This many arguments fit on any runtime's stack. */
 const maxArguments = 8192
 
 const fromBase64 = (text: string): string | undefined => {

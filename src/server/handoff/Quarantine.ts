@@ -1,6 +1,7 @@
 /**
- * Which entries a node hides while it awaits the hints of a peer. Any entry from before may have been replaced there, or
- * none. So the node keeps them, but answers with misses. Keys that are written meanwhile are verified, and are served.
+ * Which entries a node hides while it awaits the hints of a peer. The peer may have replaced any of the older entries,
+ * or none. So the node keeps those entries, but answers with misses. Keys that are written meanwhile are verified, and
+ * are served.
  */
 import { Lru } from "../../core/runtime/Lru.js"
 
@@ -8,7 +9,10 @@ import { Lru } from "../../core/runtime/Lru.js"
 const maxKeys = 100_000
 const maxCharacters = 4 * 1024 * 1024
 
-/** How long a node puts up with serving no more keys than that, in milliseconds. */
+/**
+ * How long a quarantine must have lasted, in milliseconds, before the node gives it up for lack of room for verified
+ * keys.
+ */
 const longestShortage = 600_000
 
 /** How often a client is asked to try the awaited peers, in milliseconds: less often the longer they stay away. */
@@ -46,13 +50,18 @@ export class Quarantine {
     return this.#verified.use(key) === undefined
   }
 
-  /** The key's entry, or its absence, is newer than anything that the awaited peers have written. */
+  /**
+   * Stops hiding a key, because its entry, or its absence, is newer than anything that the awaited peers have written.
+   */
   verify(key: string): void {
     // The key is copied, since a slice would keep all of its request in memory.
     this.#verified.set(structuredClone(key), true)
   }
 
-  /** Whether the hidden entries cost more than they are worth: the node needs room for more verified keys. */
+  /**
+   * Whether the node should drop the hidden entries and end the quarantine: the verified keys have exceeded their
+   * limits, and the quarantine has lasted longer than `longestShortage`.
+   */
   isOverdue(now: number): boolean {
     return this.#isFull && now - this.since > longestShortage
   }

@@ -1,3 +1,4 @@
+/** The handoff state that survives a restart of a node. */
 import type { SavedHints } from "./HintStore.js"
 
 /** What a node knows from its last run. All times are milliseconds since the epoch. */

@@ -18,16 +18,22 @@ import {
 } from "../../core/model/Fallback.js"
 import { Lru } from "../../core/runtime/Lru.js"
 
-/** Begins the keys of all entries for other owners. As a hint or a written key, it stands for all of them. */
+/**
+ * The prefix of the keys of all entries that are held for other owners. As a hint or a written key, the prefix alone
+ * stands for all those entries.
+ */
 export const fallbackPrefix = "\u0001absent:"
 
 /** The most owners that a node remembers. */
 export const maxOwners = 10_000
 
-/** The room for the combinations of absent owners that have entries here, in characters. Beyond it, all are given up. */
+/**
+ * The most characters that the key prefixes in use may take, one prefix for each combination of absent owners. Beyond
+ * this limit, all entries for other owners are given up.
+ */
 const maxPrefixCharacters = 1024 * 1024
 
-/** The size of a prefix with its place in a map. */
+/** The size of a prefix in characters, with an allowance for its slot in the set. */
 const sizeOf = (prefix: string): number => prefix.length + 32
 
 interface Owner {
@@ -36,7 +42,7 @@ interface Owner {
   namespace: number
   /** When the first request in this namespace came; undefined without one. */
   since: number | undefined
-  /** When the last one came. */
+  /** When the latest request came. */
   usedAt: number
   /** Whether the client of the first request had no proof that the owner's process had ended. */
   mayRun: boolean
@@ -49,13 +55,14 @@ export interface Place {
   readonly key: string
   /** Since when the node serves all those owners, in milliseconds since the epoch. */
   readonly since: number
-  /** Their namespaces in one word, with which the fence of a missing tag version ends. */
+  /** The namespaces of the absent owners, joined into one word. The fence of a missing tag version ends with it. */
   readonly name: string
 }
 
 /**
- * Whether the owner may have taken writes since the entries in its namespace were stored. Unless it has refused
- * connections then and now, they are trusted only while one client's outage overlaps with the next one's.
+ * Whether the owner may have taken writes since the entries in its namespace were stored. Unless the owner refused
+ * connections both then and now, the entries are trusted only while the outage that each client reports overlaps with
+ * that of the client before.
  */
 const mayHaveServed = ({ mayRun, since, usedAt }: Owner, seen: Sighting, now: number): boolean =>
   since !== undefined && (now - seen.sinceHeard > since || (seen.isDown ? mayRun : now - seen.sinceLost > usedAt))
@@ -109,19 +116,22 @@ export class Terms {
     return { _tag: "Place", key: prefix + key, since, name }
   }
 
-  /** Every place where this node may hold a key for others, with those owners. */
+  /** Lists each prefixed key under which this node may hold `key` for absent owners, together with those owners. */
   placesOf(key: string): ReadonlyArray<readonly [place: string, owners: ReadonlyArray<string>]> {
     return Array.from(this.#prefixes, (prefix) => [prefix + key, ownersIn(prefix).map(({ owner }) => owner)])
   }
 
-  /** The key whose place on this node this is; undefined if its namespace was given up. */
+  /**
+   * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry's
+   * namespace was given up.
+   */
   keyOf(place: string): string | undefined {
     if (!place.startsWith(fallbackPrefix)) return place
     const prefix = place.slice(0, place.indexOf("|") + 1)
     return this.#isCurrent(prefix) ? place.slice(prefix.length) : undefined
   }
 
-  /** An owner is back. Returns its next term. */
+  /** Ends the term of an owner that is back, and returns its next term. */
   returned(address: string, now: number): number {
     const owner = this.#owner(address)
     // The term ends even if it had no request: the first one may yet come from a client that has not noticed the return.

@@ -10,7 +10,7 @@ import { fallbackPrefix } from "./Terms.js"
 const maxKeys = 100_000
 export const maxCharacters = 4 * 1024 * 1024
 
-/** The size of a key in a list, with what its place in a set takes. */
+/** The size of a key in a list, in characters, with an allowance for its slot in the set. */
 export const sizeOf = (key: string): number => key.length + 32
 
 /**
@@ -59,7 +59,7 @@ export class WrittenKeys {
     this.#characters = 0
   }
 
-  /** Turns the list into a filter, if it is larger than one. */
+  /** Turns the list into a Bloom filter, if the list takes more memory than a filter does. */
   compact(): void {
     if (this.#characters > filterBytes) this.#toFilter()
   }

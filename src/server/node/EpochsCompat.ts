@@ -23,8 +23,8 @@ export class Epochs {
   /** How many tag versions of each group were lost under this name. */
   #losses: Uint32Array | undefined
   /**
-   * For the missing tag versions that were read lately, by their hashes: their group's count when they were first read.
-   * They keep it until they are lost themselves, so that the versions of other tags invalidate nothing.
+   * For each missing tag version that was read lately, by its hash: its group's count of losses when it was first read.
+   * The tag keeps that count until its own version is lost, so that losses of other tags invalidate nothing.
    */
   readonly #pinned = new Lru<number, number>(maxPinned)
 

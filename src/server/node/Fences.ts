@@ -1,6 +1,6 @@
 /**
- * What a node knows of its last writes: whether a key was written since a fence was handed out. The value that a
- * program loaded meanwhile may then be an old one.
+ * Hands out fences, and tells whether a key was written since a fence was handed out. If it was, the value that a
+ * program has loaded meanwhile may be old.
  */
 import { KeyHash, utf8Of } from "./KeyHash.js"
 import { TagLosses } from "./TagLosses.js"
@@ -45,19 +45,19 @@ export class Fences {
     return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
   }
 
-  /** The key was stored or deleted by someone who had no fence. */
+  /** Breaks the fences of a key, because it was stored or deleted by someone who had no fence. */
   written(key: string): void {
     const { bytes, length } = utf8Of(key)
     this.#history.add(this.#hash.of(bytes, length))
     this.log?.written(bytes, length)
   }
 
-  /** Any key may have been written elsewhere, so no fence that was handed out until now holds. */
+  /** Breaks all fences that were handed out until now, because any key may have been written elsewhere. */
   breakAll(): void {
     this.#brokenAt = this.#history.skip()
   }
 
-  /** Keys were written of which the node has no list. */
+  /** Breaks all fences and logs all keys as written, for a write whose keys the node cannot list. */
   unlistedWritten(): void {
     this.breakAll()
     this.log?.allWritten()
@@ -68,7 +68,7 @@ export class Fences {
     this.tagLosses.renew()
   }
 
-  /** Writes may have been missed until then, so that no fence from before holds. */
+  /** Breaks all earlier fences after a restart, because the node may have missed writes until `since`. */
   restarted(since: number): void {
     this.#run = randomName()
     this.tagLosses.renew(since)

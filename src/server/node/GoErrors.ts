@@ -4,7 +4,10 @@ import type { Dialect } from "../../core/model/Dialect.js"
 import { goString } from "./GoJson.js"
 import { decimal } from "./ServerDialect.js"
 
-/** A JSON value in a text. `end` is where Go reports it: after a literal, after the bracket that opens a container. */
+/**
+ * A JSON value in a text. `end` gives the `Offset` in Go's type error: just after a literal, or just after the opening
+ * bracket of an object or array.
+ */
 interface JsonNode {
   readonly kind: "object" | "array" | "string" | "number" | "bool" | "null"
   readonly text: string
@@ -96,8 +99,8 @@ export const goErrorDocument = (dialect: Dialect) => {
     if (dialect !== "raft") {
       return value.kind === "number" && decimal.test(value.text) ? "" : mismatch(body, value, struct, field)
     }
-    // A number in a string: Go has one error type for a number that is not an integer, and an empty one for anything
-    // else.
+    // In raft, the TTL is a number in a string. Go gives a type error for a number that is not an integer, and an empty
+    // error document for anything that is no quoted number.
     const quoted: unknown = value.kind === "string" ? JSON.parse(value.text) : undefined
     if (typeof quoted !== "string" || !/^-?\d/.test(quoted)) return "{}\n"
     return decimal.test(quoted) ? "" : mismatch(body, { ...value, kind: "number", text: quoted }, struct, field)

@@ -16,7 +16,7 @@ const byCharacters = (one: string, other: string): number => {
   return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1)
 }
 
-/** The text of a value without parts, or an array or object that has yet to be written. */
+/** A piece of the output: finished JSON text, or an array or object that has yet to be written. */
 type Piece = string | object
 
 const pieceOf = (value: unknown): Piece => {
@@ -31,7 +31,7 @@ const piecesOf = (value: object): Array<Piece> => {
   return ["{", ...members.flatMap(([name, member]) => [",", `${goString(name)}:`, pieceOf(member)]).slice(1), "}"]
 }
 
-/** A valid JSON text as Go writes what it says. */
+/** Rewrites a valid JSON text as Go would write the same value. */
 export const goJson = (json: string): string => goValue(JSON.parse(json))
 
 /** A value as Go writes it, however deeply it is nested. */

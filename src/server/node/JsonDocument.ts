@@ -36,13 +36,13 @@ const falseWord = encoder.encode("false")
 const nullWord = encoder.encode("null")
 const replacementCharacter = encoder.encode("\\ufffd")
 
-/** Go refuses more levels. */
+/** The deepest nesting of arrays and objects that Go's decoder accepts. */
 const maxDepth = 10_000
 
 /** Members are found on this many levels: the request's own, and those of its `Gobj`. */
 const namedLevels = 2
 
-/** The columns of a member's row. */
+/** Each member that is found gets a row of four numbers in the table `rows`. These are the indexes of its columns. */
 const parent = 0
 const nameStart = 1
 const valueStart = 2
@@ -52,7 +52,7 @@ const columns = 4
 /** No usual request has more members than this. */
 const usualRows = 64
 
-/** Stands for the position after something that is not JSON. */
+/** Is returned in place of a position if the text is not valid JSON. */
 const invalid = -1
 
 const afterBlanks = (text: Uint8Array, from: number): number => {
@@ -95,12 +95,18 @@ const spells = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
 /** Prepares a name of ASCII letters for {@link JsonDocument.member}. */
 export const nameOf = (name: string): Uint8Array => encoder.encode(name)
 
-/** A member of a document or of one of its members; 0 is the document itself. */
+/**
+ * The number of a member's row, which identifies a member of the document or of one of its members. 0 is the document
+ * itself.
+ */
 export type Place = number
 
-/** One document at a time. The bytes that its methods return are valid until the next one is read. */
+/**
+ * A reusable reader of one JSON document at a time. The bytes that its methods return are valid until the next document
+ * is read.
+ */
 export class JsonDocument {
-  /** How many values it has, on all levels. */
+  /** How many values the document has, on all levels. */
   parts = 0
   private readonly scratch = new Uint8Array(64 * 1024)
   private text: Uint8Array = this.scratch
@@ -151,7 +157,7 @@ export class JsonDocument {
     }
   }
 
-  /** The last member of that name; 0 if there is none. */
+  /** Finds the last member with this name in the object `of`. Returns 0 if there is none. */
   member(of: Place, name: Uint8Array): Place {
     let row = this.rowCount - 1
     while (row > 0 && !(this.cell(row, parent) === of && spells(this.text, this.cell(row, nameStart), name))) row--
@@ -171,7 +177,7 @@ export class JsonDocument {
     return this.text.subarray(this.cell(place, valueStart), this.cell(place, valueEnd))
   }
 
-  /** A value without parts; undefined for others. */
+  /** Parses a string, number, boolean or null. Returns undefined for an array or object. */
   simple(place: Place): string | number | boolean | null | undefined {
     const first = this.text[this.cell(place, valueStart)]
     return first === openBrace || first === openBracket ? undefined : JSON.parse(decoder.decode(this.json(place)))
@@ -202,7 +208,8 @@ export class JsonDocument {
   private addRow(depth: number, name: number, value: number): void {
     const at = columns * this.rowCount
     if (at === this.rows.length) {
-      // The system provides memory when it is first written to, and few steps leave little garbage.
+      // The table grows eightfold: the system provides memory only when it is first written to, and few steps leave
+      // little garbage.
       const larger = new Int32Array(8 * at)
       larger.set(this.rows)
       this.rows = larger

@@ -1,6 +1,6 @@
 /**
- * A hash that only who knows its secret can predict: clients choose their keys, and could otherwise choose thousands
- * that share a bucket. HalfSipHash-1-3, as Linux uses it for its tables.
+ * A keyed hash, which cannot be predicted without its secret. Clients choose their keys, and could otherwise choose
+ * thousands that share a bucket. HalfSipHash-1-3, as Linux uses it for its tables.
  */
 
 const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))
@@ -15,7 +15,7 @@ export const utf8Of = (key: string): { readonly bytes: Uint8Array; readonly leng
   return { bytes: scratch, length: encoder.encodeInto(key, scratch).written }
 }
 
-/** Hashes of 32 bits, by a secret of 64. */
+/** Computes 32-bit hashes with a 64-bit secret, which is given as its `low` and `high` halves. */
 export class KeyHash {
   private v0 = 0
   private v1 = 0

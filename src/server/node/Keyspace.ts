@@ -15,7 +15,7 @@ export interface NodeEntry {
   readonly expiresAt: number
 }
 
-/** Where an entry comes from, which tells a full node what it is worth. */
+/** How an entry came to be stored. A full node uses this to decide what to evict first. */
 export interface Origin {
   /** Whether a program has made the entry after a miss, and so can make it again. */
   readonly isLoaded?: boolean
@@ -33,7 +33,9 @@ export type Write =
 export interface Keyspace {
   /** Is called with each evicted entry whose key begins with U+0001, as this package's own keys do. */
   onEvict?: ((key: string, value: JsonText) => void) | undefined
-  /** The entry of a key, which becomes the most recently used. A look before a write need not count as a use. */
+  /**
+   * The entry of a key, which becomes the most recently used. With `isBeforeWrite`, the lookup need not count as a use.
+   */
   readonly use: (key: string, now: number, isBeforeWrite?: boolean) => NodeEntry | undefined
   /**
    * Whether the write took effect. An `Add` of an existing key and a `Delete` of a missing one do not, and neither does
@@ -46,7 +48,7 @@ export interface Keyspace {
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
   readonly size: (now: number) => number
-  /** How full it is. An imitation of a published server does not tell. */
+  /** Reports how full the node is. An imitation of a published server lacks this method. */
   readonly usage?: () => NodeMemory
   /** Drops all entries and stores these. */
   readonly replace: (entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>) => void

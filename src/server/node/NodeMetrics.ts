@@ -51,7 +51,7 @@ export interface NodeMetrics {
 type Mutable<A> = { -readonly [Name in keyof A]: A[Name] }
 
 const zeroCounts = (): Mutable<CommandCounts> =>
-  // Has each name.
+  // The cast is safe, because the object gets a count for each command.
   Object.fromEntries([...nodeCommands, "unknown"].map((name) => [name, 0])) as Mutable<CommandCounts>
 
 const zeroOutcomes = (): { [Name in CommandOutcome]: number } => ({
@@ -76,8 +76,8 @@ export interface MemoryUsage {
 }
 
 /**
- * Undefined if the runtime has no such figures, or cannot read them: it opens a file for that, and may have too many
- * open.
+ * Reads the memory usage of the process. Returns undefined if the runtime has no such figures, or cannot read them: it
+ * opens a file for that, and may have too many open.
  */
 export const memoryUsage = (): MemoryUsage | undefined => {
   try {

@@ -32,7 +32,7 @@ const mostLevels = 30
 /** A number that has no more digits than this, and no positive exponent, fits a float. */
 export const safeDigits = 308
 
-/** Stands for the position after something that is not plain. */
+/** Is returned in place of a position when the fast path gives up. */
 export const givenUp = -1
 
 /** Has a 1 for each byte that makes an escape of two bytes after a backslash. */
@@ -81,7 +81,10 @@ const afterDigits = (text: DataView, from: number, last: number): number => {
   return at === from ? givenUp : at
 }
 
-/** It may stop within a number that is not plain. The caller then finds no comma or bracket there. */
+/**
+ * The position after a number. It may stop within a number that the fast path does not read, and the caller then gives
+ * up, because no comma or bracket follows.
+ */
 const afterNumber = (text: DataView, from: number, last: number): number => {
   let at = text.getUint8(from) === minus ? from + 1 : from
   at = text.getUint8(at) === zero ? at + 1 : afterDigits(text, at, last)

@@ -9,7 +9,10 @@ import type { JsonText } from "../../core/model/Wire.js"
 import type { Write } from "./Keyspace.js"
 import { type NodeReply, ok } from "./ServerDialect.js"
 
-/** The reply to the last request of a sender that changed the count. */
+/**
+ * The stored reply to a sender's last request that changed the count. A repeated request gets this reply again, and
+ * takes no more tokens.
+ */
 type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
 
 const isReceipt = (u: unknown): u is Receipt =>
@@ -21,7 +24,10 @@ const isReceipt = (u: unknown): u is Receipt =>
  */
 const fewOnNodes = 16
 
-/** No request and no count is longer. Parsing a large value would take many times its size in memory. */
+/**
+ * The greatest length of a request or a stored count that is parsed. Parsing a large value would take many times its
+ * size in memory.
+ */
 const maxLength = 100_000
 
 // In v1, a value is a document inside a string.
@@ -42,12 +48,15 @@ export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest 
 export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
 
 /**
- * Whether a key holds a count, also one that is kept for another node or by the clients. Such an entry is spent
- * `serverSlack` before it expires.
+ * Whether a key holds a rate limit's count, including a count that is kept for another node or by the clients. All its
+ * tokens are back `serverSlack` before the entry expires, so from then on it is of no use.
  */
 export const isCountKey = (key: string): boolean => key.includes("\u0001RateLimiter:") && /:head[01]$/.test(key)
 
-/** Returns the value of the reply, and what to store if the count has changed. */
+/**
+ * Applies a request to the rate limit's count under `key`. Returns the value of the reply, and what to store if the
+ * count has changed.
+ */
 export const count = (
   dialect: Dialect,
   { inherited, retriedFor, sender, serial, takes }: CountRequest,

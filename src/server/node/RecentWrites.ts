@@ -1,6 +1,6 @@
 /**
- * The command `writes`, by which near caches hear which keys anybody has written. `near/NodeWrites.ts` is the
- * client's side. A request names the place up to which its client knows the list, and is held until there is more.
+ * The command `writes`, by which near caches hear which keys anybody has written. `near/NodeWrites.ts` is the client's
+ * side. A request names the position up to which its client knows the list, and is held until there is more.
  *
  * All clients share one list of a fixed size, which exists only while somebody asks. Whoever has fallen behind its
  * beginning is told that all keys were written.
@@ -14,19 +14,25 @@ import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.js"
 /** How long a request is held, in milliseconds. A reply without keys shows that the node is still there. */
 export const holdTime = 300
 
-/** The list ends when nobody has asked for that long. */
+/** The list is dropped when nobody has asked for it for this many milliseconds. */
 const keptFor = 10_000
 
 /** The size of the list, in bytes. */
 const listSize = 1024 * 1024
 const replySize = 48 * 1024
 
-/** A longer key, as JSON, might not fit a reply: it counts as all keys. */
+/**
+ * The longest key that is listed, as JSON. A longer key might not fit a reply, so its write counts as a write of all
+ * keys.
+ */
 const maxKeyLength = replySize / 3
 
 const question = '{"Writes":null}'
 
-/** Whether a ping asks for the end of the list. Servers that have none answer it as any other. */
+/**
+ * Whether a ping asks for the position at which the list of writes ends. Servers without such a list answer it like any
+ * other ping.
+ */
 export const isQuestion = (body: JsonText): boolean => body.length === question.length && stringOf(body) === question
 
 const after = nameOf("After")
@@ -39,7 +45,7 @@ interface List {
   readonly id: string
   /** A line for each key: its JSON and a comma. */
   readonly bytes: Uint8Array
-  /** The place of the first byte. Places only grow. */
+  /** The position of the first byte, in the numbering that clients use. Positions only grow. */
   start: number
   length: number
 }
@@ -79,14 +85,17 @@ export class RecentWrites {
     this.release()
   }
 
-  /** Lets the held requests go, after the one that is being answered. */
+  /** Wakes the held requests, once the current request has been answered. */
   release(): void {
     if (this.#held.size === 0) return
     for (const wake of this.#held) queueMicrotask(wake)
     this.#held.clear()
   }
 
-  /** If there is nothing to tell, calls `wake` once there is, and returns how to stop waiting for that. */
+  /**
+   * Holds a request whose client already knows the whole list: calls `wake` when there is news, and returns a function
+   * that cancels the wait. Returns undefined if the request can be answered at once.
+   */
   hold(body: JsonText, wake: () => void): (() => void) | undefined {
     if (this.#list === undefined || offsetOf(this.#list, body) !== this.#list.length) return undefined
     this.#held.add(wake)

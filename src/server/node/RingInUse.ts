@@ -6,7 +6,9 @@ import { isIdOrEmpty } from "../../core/model/RingId.js"
 import { nameOf } from "./JsonDocument.js"
 import { textOf } from "./ServerDialect.js"
 
-/** A ring gives way when only others have been claimed for this many milliseconds, as after a deploy. */
+/**
+ * The ring in use is replaced when clients have claimed only other rings for this many milliseconds, as after a deploy.
+ */
 const contestTime = 5 * 60_000
 
 /** A ring that nobody claims is forgotten after this many milliseconds. It outlasts the night of an idle service. */
@@ -19,7 +21,10 @@ export class RingInUse {
   #claimedAt = -Infinity
   #contestedSince = Infinity
 
-  /** Takes the claim of the request that has been read, and gives the ring in use. It gives undefined without a claim. */
+  /**
+   * Records which ring the current request claims to use, and returns the id of the ring in use. Returns undefined if
+   * the request has no valid `Ring`.
+   */
   answer(now: number): string | undefined {
     const id = textOf(0, names.ring)
     if (!isIdOrEmpty(id)) return undefined

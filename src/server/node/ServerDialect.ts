@@ -61,7 +61,10 @@ export interface NodeRequest {
   readonly ttl: number
   /** What is wrong with the request, in plain words. */
   readonly problem: string | undefined
-  /** The fence of a loaded value; "" from a client that has none, and understands them; absent if it does not. */
+  /**
+   * The fence of a loaded value. It is "" if the client supports fences but has none to send, and absent if the client
+   * does not support them.
+   */
   readonly fence?: string | undefined
   /** The owners of the key that the client cannot reach, as `model/Fallback.ts` writes them. */
   readonly absent?: string | undefined
@@ -113,8 +116,8 @@ export interface ServerDialect {
   readonly notFlushed: NodeReply
   readonly pong: NodeReply
   /**
-   * The answer to a ping that asks whether a `put` replaces the old entry: yes. It has a fence and the ring in
-   * use if the ping asks for them.
+   * The answer to a ping that asks whether a `put` replaces the old entry, which it does on this node. The answer
+   * includes a fence and the ring in use if the ping asks for them.
    */
   readonly replacing: (fence: string | undefined, ring?: string, hasNamesake?: true) => NodeReply
   readonly notLeader: NodeReply
@@ -140,7 +143,7 @@ export const greetingMembers = (Fence: string | undefined, Ring: string | undefi
 /** A request with an unusable body. */
 export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "null", ttl: 0, problem })
 
-/** The body of the request that is being answered, whose members are read by name, and theirs. */
+/** The parsed body of the request that is being answered. Its members, and their members, are looked up by name. */
 export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
@@ -166,7 +169,7 @@ export const problemOf = (body: JsonText): string | undefined => {
   return problem === "too deep" ? '"Value" is nested too deeply' : "the request body is not JSON"
 }
 
-/** A member that is a string. */
+/** Reads a member of the object `of` in {@link document}. Returns undefined unless it is a string. */
 export const textOf = (of: number, name: Uint8Array): string | undefined => {
   const text = document.simple(document.member(of, name))
   return typeof text === "string" ? text : undefined

@@ -21,7 +21,7 @@ import {
   valueAt
 } from "./ServerDialect.js"
 
-/** A request for a key as clients send it. Its key has nothing that JSON escapes. */
+/** Matches the usual request without a value, so that it needs no parsing. Its key has nothing that JSON escapes. */
 const usual = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
 
 const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {

@@ -23,7 +23,7 @@ import {
   valueAt
 } from "./ServerDialect.js"
 
-/** A request without a value has this one. */
+/** The value of a request that has none: the empty JSON string. */
 const noValue = '""'
 
 const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): NodeRequest => {

@@ -1,6 +1,6 @@
 /**
- * Remembers that a client has found another node behind this one's name. After a name has moved, only the clients that
- * are still connected to its old node can see that, so `ghostdb ping` hears of it here.
+ * Remembers that a client has found another node behind this node's host name. After a host name has moved, only the
+ * clients that are still connected to its old node can see that, so `ghostdb ping` learns of it from their reports.
  */
 import { nameOf } from "./JsonDocument.js"
 import { document } from "./ServerDialect.js"
@@ -13,7 +13,10 @@ const member = nameOf("Namesake")
 export class NamesakeReport {
   #reportedAt = -Infinity
 
-  /** Takes the report in the request that has been read. Gives `true` if the request asks, and a report counts. */
+  /**
+   * Records a report, if the current request has `Namesake: true`. Returns `true` if the request has that member, true
+   * or false, and the latest report is recent enough to count.
+   */
   answer(now: number): true | undefined {
     const isReport = document.simple(document.member(0, member))
     if (isReport === true) this.#reportedAt = now

@@ -48,7 +48,10 @@ export class TagLosses {
     if (isTagVersion(key)) this.onChange()
   }
 
-  /** Notes that an entry was deleted or hidden, if it is a tag version. A new one follows, so {@link since} stays. */
+  /**
+   * Notes that an entry was deleted or hidden, if it is a tag version. A new version follows, so the time that
+   * {@link since} gives does not change.
+   */
   removed(key: string, place = key): void {
     if (isTagVersion(key)) this.lost(place, -Infinity)
   }

@@ -5,7 +5,7 @@ import { serverSlack } from "../../core/model/Ttl.js"
 import type { JsonText } from "../../core/model/Wire.js"
 import type { Keyspace, Write } from "./Keyspace.js"
 
-/** `backend/ReservedKeys.ts` makes these keys. */
+/** Matches the keys of tag versions, which `core/backend/ReservedKeys.ts` makes. */
 const versionKey = /^\u0001(?:tag|prefix|\w+-generation):/
 
 export const isTagVersion = (key: string): boolean => key.charCodeAt(0) === 1 && versionKey.test(key)
@@ -25,31 +25,38 @@ const membersOf = (json: JsonText | undefined): Readonly<Record<string, unknown>
 const timeIn = ({ at }: Readonly<Record<string, unknown>>): number | undefined =>
   typeof at === "number" ? at : undefined
 
-/** When a tag version was made; undefined if the entry is none. */
+/** When a tag version was made; undefined if the entry is no tag version. */
 export const madeAt = (key: string, json: JsonText | undefined): number | undefined =>
   isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 
 /**
- * When an expiry made a tag version. It is undefined for one that a load has made, which invalidates nothing and so may
- * be lost without harm.
+ * The time at which a tag was expired, read from its version. It is undefined for a version that a load has made, which
+ * invalidates nothing and so may be lost without harm.
  */
 export const expiredAt = (key: string, json: JsonText): number | undefined => {
   const version = isTagVersion(key) ? membersOf(json) : {}
   return typeof version.id === "string" && /^\?[^~]*$/.test(version.id) ? undefined : timeIn(version)
 }
 
-/** Whether the key is that of a tag, of which there may be one for each row. */
+/**
+ * Whether the key holds the version of a tag, and not that of a store or an adapter. There may be a tag for each
+ * database row.
+ */
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
 
-/** Whether a tag's first version was made for a value that is put or was read, and so must last as that does. */
+/**
+ * Whether a tag's first version was made for a value that is put or was read, and so must stay as long as that value
+ * does.
+ */
 export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
 
 /** Whether the key holds the generation of an adapter's entries, which never extend its life. */
 export const isGeneration = (key: string): boolean => isTagVersion(key) && !/^\u0001(?:tag|prefix):/.test(key)
 
 /**
- * Makes a new tag version where two compete and their order is unknown. It invalidates whatever either one did. It says
- * when it expires, so that a load whose entry would outlive it renews it.
+ * Makes the write of a new tag version, for when two versions compete and their order is unknown. The new version
+ * invalidates whatever either of them did. It records when it expires, so that a load whose entry would outlive it
+ * renews it.
  */
 export const nextVersion = (
   dialect: Dialect,

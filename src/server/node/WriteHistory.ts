@@ -18,7 +18,7 @@ const maxSteps = 4096
 
 interface Page {
   readonly fingerprints: Uint16Array
-  /** How many writes ago the one before it in its bucket was; at most {@link capacity}. */
+  /** For each write, how many writes earlier the previous write of its bucket came; at most {@link capacity}. */
   readonly distances: Uint32Array
 }
 
@@ -33,7 +33,7 @@ export class WriteHistory {
     return this.#count
   }
 
-  /** Takes a number without a key, and returns it. */
+  /** Advances the write number without recording a key, and returns the new number. */
   skip(): number {
     return ++this.#count
   }

@@ -16,8 +16,8 @@ const segmentBytesBits = 28
 const blockBitsFor = (bytes: number): number => Math.max(5, Math.ceil(Math.log2(bytes)) - 31)
 
 /**
- * The first word of each run is its tag: these flags, and above them a record's size in bytes. The last word of a free
- * run is its length. The first block of a segment is not used, and the last has a tag without a size.
+ * The first word of each run is its tag: the following flags, and above them a record's size in bytes. The last word of
+ * a free run is its length. The first block of a segment is not used, and the last has a tag without a size.
  */
 const isFree = 1
 const followsFree = 2
@@ -26,18 +26,25 @@ const tagBits = 2
 /** Up to this share of the memory stays free while records find no run, so that they find one without many moves. */
 const slack = 1 / 32
 
-// The work of a compaction is counted in bytes that could be copied in the same time.
+// The cost of looking at a record, and of moving one, during a compaction. Work is counted in bytes that could be
+// copied in the same time.
 const workOfLook = 256
 const workOfMove = 2048
 
-/** A gap is left behind once it has cost that much work for each of its bytes, beyond a first allowance. */
+/**
+ * A compaction abandons the gap that it is growing once the gap has cost this much work for each of its bytes, beyond a
+ * first `allowance`.
+ */
 const workPerByte = 2 / slack
 const allowance = 256 * 1024
 
-/** After this much work for a record, the records that are still in its way are displaced: 5 ms, and 3 more for a MiB. */
+/**
+ * The most work that a compaction does to make room for a record: about 5 ms, and 3 more for each MiB. After that, the
+ * records that are still in the way are displaced.
+ */
 const mostWorkFor = (bytes: number): number => 32 * 1024 * 1024 + 16 * bytes
 
-/** Who refers to the records. */
+/** The code that holds references to the records, and so must be told when one moves or is overwritten. */
 export interface Owner {
   /** The record at `to` was at `from`. */
   readonly moved: (from: number, to: number) => void
@@ -59,7 +66,10 @@ class Segment {
   }
 }
 
-/** A record is named by its first block, and 0 is none. Its first word is not the owner's to write. */
+/**
+ * The allocator. A record is identified by the number of its first block, and 0 means no record. The owner must not
+ * write a record's first word.
+ */
 export class BlockMemory {
   private segments: Array<Segment> = []
   private readonly runs = new FreeRuns(this)
@@ -204,8 +214,9 @@ export class BlockMemory {
   }
 
   /**
-   * Makes a free run of that many blocks or more. A gap opens at the hand and moves through the memory. It takes in each
-   * free run that it meets, and the place of each record that fits into a run elsewhere. Other records slide across it.
+   * Makes a free run of that many blocks or more. A gap opens at the block `hand` and moves through the memory. It
+   * takes in each free run that it meets, and the blocks of each record that fits into a run elsewhere. Other records
+   * slide across it.
    */
   private compact(wanted: number): number {
     const mostWork = mostWorkFor(wanted << this.blockBits)

@@ -9,7 +9,7 @@ export type OnDefect = (defect: unknown) => NodeReply
 
 const failed = refusal(500, "This node has failed to answer the request: see its log")
 
-/** A client can repeat its request without end, so the log gets one line in so many milliseconds. */
+/** The least time between two logged defects, in milliseconds, since a client can repeat its request without end. */
 const logInterval = 60_000
 
 /** The kind of an error and where it arose. Its message is left out, since it may quote the request. */

@@ -39,7 +39,7 @@ export const problemIn = (name: string, pem: string | Uint8Array, kind: Pem.Kind
   return error === undefined ? undefined : `${name} cannot be read as a ${kind}: ${error}`
 }
 
-/** With a `ca`, clients need a certificate, too. */
+/** Converts the certificates to Node.js's TLS options. With a `ca`, clients need a certificate, too. */
 const optionsOf = ({ ca, cert, key }: Certificates): TlsOptions => ({
   cert: textOf(cert),
   key: textOf(key),
@@ -67,7 +67,7 @@ export const tlsOptions = (certificates: Certificates): TlsOptions => {
   return optionsOf(certificates)
 }
 
-/** How long before its end a certificate is worth a warning, in milliseconds: two weeks. */
+/** How long before a certificate expires the warnings begin, in milliseconds: two weeks. */
 const leastLeft = 14 * 24 * 60 * 60 * 1000
 
 const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
@@ -80,7 +80,7 @@ const day = (time: number): string => new Date(time).toISOString().slice(0, 10)
 /** The certificates whose times matter, each with its name for the operator. */
 const decisive = ({ ca = "", cert }: Certificates): ReadonlyArray<readonly [string, X509Certificate]> => {
   const [own] = certificatesIn(cert)
-  // While authorities change, the file has the old one, too.
+  // While one certificate authority replaces another, the file has both, so only the one that expires last counts.
   const [last] = [...certificatesIn(ca)].sort((a, b) => endOf(b) - endOf(a))
   return [
     ...(own === undefined ? [] : [["the certificate of --cert", own] as const]),

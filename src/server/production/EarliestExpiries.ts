@@ -10,7 +10,7 @@ export class EarliestExpiries {
     this.tree = new Float64Array(2 * groups).fill(Infinity)
   }
 
-  /** No entry expires before this time. The entry that did may be gone already. */
+  /** No entry expires before this time. The entry that had this expiry may be gone already. */
   get time(): number {
     return this.at(1)
   }

@@ -6,9 +6,12 @@ import type { BlockMemory } from "./BlockMemory.js"
 export const nextInBucket = 1
 export const newer = 2
 export const older = 3
-/** The length of the key in bytes, above {@link flagBits} bits: {@link isCount}, and five of `EvictionOrder`. */
+/**
+ * The word that holds the key's length in bytes, above {@link flagBits} bits of flags: {@link isCount}, and the five
+ * bits of `EvictionOrder`.
+ */
 export const keyLengthAndFlags = 4
-/** The second of the last use, without a sign. */
+/** The word that holds the time of the last use, as unsigned seconds since the epoch. */
 export const usedAt = 5
 
 /** The index of the expiry, in units of 8 bytes. */

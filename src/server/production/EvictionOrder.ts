@@ -5,11 +5,12 @@
  *   first while it has more than its share of the node, so that a scan does not flush the rest.
  * - So is a tag version that a load has made, or an expiry of a tag that nobody reads. Each hit reads the versions of
  *   its entry, so they leave probation with it.
- * - All other entries are in the main list. Each use there, up to three, is worth a second chance: when the entry's turn
- *   has come, it is spared and goes through the list again, as far as `SecondChances` allows.
+ * - All other entries are in the main list. Each use there, up to three, is worth a second chance: when the entry's
+ *   turn has come, it is spared and goes through the list again, as far as `SecondChances` allows.
  *
- * The share adapts as in ARC (Megiddo and Modha, FAST 2003). A key that comes back to its ghost needs no probation, and
- * shows which list was too short. The keys of a scan do not come back, so a scan does not raise the share.
+ * The share adapts as in ARC (Megiddo and Modha, FAST 2003). An evicted key leaves a ghost, a small record of its
+ * eviction. A key that is stored again while it has a ghost needs no probation, and shows which list was too short. The
+ * keys of a scan do not come back, so a scan does not raise the share.
  */
 
 import type { Origin } from "../node/Keyspace.js"
@@ -38,14 +39,15 @@ const probation = onProbation
 const leastShare = 0.1
 
 /**
- * The least share that probation gets beside a `put` that nobody has read, which has proved no more than a value on
- * probation.
+ * The least share of the node that probation gets while the main list's oldest entry is a `put` that nobody has read.
+ * Such an entry has proved no more useful than a value on probation.
  */
 const shareBesideUnread = 0.2
 
 /**
- * By how many entries of its own size a fresh ghost moves the share. One, as in ARC, would cost a miss for each entry
- * of a change. A ghost counts less the deeper it is, because its list would have needed more room for that one hit.
+ * How far probation's share moves when a key returns right after its eviction, in entries of that key's size. A step of
+ * one, as in ARC, would cost a miss for each entry by which the share has to change. The step shrinks with the ghost's
+ * depth, because its list would have needed more room for that one hit.
  */
 const step = 4
 
@@ -61,7 +63,7 @@ const decay = 1 / 32
 const longestAge = 2 ** 21 - 1
 
 export class EvictionOrder {
-  // Each of these has an item for each list.
+  // Each of these arrays has two items: one for the main list, and one for probation.
   private readonly oldest = new Int32Array(2)
   private readonly newest = new Int32Array(2)
   private readonly lengths = new Int32Array(2)
@@ -92,8 +94,9 @@ export class EvictionOrder {
   }
 
   /**
-   * The flags for {@link add} of an entry that is about to be stored. They are decided before others make room for it,
-   * whose ghosts could overwrite its own. `replaced` is the key's present entry, or 0.
+   * Decides the flags that {@link add} gets for an entry that is about to be stored. This must happen before other
+   * entries are evicted to make room, since their ghosts could overwrite this key's ghost. `replaced` is the key's
+   * present entry, or 0.
    */
   admit(hash: number, bytes: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
     this.chances.beginWrite()
@@ -166,7 +169,9 @@ export class EvictionOrder {
     this.add(entry, isInMain ? afterUse(flags) : flags & ~onProbation)
   }
 
-  /** The entry to evict next. Those before it get their second chances. */
+  /**
+   * Chooses the entry to evict next. Older entries that get a second chance move to the recent end of the main list.
+   */
   victim(): number {
     for (;;) {
       const entry = this.candidate()
@@ -176,7 +181,7 @@ export class EvictionOrder {
     }
   }
 
-  /** Leaves the ghost of an entry that is being evicted. */
+  /** Records an entry's eviction as a ghost, by which the key is recognized if it returns. */
   evicted(entry: number, hash: number): void {
     const isInMain = !this.has(entry, onProbation)
     const share = this.takenBy(entry)
@@ -189,7 +194,10 @@ export class EvictionOrder {
     if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.ghosts.leave(hash, deletedOrExpired, 0)
   }
 
-  /** Puts all entries into the main list, in the order of their last use as far as seconds tell. Returns the latest. */
+  /**
+   * Puts all entries into the main list, in the order of their last use as far as seconds tell. Returns the time of the
+   * latest use.
+   */
   sortByUse(): number {
     const uses = new Float64Array(this.length)
     let count = 0
@@ -218,7 +226,7 @@ export class EvictionOrder {
     this.blocksOnProbation = 0
   }
 
-  /** The first entry of the list that has to yield. */
+  /** Chooses the list to evict from, and returns its least recently used entry. */
   private candidate(): number {
     const { memory } = this
     const unread = this.oldest[probation] ?? 0
@@ -229,8 +237,8 @@ export class EvictionOrder {
   }
 
   /**
-   * Whether an entry has a use left to be spared for. What users `put` goes strictly in the order of its use, as
-   * sessions should. A tag version is spared whatever its origin, because its values are worthless without it.
+   * Whether an entry has earned a second chance by a use. What users `put` is evicted strictly in the order of its use,
+   * as sessions should. A tag version is spared whatever its origin, because its values are worthless without it.
    */
   private deservesChance(entry: number): boolean {
     return (this.flagsOf(entry) & useBits) !== 0 && (this.has(entry, wasLoaded) || hasOwnKey(this.memory, entry))

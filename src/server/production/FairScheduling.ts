@@ -1,6 +1,6 @@
 /**
- * Lets long requests give way to short ones. One of them is answered in each turn of the event loop, and between two
- * turns the node answers whatever short requests have arrived on other connections.
+ * Lets long requests give way to short ones. One long request is answered in each turn of the event loop, and between
+ * two turns the node answers whatever short requests have arrived on other connections.
  */
 
 import type { Unfinished } from "./PartialRequests.js"
@@ -9,7 +9,7 @@ import type { Unfinished } from "./PartialRequests.js"
 const longRequest = 128 * 1024
 
 export class Turns {
-  /** What continues each connection that waits, in the order in which they came. */
+  /** The callbacks that resume the waiting connections, in the order of their arrival. */
   private readonly waiting: Array<() => void> = []
 
   constructor(private readonly unfinished: Unfinished) {}

@@ -22,7 +22,7 @@ const classOf = (length: number): number => {
 
 const classes = classOf(2 ** 24)
 
-/** A search looks at no more runs of a class that holds both shorter and longer ones than it needs. */
+/** The most runs that a search looks at in the wanted length's own size class, where a run may be too short. */
 const mostTries = 8
 
 export class FreeRuns {
@@ -57,7 +57,7 @@ export class FreeRuns {
     this.setFirst(sizeClass, run)
   }
 
-  /** Returns the run's length. */
+  /** Takes a run out of its list, and returns its length. */
   remove(run: number): number {
     const { memory } = this
     const length = memory.word(run, runLength)

@@ -5,7 +5,10 @@
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 
-/** In bytes: after how much traffic it looks, and how much garbage is worth a full collection. */
+/**
+ * In bytes: `step` is the traffic between two checks of the memory, and `worthwhile` the garbage that justifies a full
+ * collection.
+ */
 const step = 1024 * 1024
 const worthwhile = 16 * 1024 * 1024
 
@@ -30,15 +33,18 @@ const exposeGc = (): Collect => {
 
 let gc: Collect | undefined
 
-/** Passes on no more arguments than it gets, because from Node.js 22 on, `gc(undefined)` collects only young objects. */
+/**
+ * Runs V8's garbage collector. It passes on no more arguments than it gets, because from Node.js 22 on, `gc(undefined)`
+ * collects only young objects.
+ */
 const collect: Collect = (...options) => {
   gc ??= exposeGc()
   gc(...options)
 }
 
 /**
- * Returns what to tell of the bytes of each long request and reply. It collects the whole heap only while the process
- * exceeds `limit`.
+ * Returns a function to call with the sizes of each long request and its reply, which collects garbage when that is
+ * due. It collects the whole heap only while the process takes more than `limit` bytes.
  */
 export const keepWithin = (limit: number): ((received: number, sent: number) => void) => {
   let young = 0

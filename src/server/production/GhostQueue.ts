@@ -1,6 +1,6 @@
 /**
- * Remembers keys that have left a node, in four bytes each: why they went, and when. A later ghost overwrites an earlier
- * one in the same place.
+ * Remembers keys that have left a node, in four bytes each: why they went, and when. Such a record is a ghost. A later
+ * ghost overwrites an earlier one in the same slot of the table.
  *
  * Time is told by evictions, for each list of `EvictionOrder`. A ghost's depth is the share of the node that its list
  * has evicted since, which is how much longer that list would have had to be to keep the key.
@@ -8,7 +8,7 @@
 
 export const evictedFromMain = 1
 export const evictedFromProbation = 2
-/** The entry was in the main list. */
+/** The entry was deleted or has expired while it was in the main list. */
 export const deletedOrExpired = 3
 
 export type Reason = typeof evictedFromMain | typeof evictedFromProbation | typeof deletedOrExpired
@@ -19,7 +19,10 @@ const reasonMask = 2 ** reasonBits - 1
 const timeMask = 2 ** 14 - 1
 const hashMask = -1 << 16
 
-/** The ticks in which a list evicts as much as the node holds. */
+/**
+ * The unit of a ghost's time: a list's clock advances by this many ticks while the list evicts as much as the node
+ * holds.
+ */
 const ticksPerNode = 64
 
 export class Ghosts {
@@ -31,7 +34,9 @@ export class Ghosts {
     this.table = new Int32Array(places)
   }
 
-  /** `share` is the part of the node that an eviction has made free. */
+  /**
+   * Records the ghost of a key that leaves the node. `share` is the part of the node that an eviction has made free.
+   */
   leave(hash: number, reason: Reason, share: number): void {
     const ticks = (this.ticksOf(reason) + share * ticksPerNode) % (timeMask + 1)
     if (reason === evictedFromProbation) this.ticksOfProbation = ticks

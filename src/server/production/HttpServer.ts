@@ -1,4 +1,4 @@
-/** Servers on a port of their own, for answers that take time. */
+/** Starts HTTP servers whose answers are asynchronous, such as a gateway's. */
 import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -13,7 +13,7 @@ import { health } from "./OperatorPages.js"
 import * as TokenAuth from "./TokenAuth.js"
 
 export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host" | "port" | "tls"> {
-  /** The bearer tokens of which a request needs one; none lets anyone in. */
+  /** The bearer tokens of which a request needs one; with an empty list, every request is accepted. */
   readonly tokens: ReadonlyArray<string>
   /** What `GET /health` says. Default: that the node answers. */
   readonly isHealthy?: (() => boolean) | undefined

@@ -34,9 +34,9 @@ export interface NodeSnapshotOptions {
   readonly onDrop: OnDrop
 }
 
-/** How writing the file went. */
+/** The metrics of the snapshots that the node has written. */
 export interface SnapshotFigures {
-  /** When the last one was written, in milliseconds since the epoch. */
+  /** When the last snapshot was written, in milliseconds since the epoch. */
   readonly at: number | undefined
   /** How long that took, in milliseconds. */
   readonly time: number | undefined
@@ -51,8 +51,9 @@ export interface NodeSnapshot {
   /** The node must record each write here. */
   readonly log: WriteLog
   /**
-   * The node serves: from now on its entries are written, for the last time when the scope closes, with what it then
-   * knows. Fails if the node must not serve, because a later run would take the file for current.
+   * Starts to write snapshots, once the node serves: at each interval, and for the last time when the scope closes.
+   * `known` gives the handoff state to save with each. Fails if the node must not serve, because a later run would take
+   * an outdated file for current.
    */
   readonly begin: (known: (now: number) => Past) => Effect.Effect<void, Error, Scope.Scope>
 }
@@ -88,8 +89,8 @@ const decodeOwed = Schema.decodeUnknownOption(
 )
 
 /**
- * What a snapshot says of a node's past. With hints, `standsInSince` is the present, so that a reader which cannot
- * decode `owed` does not claim to have them.
+ * Encodes a node's past as members of a snapshot's first block. If there are hints, `standsInSince` is the present
+ * time, so that a reader which cannot decode `owed` does not claim to have those hints.
  */
 const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: number): object => ({
   since,
@@ -101,8 +102,8 @@ const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: nu
 /**
  * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
  *
- * COMPAT(0.1.0, data): Its first snapshots have none of these members. Their nodes neither kept hints nor got any, so
- * an upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
+ * COMPAT(0.1.0, data): The first snapshots of that release have none of these members. Their nodes neither kept hints
+ * nor got any, so an upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
  */
 const pastOf = (
   about: Readonly<Record<string, unknown>>,
@@ -142,9 +143,9 @@ export const make = ({
     const node = `${hostname()} ${host}`
     /** Other nodes that would keep their entries in the file. */
     const others = new Set<string>()
-    /** The node that does, if it is not this one. */
+    /** The node that owns the file, if that is another node. */
     let owner: string | undefined
-    /** When that one was first found to be away. */
+    /** When `owner` was first found to be away. */
     let awaySince: number | undefined
     let mark: SnapshotOwner.Mark | undefined
     let figures: SnapshotFigures = { at: undefined, time: undefined, bytes: undefined, failures: 0 }
@@ -154,11 +155,16 @@ export const make = ({
     let known = (_: number): Past => past
     /** From when on the node may have missed writes. Each record holds it, so that no number of crashes forgets it. */
     let behindSince: number | undefined
-    /** The name of the snapshot that is there. */
+    /** The id of the snapshot that is on disk. */
     let id: string | undefined
-    /** Why a file stays that this node has not read, and for which it can record no writes. */
+    /**
+     * Why the snapshot could not be read, if it could not be removed either. The node can record no writes for such a
+     * file.
+     */
     let obstacle: string | undefined
-    /** What was written since that snapshot, and since any that may have taken its place. */
+    /**
+     * The records of writes: one for the snapshot on disk, and one for each newer snapshot that may have replaced it.
+     */
     const records = new Set<WrittenSince.WrittenSince>()
 
     const addOther = (name: string) => {
@@ -221,7 +227,7 @@ export const make = ({
       Effect.gen(function* () {
         yield* ready
         if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) {
-          // The earlier mark would go on answering wherever its folder has gone.
+          // The old mark is removed first, or its socket would go on answering wherever its folder has been moved.
           yield* unmark
           yield* claim
         }
@@ -260,7 +266,7 @@ export const make = ({
       yield* Effect.promise(() => Snapshot.removeUnfinished(file))
       let crash: WrittenSince.Found | undefined
       const choose: Snapshot.Reading["choose"] = (about) => {
-        // COMPAT(0.1.0, data): Its first snapshots have no name.
+        // COMPAT(0.1.0, data): The first snapshots of that release have no id.
         id = typeof about.id === "string" ? about.id : "0"
         crash = WrittenSince.read(file, id)
         past = pastOf(about, crash, startedAt)
@@ -272,7 +278,8 @@ export const make = ({
       const { nodes, origin, problem } = restored
       // A tag version may have been among what did not fit into less memory, or could not be read.
       if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, epoch: undefined }
-      // The writer is no other node unless it knew this one as such. It is this node under its earlier host or name.
+      // The file is another node's only if its writer lists this node among the others. Otherwise this node wrote it,
+      // under an earlier host or name.
       const isForeign = nodes.indexOf(node) > 0
       for (const name of isForeign ? nodes : nodes.slice(1)) addOther(name)
       if (isForeign) {
@@ -314,7 +321,7 @@ export const make = ({
       )
 
     let hasServed = false
-    // Where it cannot serve, the file may be that of a node that does.
+    // A node that has never served writes no last snapshot, since the file may belong to a node that does serve.
     yield* Effect.addFinalizer(() => Effect.zipRight(hasServed ? save(lastSnapshotTime, true) : Effect.void, unmark))
     return {
       figures: () => figures,

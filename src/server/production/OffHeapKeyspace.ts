@@ -36,7 +36,7 @@ import { EvictionOrder } from "./EvictionOrder.js"
 /** Up to this many entries, {@link OffHeapKeyspace.size} is exact. */
 const fewEntries = 10_000
 
-/** The entries of this many buckets are a group of {@link EarliestExpiries}. */
+/** How many hash buckets form one group of {@link EarliestExpiries}. */
 const groupSize = 16
 
 /** There is a bucket for so many bytes of the memory, up to as many as a hash can tell apart. */
@@ -66,28 +66,34 @@ export interface PackedEntry {
   readonly usedAt: number
 }
 
-/** Values that it returns are valid until the next change. */
+/**
+ * A `Keyspace` outside the heap. The values that it returns are views of its memory, and are valid until the next
+ * change.
+ */
 export class OffHeapKeyspace implements Keyspace {
   private readonly memory: BlockMemory
   private buckets: Int32Array
   private readonly hasher = new KeyHash(randomBytes(4).readInt32LE(), randomBytes(4).readInt32LE())
   private readonly order: EvictionOrder
   private readonly expiries: EarliestExpiries
-  /** The same, but with the times at which counts are spent. They stay until they expire unless room is needed. */
+  /**
+   * Like `expiries`, but a rate limit's count is listed with the time at which all its tokens are back. Such a count
+   * stays until it expires, unless room is needed.
+   */
   private readonly ends: EarliestExpiries
   /** The removals that have not reached all groups yet, the oldest first. */
   private readonly removals: Array<Removal> = []
-  /** How many entries had to go for others. */
+  /** How many entries were evicted to make room for others. */
   evictions = 0
   onEvict: Keyspace["onEvict"]
   /** The second of the last use, by {@link useOf}. */
   private lastUse = 0
-  /** By how many seconds uses are ahead of the clock. */
+  /** How many seconds are added to the clock for the time of a use, because the clock was set back. */
   private ahead = 0
   /** The key of the current operation in its first `keySize` bytes, and room for a short value. */
   private scratch = Buffer.allocUnsafeSlow(1024)
   private keySize = 0
-  /** The hash of that key. */
+  /** The hash of the key in {@link scratch}. */
   private hash = 0
   /** The key of another entry, while it is hashed. It is as long as {@link scratch}. */
   private otherKey = Buffer.allocUnsafeSlow(1024)
@@ -221,7 +227,10 @@ export class OffHeapKeyspace implements Keyspace {
     this.store(content.subarray(keyLength), expiresAt, usedAt, {}, -Infinity)
   }
 
-  /** Puts the entries in the order of their last use, as far as seconds tell, and the last 24 days. */
+  /**
+   * Sorts the entries by their last use. Uses within one second, or more than 24 days before the latest, are not told
+   * apart.
+   */
   sortByUse(): void {
     this.lastUse = this.order.sortByUse()
   }
@@ -337,7 +346,10 @@ export class OffHeapKeyspace implements Keyspace {
     }
   }
 
-  /** The second of a use. It never goes back, though the clock may: a snapshot has the order of use by it. */
+  /**
+   * The time to record for a use, in seconds. It never goes back, though the clock may, because a snapshot keeps the
+   * order of use by these times.
+   */
   private useOf(now: number): number {
     const second = Math.floor(now / 1000)
     if (second + this.ahead < this.lastUse) this.ahead = this.lastUse + 1 - second
@@ -345,13 +357,15 @@ export class OffHeapKeyspace implements Keyspace {
     return this.lastUse
   }
 
-  /** The time from which an entry is worth no room: its expiry, or for a count the return of its last token. */
+  /**
+   * The time from which an entry is of no use: its expiry, or for a rate limit's count the return of its last token.
+   */
   private endOf(entry: number): number {
     const { memory } = this
     return memory.time(entry, expiresAt) - (memory.word(entry, keyLengthAndFlags) & isCount ? serverSlack : 0)
   }
 
-  /** Forgets an entry that has to go for others. The caller sees to its memory. */
+  /** Evicts an entry, but does not release its memory: the caller does that, or reuses it. */
   private evict(entry: number): void {
     const hash = this.hashOf(entry)
     this.evictions++

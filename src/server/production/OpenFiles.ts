@@ -4,7 +4,9 @@ import { readFileSync } from "node:fs"
 /** How many files the process may open besides connections. */
 const otherFiles = 64
 
-/** As many connections as the system allows; only Linux tells how many. */
+/**
+ * How many connections the limit of open files allows. Only Linux tells that limit; elsewhere the number is unlimited.
+ */
 export const possibleConnections = (): number => {
   try {
     const limit = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1]

@@ -15,7 +15,7 @@ export interface Figures extends ListenerCounts {
   readonly version: string
   readonly dialect: Dialect
   readonly entries: number
-  /** How many had to go for others. */
+  /** How many entries were evicted to make room for others. */
   readonly evictions: number
   readonly drops: ReturnType<Drops["counts"]>
   /** The memory of the entries so far, and the most that it can be, in bytes. */
@@ -25,7 +25,7 @@ export interface Figures extends ListenerCounts {
   readonly processBytes: number | undefined
   /** When the node's certificate ends, in milliseconds since the epoch; undefined without one. */
   readonly certificateEnd: number | undefined
-  /** Undefined if the node keeps nothing. */
+  /** Undefined if the node writes no snapshots. */
   readonly snapshot: SnapshotFigures | undefined
   /** When the node started, in milliseconds since the epoch. */
   readonly startedAt: number

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer"
 export class Unfinished {
   /** The memory that they take, in bytes. */
   bytes = 0
-  /** How many requests were refused because there was none left. */
+  /** How many requests were refused for lack of memory. */
   refused = 0
 
   /** `limit` is how much they may take. */
@@ -27,7 +27,7 @@ export class Gathered {
   add(bytes: Uint8Array, expected: number): void {
     const length = this.length + bytes.length
     if (length > this.memory.length) {
-      // Not `expected` at once: a client can announce much and send little.
+      // The buffer does not grow to `expected` at once, because a client can announce much and send little.
       const usual = expected < length ? 2 * length : Math.min(expected, 4 * length)
       const memory = Buffer.allocUnsafeSlow(Math.max(usual, leastCapacity))
       memory.set(this.memory.subarray(0, this.length))
@@ -39,12 +39,12 @@ export class Gathered {
     this.all.bytes += bytes.length
   }
 
-  /** All bytes, which stay. */
+  /** Returns all bytes, and keeps them. */
   read(): Buffer {
     return this.memory.subarray(0, this.length)
   }
 
-  /** All bytes. What is added next starts anew, in other memory. */
+  /** Returns all bytes, and empties the buffer. Later bytes go into new memory, so the result stays valid. */
   take(): Buffer {
     const bytes = this.read()
     this.all.bytes -= this.length

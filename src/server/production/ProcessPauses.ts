@@ -12,8 +12,8 @@ const interval = 200
 export const shortestPause = 600
 
 /**
- * Calls `onPause` with the length of each pause in milliseconds, until the scope closes. Returns the look at the clocks,
- * which must also precede each answer: after a pause, requests may be read before timers run.
+ * Calls `onPause` with the length of each pause in milliseconds, until the scope closes. Returns a function that checks
+ * for a pause, which must also be called before each answer: after a pause, requests may be read before timers run.
  *
  * It uses the system's clock and timer, since a test's clock jumps without any pause. The wall clock also counts the
  * time for which a machine was suspended; if it is set forward, that costs one needless handoff.

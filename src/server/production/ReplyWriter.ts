@@ -33,7 +33,8 @@ const writePage = (socket: Socket, length: number): void => {
   socket.write(written.subarray(0, length))
   if (socket.writableLength === 0) return
   page = spare.pop() ?? Buffer.allocUnsafeSlow(pageSize)
-  // A callback of its own: one for each write would cost more than the copy.
+  // Only a page that was not written at once gets a callback, by an empty write. A callback for each write would cost
+  // more than the copy.
   socket.write("", () => {
     if (spare.length < maxSpare) spare.push(written)
   })
@@ -54,7 +55,7 @@ export class ReplyWriter {
   private used = 0
   /** The rest of a long value, which the client must read before anything else is written. */
   private rest: Buffer | undefined
-  /** The memory of such values until they are written, in bytes. */
+  /** The bytes of long values that were copied and are not written yet. */
   held = 0
 
   /** `resume` is called when there may be more of a long value to write. */

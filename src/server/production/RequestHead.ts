@@ -86,7 +86,7 @@ export class RequestHeads {
     private readonly access: Access
   ) {}
 
-  /** Asks for access again, whoever had it. */
+  /** Forgets all heads, so that every client must pass the access check again. */
   forget(): void {
     this.#heads.clear()
   }
@@ -94,7 +94,7 @@ export class RequestHeads {
   find(text: string): RequestHead | undefined {
     const known = this.#heads.get(text)
     if (known !== undefined) return known
-    // The text can be a slice of all that was read, which it would keep in memory.
+    // The text is copied, since it can be a slice of all that was read, and would keep all that in memory.
     const head = parse(Buffer.from(text, "latin1").toString("latin1"), this.maxBodyBytes)
     if (head === undefined || !this.access(head.authorization)) return undefined
     if (this.#heads.size === maxRemembered) this.#heads.clear()

@@ -39,7 +39,7 @@ export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unr
   readonly unfinished?: Unfinished | undefined
   /** Default: without a limit. */
   readonly unread?: Unread | undefined
-  /** Default: its own. */
+  /** Schedules long requests. Default: a scheduler for this listener alone. */
   readonly turns?: Turns | undefined
 }
 
@@ -82,7 +82,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
   const unread = options.unread ?? new Unread(Infinity)
   const turns = options.turns ?? new Turns(unfinished)
   const connections = new WeakMap<Socket, HttpConnection>()
-  // Apart, so that strangers cannot take the room of clients.
+  // Requests without access are counted separately, so that they cannot use up the room of clients that have access.
   const admitsClient = admission(unfinished.limit / requestBytes)
   const admitsStranger = admission(unfinished.limit / requestBytes / 4)
   return (request, response) => {
@@ -118,7 +118,10 @@ interface Receiving {
   readonly reset: (socket: Socket) => void
 }
 
-/** Gathers a request's body; `done` gets the answer if there is nothing to carry out. */
+/**
+ * Gathers a request's body, and then calls `done`: with a reply if the command need not run, and otherwise with
+ * undefined.
+ */
 const receive = (
   request: IncomingMessage,
   body: Gathered,
@@ -222,7 +225,10 @@ const refusalOf = (
   return page?.isOpen === true || options.access?.(authorization) !== false ? undefined : noAccess
 }
 
-/** An IP address or `localhost`: the owner of any other name can point it to this machine. */
+/**
+ * Whether the host is an IP address or `localhost`. Other names are not trusted, because their owners can point them to
+ * this machine.
+ */
 const isOwnName = (host = ""): boolean => /^(localhost|\d{1,3}(\.\d{1,3}){3}|\[[\da-f:.]+\])(:\d+)?$/i.test(host)
 
 /** Whether a page of that origin came from this server's address. */

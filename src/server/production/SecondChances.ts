@@ -5,7 +5,7 @@
  * keep dead entries in the place of live ones, and there the budget runs out. All amounts are shares of the node.
  */
 
-/** How many chances a hit on a spared entry earns. So they go on while one in that many leads to a hit. */
+/** How many chances a hit on a spared entry earns. So second chances continue while one in this many leads to a hit. */
 const earnedByHit = 8
 
 /**
@@ -29,7 +29,9 @@ export class SecondChances {
     this.leftForWrite = mostPerWrite
   }
 
-  /** Whether an entry may be spared. If so, it is paid for. */
+  /**
+   * Whether an entry that takes this `share` of the node may be spared. If so, the share is deducted from the budget.
+   */
   grant(share: number): boolean {
     if (this.leftForWrite === 0 || this.budget < share) return false
     this.leftForWrite--

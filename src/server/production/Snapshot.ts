@@ -38,7 +38,7 @@ const bucketsAtOnce = 64
 
 /** What a file held. */
 export interface Restored {
-  /** How many entries there are again: expired ones were left out, and those for which there is no room. */
+  /** How many entries were restored. Expired entries, and entries for which there is no room, do not count. */
   readonly entries: number
   /** How many entries {@link Reading.choose} has left out. */
   readonly outdated: number
@@ -70,7 +70,7 @@ export interface WriteOptions {
 /** A dialect's values are stored alike in `v2` and `raft`; in `v1` they are documents inside strings. */
 const valuesOf = (dialect: Dialect): string => (dialect === "v1" ? "v1" : "json")
 
-/** A block that grows. */
+/** A buffer in which one block of the file is built. It grows as needed. */
 class Block {
   private bytes = Buffer.allocUnsafeSlow(fullBlock + 64 * 1024)
   length = 0
@@ -232,7 +232,10 @@ export interface Reading {
   readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
   readonly now: number
-  /** The node that reads. It leaves alone what another node wrote, which knows it as a node of its own. */
+  /**
+   * The name of the node that reads. It restores nothing from a file whose writer lists this name among the other
+   * nodes.
+   */
   readonly node?: string
   /** Gets what the file says of itself. Returns which of its keys to leave out. */
   readonly choose?: (about: Readonly<Record<string, unknown>>) => Outdated | undefined
@@ -309,7 +312,7 @@ export const read = (path: string, reading: Reading): Effect.Effect<Restored | u
     const { entries } = reading
     let file: fs.FileHandle | undefined
     try {
-      // Otherwise a named pipe would be waited for.
+      // Without `O_NONBLOCK`, opening a named pipe would wait for a writer.
       file = await fs.open(path, constants.O_RDONLY | constants.O_NONBLOCK)
       return await readAll(path, file, reading)
     } catch (error) {
@@ -341,7 +344,7 @@ export const discard = (path: string): void => {
   }
 }
 
-/** Removes what a node that was killed while it wrote has left. */
+/** Removes the temporary files of a node that was killed while it wrote a snapshot. */
 export const removeUnfinished = async (path: string): Promise<void> => {
   const folder = dirname(path)
   const files = await fs.readdir(folder, { withFileTypes: true }).catch(() => [])
@@ -352,8 +355,9 @@ export const removeUnfinished = async (path: string): Promise<void> => {
 }
 
 /**
- * Gives a file that was not read whole a second name, under which it stays when the next snapshot replaces it. Where
- * there are no such links, or only for the file's owner, it gets another name.
+ * Keeps a file that was not read whole as `<path>.unread`, so that it stays when the next snapshot replaces it. It
+ * makes a hard link, or renames the file where hard links are not supported or are only for the file's owner. Returns
+ * the new path, or undefined if that fails.
  */
 export const keep = (path: string): Effect.Effect<string | undefined> =>
   Effect.promise(async () => {

@@ -34,7 +34,7 @@ const hasBirthTimes = (folder: string): boolean => {
 /**
  * Compares a file with the origin that it records.
  *
- * COMPAT(0.2.0, data): Its snapshots record none, and are trusted.
+ * COMPAT(0.2.0, data): The snapshots of that release record no origin, and are trusted.
  */
 export const judge = (recorded: unknown, path: string, stats: Stats): Verdict => {
   if (!isRecord(recorded) || !hasBirthTimes(dirname(path))) return "unsuspected"

@@ -9,13 +9,13 @@ import * as fs from "node:fs/promises"
 import * as net from "node:net"
 import { basename, dirname, join } from "node:path"
 
-/** A node that ends holds on to its file for less than this, in milliseconds. */
+/** How long to wait for an owner that is shutting down, in milliseconds. It releases its file sooner than this. */
 const longestEnd = 120_000
 
-/** How long someone may take to ask, in milliseconds. */
+/** How long a node that has connected to the socket may take to send its name, in milliseconds. */
 const longestQuestion = 1000
 
-/** What a node is called whose process is stopped. */
+/** The name that is reported for an owner that never answers, because its process is stopped. */
 const silent = "a node that does not answer"
 
 const ignore = () => {}
@@ -23,8 +23,8 @@ const ignore = () => {}
 const markOf = (file: string): string => `${file}.owner`
 
 /**
- * Runs `use` with a short path of the same file: a longer one than 107 characters would be cut, and the socket be
- * elsewhere.
+ * Runs `use` with a short path to the same file. A socket's path is cut after 107 characters, which would put the
+ * socket elsewhere.
  */
 const withShortPath = async <A>(file: string, use: (path: string) => Promise<A>): Promise<A> => {
   if (process.platform !== "linux") return use(file)
@@ -55,11 +55,16 @@ export const ownerOf = (file: string, self: string): Promise<string | undefined>
       })
   )
 
-/** The mark of a node on its file. */
+/** The socket by which a node shows that it owns a snapshot file. */
 export interface Mark {
-  /** Whether it is still there: of two nodes that start at the same moment, the second one may have replaced it. */
+  /**
+   * Whether the socket is still this node's: of two nodes that start at the same moment, the second one may have
+   * replaced it.
+   */
   readonly holds: () => Promise<boolean>
-  /** From now on, who asks for the owner waits until there is none. */
+  /**
+   * Notes that the node is shutting down. From now on, a node that asks for the owner waits until the mark is removed.
+   */
   readonly end: () => void
   readonly remove: () => Promise<void>
 }
@@ -91,7 +96,7 @@ export const mark = async (file: string, self: string, onAsked: (node: string) =
       })
   )
   const { ino } = await fs.stat(made)
-  // In one step, whatever an earlier owner has left there.
+  // The rename atomically replaces whatever an earlier owner has left there.
   await fs.rename(made, markOf(file)).catch(async (error) => {
     server.close()
     await fs.rm(made, { force: true })

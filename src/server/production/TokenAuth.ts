@@ -5,21 +5,21 @@ import { createHash, timingSafeEqual } from "node:crypto"
 /** Whether a request with this `Authorization` header may be answered. */
 export type Access = (authorization: string | undefined) => boolean
 
-/** Any request. */
+/** Accepts every request. */
 export const open: Access = () => true
 
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest()
 
 /**
- * What follows `Bearer` in the header. Strangers send it: one pattern for all of it would take quadratic time for
- * blanks.
+ * Returns what follows `Bearer` in the header. Anyone can send the header, and a single pattern for all of it would
+ * take quadratic time on many blanks.
  */
 const credentialsOf = (authorization: string): string =>
   authorization.slice(/^bearer +/i.exec(authorization)?.[0].length ?? authorization.length).trimEnd()
 
 /**
- * Those with `Authorization: Bearer <token>` and one of the tokens; any, if there is none. The comparison takes the
- * same time whatever they sent.
+ * Accepts the requests that have `Authorization: Bearer <token>` with one of the tokens, or all requests if there are
+ * no tokens. The comparison takes the same time whatever a client has sent.
  */
 export const bearer = (tokens: ReadonlyArray<string>): Access => {
   if (tokens.length === 0) return open

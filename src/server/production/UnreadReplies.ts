@@ -1,8 +1,8 @@
-/** What clients have not read of their replies: long values, for which there is only so much memory. */
+/** Counts and limits the memory of long replies that clients have not read yet. */
 export class Unread {
   /** The memory that they take, in bytes. */
   bytes = 0
-  /** Who waits for how much room, in the order in which they came. */
+  /** The callbacks of the waiting connections, each with the bytes that it needs, in the order of their arrival. */
   private readonly waiting = new Map<() => void, number>()
 
   /** `limit` is how much they may take together; a single value may take more. */

@@ -2,9 +2,10 @@
  * Which keys were written since a snapshot, in a file beside it: a node that was killed leaves out their entries, which
  * may be old.
  *
- * A bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a write to the
- * file, which the system keeps when the process is killed. If the machine stopped as well, nobody knows how much of the
- * file reached the disk: then all keys count as written. The same holds on a system that does not name its boots.
+ * The file has a bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a
+ * write to the file, which the system keeps when the process is killed. If the machine stopped as well, nobody knows
+ * how much of the file reached the disk: then all keys count as written. The same holds on a system that does not name
+ * its boots.
  */
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
@@ -21,8 +22,8 @@ const bits = 2 ** 23
 const decoder = new TextDecoder()
 
 /**
- * Whether all keys were written, and whether a tag version was; the node's {@link HandoffMarks}; the secret of the hash; the
- * machine's boot.
+ * The offsets of the header's fields: whether all keys were written, whether a tag version was, the node's
+ * {@link HandoffMarks}, the two halves of the hash's secret, and the id of the machine's boot.
  */
 const header = { all: 0, tagVersion: 1, marks: 2, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
@@ -34,7 +35,7 @@ const why = { flushed: 1, incomplete: 2 } as const
 /**
  * What the node knew of its handoff.
  *
- * COMPAT(0.1.0, data): Its records have zeros here, which must claim nothing.
+ * COMPAT(0.1.0, data): The records of that release have zeros here, which must claim nothing.
  */
 interface HandoffMarks {
   /** From when on it may have missed writes, in milliseconds since the epoch; undefined if it has missed none. */
@@ -106,7 +107,7 @@ export class WrittenSince implements WriteLog {
   private readonly file: number
   private marks: HandoffMarks
 
-  /** Goes on with the file of a node that was killed. Throws if it cannot be written. */
+  /** Creates the record's file, or continues the file that a killed node has left. Throws if it cannot be written. */
   constructor(
     private readonly snapshot: string,
     readonly id: string,
@@ -122,7 +123,7 @@ export class WrittenSince implements WriteLog {
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
     try {
-      // The file takes its place on the disk now, which may be full later.
+      // The whole file is written now to reserve its space, since the disk may be full later.
       if (fs.writeSync(this.file, this.bytes, 0, size, 0) < size) throw new Error("the disk has no room left")
     } catch (error) {
       fs.closeSync(this.file)
@@ -202,7 +203,7 @@ export class WrittenSince implements WriteLog {
   }
 }
 
-/** What a node that was killed had written since a snapshot. */
+/** What a node that was killed had written since its last snapshot. */
 export interface Found {
   /** At least until then the node knew of all writes to its keys, in milliseconds since the epoch. */
   readonly until: number
@@ -230,8 +231,8 @@ export const read = (snapshot: string, id: string): Found | undefined => {
     isWritten: (key, length) => {
       const { at, bit } = placeOf(hash, key, length)
       if (bytes[header.all] === 0 && ((bytes[at] ?? 0) & bit) === 0) return false
-      // If no tag version was written, this one only shares its bit with another key.
-      // Without it, what it invalidated would be back.
+      // If no tag version was written, a version whose bit is set only shares that bit with another key. It is kept,
+      // because without it the entries that it invalidated would be valid again.
       return lostTagVersion || !isTagVersion(decoder.decode(key.subarray(0, length)))
     }
   }

@@ -74,7 +74,7 @@ const commandNames: { readonly [wireName: string]: NodeCommand } = {
   getAppMetrics: "applicationMetrics"
 }
 
-/** No faults. */
+/** Makes a `FaultInjection` that has no faults yet. */
 export const make = (): FaultInjection => {
   const byNode = new Map<string, ReadonlyArray<Injected>>()
 

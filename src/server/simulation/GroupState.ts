@@ -65,7 +65,7 @@ export const empty: GroupState = {
   term: 0
 }
 
-/** One direction between two members. */
+/** Names one direction between two members, as a key of `cuts`. */
 export const link = (from: string, to: string): string => `${from}>${to}`
 
 const origin: Position = { term: 0, index: 0 }
@@ -135,7 +135,7 @@ export const freeAddress = (state: GroupState, host: string): string => {
   }
 }
 
-/** The member leads, in a new term. */
+/** Makes the member the leader, in a new term. */
 export const lead = (state: GroupState, address: string): GroupState => {
   const term = state.term + 1
   const held = find(state, address)?.held ?? origin
@@ -229,8 +229,8 @@ export const catchUp = (state: GroupState): readonly [GroupState, ReadonlyArray<
 }
 
 /**
- * Called when members or their connections change. The leader stays as long as it reaches a majority; a deposed one
- * that still considers itself the leader is reinstated; otherwise there is an election, if one can be won.
+ * Decides who leads after members or their connections change. The leader stays as long as it reaches a majority; a
+ * deposed one that still considers itself the leader is reinstated; otherwise there is an election, if one can be won.
  */
 export const reconsider = (state: GroupState, { electionTime, leaseTime }: Timing, now: number): GroupState => {
   const { leader } = state
@@ -293,7 +293,7 @@ export const bootstrap = (state: GroupState, address: string, until: number): Gr
 /** The leader becomes a follower. */
 export const stepDown = (state: GroupState): GroupState => ({ ...state, leader: undefined })
 
-/** A write through the leader: it and its followers each have one more. */
+/** Counts a committed write in the logs of the leader and its followers. */
 export const commit = (state: GroupState): GroupState => {
   const following = followers(state)
   return {

@@ -50,7 +50,7 @@ export class QuirkyKeyspace implements Keyspace {
     const item = this.#table.get(key)
     if (item === undefined) return undefined
     this.#list.delete(item)
-    // Its time starts anew.
+    // A read restarts the entry's TTL.
     return this.#insert(key, item.entry.value, item.lifetime).entry
   }
 
@@ -80,7 +80,7 @@ export class QuirkyKeyspace implements Keyspace {
     return [...this.#list].flatMap((item) => (this.#table.get(item.key) === item ? [[item.key, item.entry]] : []))
   }
 
-  /** As the server counts them. It may be wrong, and below 0. */
+  /** The number of entries as the server counts them. It may be wrong, and below 0. */
   size(now: number): number {
     this.#settle(now)
     return this.#count
@@ -120,7 +120,7 @@ export class QuirkyKeyspace implements Keyspace {
     const old = this.#table.get(key)
     if (this.#isFull) {
       if (old !== undefined && dialect !== "v1") {
-        // The value alone: its time and its place in the list stay.
+        // Only the value changes. The entry keeps its expiry and its position in the list.
         old.entry = { ...old.entry, value: entry.value }
         return
       }
@@ -147,7 +147,7 @@ export class QuirkyKeyspace implements Keyspace {
     return true
   }
 
-  /** Whether the server says that it is empty; it is in any case. */
+  /** Removes all entries. Returns whether the server's faulty count is then 0, by which it reports success. */
   #flush(): boolean {
     for (const key of this.#table.keys()) {
       if (this.#takeLast() === undefined) break
