@@ -38,7 +38,10 @@ export interface NodeParts {
   readonly membership: Membership
   readonly handoff: Handoff
   readonly writes: RecentWrites
-  /** The ring that the node's clients use. It is undefined for a raft member, which holds all keys. */
+  /**
+   * The ring that the node's clients use. It is undefined for a raft member, which holds all keys, and for an imitation
+   * of a published server.
+   */
   readonly ring: RingInUse | undefined
   readonly metrics: NodeMetrics
   /** Whether the node imitates GhostDB's published servers, which know nothing that this package adds to requests. */

@@ -1,4 +1,4 @@
-/** The commands on the whole cluster that have a short answer. */
+/** The commands `flush`, `size` and `leader`, which concern the whole cluster and have a short answer. */
 import { stripVTControlCharacters } from "node:util"
 import * as Prompt from "@effect/cli/Prompt"
 import * as Terminal from "@effect/platform/Terminal"

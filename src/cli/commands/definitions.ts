@@ -105,7 +105,7 @@ const probing = {
 
 const interval = setting("interval TIME", "how often each node is polled (default 1s)", duration, Duration.seconds(1))
 
-/** Addresses: separated by commas, or the option given several times. */
+/** An option that takes addresses of nodes, separated by commas or given by repeating the option. */
 const nodeList = (name: string, description: string) => ({
   ...optional(`${name} NODE`, description, text),
   repeats: true
@@ -348,7 +348,7 @@ const leader = define({
 
 const maxCount = 1_000_000
 
-/** Leaves room for the rest of a request. */
+/** The largest value of `bench --value-size`, in bytes. It leaves room for the rest of a request. */
 const maxValueSize = defaults.maxRequestBytes - 1024
 
 const top = define({
@@ -553,7 +553,7 @@ const bench = define({
   load: async () => (await import("./bench/bench.js")).bench
 })
 
-/** In the order of the help. */
+/** All commands, in the order in which the help lists them. */
 export const commands = [
   get,
   put,

@@ -1,4 +1,4 @@
-/** The commands that invalidate many entries. */
+/** The commands `expire` and `clear`, which invalidate many entries. */
 import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type { GhostDBService } from "../../core/model/GhostDBService.js"
@@ -31,7 +31,10 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
   )
 })
 
-/** Fails unless all outcomes are successes. A JSON document has the notes itself. */
+/**
+ * Prints the outcomes' notes, and fails unless all outcomes are successes. With `json` it prints no notes, since the
+ * JSON document has them.
+ */
 const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<ExpireTags.Outcome>, json: boolean) {
   const notes = outcomes.flatMap(({ note }) => note ?? [])
   if (!json) for (const note of notes) yield* printNote(`ghostdb: ${escapeControls(note)}`)

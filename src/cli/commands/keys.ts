@@ -1,4 +1,4 @@
-/** The commands on keys. */
+/** The commands on a single key: `get`, `put`, `add` and `delete`. */
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodeStream from "@effect/platform-node/NodeStream"
 import * as Effect from "effect/Effect"
@@ -29,7 +29,7 @@ interface OnEntry extends OnKey {
   readonly namespace: Option.Option<string>
 }
 
-/** Runs a command of the client on the key as the servers know it. */
+/** Runs a command of the client on the key as the servers know it, which includes the namespace. */
 const onEntry = <A, E>(options: OnEntry, command: (db: GhostDBService, key: string) => Effect.Effect<A, E>) =>
   Effect.flatMap(ownerOf(options.namespace), (owner) =>
     withClient(
@@ -104,7 +104,7 @@ const input = Effect.flatMap(Standard, ({ input }) =>
       )
 )
 
-/** How to store what is not JSON. */
+/** The advice for a value that is not JSON, or is a number that would be rounded. */
 const asText = { notJson: "--string stores text as it is", inexact: "put it in quotes, or use --string" }
 
 /** The maximum length of a path. A longer value is not looked up as a file. */

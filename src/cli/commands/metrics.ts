@@ -36,7 +36,7 @@ const sparkWidth = 32
 type Field<R> = Exclude<keyof R, "Timestamp">
 
 const namesOf = <R>(fields: { readonly [name: string]: unknown }): ReadonlyArray<Field<R> & string> =>
-  // The class's own fields, as its schema lists them.
+  // The cast is safe, because these are the class's own fields, as its schema lists them.
   Object.keys(fields).filter((name) => name !== "Timestamp") as unknown as ReadonlyArray<Field<R> & string>
 
 const snitchFields = namesOf<SnitchMetrics>(SnitchMetrics.fields)
@@ -181,7 +181,7 @@ export interface MetricsOptions {
   readonly prometheus: boolean
 }
 
-/** A node without usable rows; with the reason, if it did answer. */
+/** Names a node that gave no usable rows. The reason is added if the node did answer. */
 const silence = (node: string, fault: Fault): string =>
   fault.reason === "BadReply" || fault.reason === "ReplyTooLarge" ? `${node} (${faultText(fault)})` : node
 

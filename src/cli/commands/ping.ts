@@ -32,7 +32,7 @@ import { Standard } from "../terminal/Standard.js"
 interface PingAnswer {
   readonly node: string
   readonly answer: Either.Either<Probe.Pong, Fault>
-  /** What is wrong with the node's name. */
+  /** What is wrong with the node's host name, which may lead to several nodes; undefined if nothing is. */
   readonly mistake: string | undefined
 }
 
@@ -168,7 +168,7 @@ const summaryJson = (at: number, { nodes }: Monitor.MonitorState, mistakes: Mist
   })
 })
 
-/** Pings until a signal arrives. On a terminal it redraws one table; elsewhere it prints one for each interval. */
+/** Pings until a signal arrives. On a terminal it redraws one table; elsewhere it prints a table for each interval. */
 const watch = ({
   connection,
   interval,

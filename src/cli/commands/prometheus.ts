@@ -32,7 +32,10 @@ const watchdog =
     return row === undefined ? undefined : value(row)
   }
 
-/** A counter that published servers do not record: they leave the total at 0 as well. */
+/**
+ * Reads a counter that published servers do not record. They are recognized by a `TotalRequests` of 0, and give no
+ * value.
+ */
 const ownWatchdog = (value: (row: WatchdogMetrics) => number): Metric["value"] =>
   watchdog((row) => (row.TotalRequests > 0 ? value(row) : undefined))
 
@@ -221,13 +224,18 @@ export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
     })
     .join("\n")
 
-/** A store's series of one metric: the labels that each adds, and its value, which is undefined if it is not reported. */
+/**
+ * A store's series of one metric: the labels that each adds, and its value, which is undefined if it is not reported.
+ */
 type Series = ReadonlyArray<readonly [labels: string, value: number | undefined]>
 
 const by = (label: string, counts: Readonly<Record<string, number | undefined>> = {}): Series =>
   Object.entries(counts).map(([name, count]) => [`,${label}="${escapeLabel(name)}"`, count])
 
-/** A report lists only the reasons that have occurred, and Prometheus sees no increase in the first sample of a series. */
+/**
+ * Makes a series for every reason, with 0 for the reasons that a report lacks. A report lists only the reasons that
+ * have occurred, and Prometheus sees no increase in the first sample of a series.
+ */
 const byReason = (all: ReadonlyArray<string>, counts: Readonly<Record<string, number>> | undefined): Series =>
   by("reason", counts && { ...Object.fromEntries(all.map((reason) => [reason, 0])), ...counts })
 
@@ -253,8 +261,8 @@ const ofStores: ReadonlyArray<
 ]
 
 /**
- * Stores, under the names that OpenTelemetry gives the client's own metrics in Prometheus. Each process has its series:
- * a sum would fall when one ends.
+ * The stores' numbers in the text format, under the names that OpenTelemetry gives the client's own metrics in
+ * Prometheus. Each process has its own series, because a sum would fall when a process ends.
  */
 export const storeExposition = (reports: ReadonlyArray<Report>): string =>
   ofStores

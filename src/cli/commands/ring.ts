@@ -42,7 +42,7 @@ export interface RingOptions {
 
 const barWidth = 40
 
-/** Larger rings are not tried: a million points take half a second. */
+/** The most points of a ring that is built to compare numbers of replicas. A million points take half a second. */
 const pointsTried = 2_000_000
 
 /** The members of a raft cluster that answer. */
@@ -56,7 +56,7 @@ interface ShownNodes {
   readonly nodes: NodeList.NodeList
   /** Present if raft members hold the key. */
   readonly raft?: AnsweringGroup | undefined
-  /** For standard error. */
+  /** A note to print on standard error. */
   readonly note?: string | undefined
 }
 
@@ -77,7 +77,7 @@ const asking = (probe: Probe.Probe): Ask => ({
   nodeSize: (node) => probe.nodeSize(node, "raft")
 })
 
-/** With a short timeout, since the ring can be shown without an answer. */
+/** Gives the requests a timeout of one second, since the ring can be shown without an answer. */
 const brief = ({ nodeSize, ping }: Ask): Ask => ({
   ping: (node) => Effect.timeout(ping(node), "1 second"),
   nodeSize: (node) => Effect.timeout(nodeSize(node), "1 second")
@@ -125,7 +125,10 @@ const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
  */
 const ownersAsked = 3
 
-/** All nodes. Pings the first owners of the key to find out whether they are raft members. */
+/**
+ * Returns all nodes, for `ghostdb ring KEY`. It pings the first owners of the key to find out whether they are raft
+ * members.
+ */
 const nodesWithKey = ({ connection }: RingOptions, key: string) =>
   withProbe(connection, (probe, { nodes }, compare) =>
     Effect.gen(function* () {

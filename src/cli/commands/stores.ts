@@ -51,7 +51,9 @@ const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
     .filter(([, outcomes]) => outcomes !== "")
     .map((row) => [one.store, ...row])
 
-/** Prints a further table, unless it has no rows. It goes to standard error, because scripts expect one row for a store. */
+/**
+ * Prints a further table, unless it has no rows. It goes to standard error, because scripts expect one row for a store.
+ */
 const printMore = (titles: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>) => {
   const columns = titles.map((title) => ({ title }))
   return rows.length === 0 ? Effect.void : printNote(["", ...table(columns, rows, painter(false))].join("\n"))

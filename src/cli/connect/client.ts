@@ -16,7 +16,10 @@ import type { Noting } from "./ringNotes.js"
 /** The options of such a command. */
 export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
 
-/** What names the Redis servers, if the cache is on Redis. Their URL may also stand in place of the nodes. */
+/**
+ * The option's text that names the Redis servers, or undefined if the cache is on nodes. It is `--store`, or `--nodes`
+ * if that is a Redis URL.
+ */
 export const redisUrlsOf = ({ nodes, store }: CacheOptions): string | undefined =>
   Option.getOrElse(store, () => (isRedisUrl(nodes) ? nodes : undefined))
 
@@ -75,8 +78,8 @@ export const withClient = <A, E, R>(
   })
 
 /**
- * Words for an answer that has found nothing on Redis, where another prefix is the usual cause. They are empty on
- * nodes.
+ * Words that name the prefix, to append to a message that nothing was found on Redis, where a wrong prefix is the usual
+ * cause. They are empty on nodes.
  */
 export const underPrefix = (options: CacheOptions): Effect.Effect<string> =>
   redisUrlsOf(options) === undefined

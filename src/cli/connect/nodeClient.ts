@@ -38,9 +38,9 @@ export interface ConnectionOptions {
   readonly nodes: string
   /** The port of addresses that have none. */
   readonly port: Option.Option<number>
-  /** It overrides the number of the nodes file. */
+  /** The points of each node on the ring. This overrides the number in the nodes file. */
   readonly replicas: Option.Option<number>
-  /** For one command, all retries and failovers included. */
+  /** The time limit for one command, all retries and failovers included. */
   readonly timeout: Duration.Duration
   /** Whether to speak HTTPS. The certificates and `insecure` imply it. */
   readonly tls: boolean
@@ -54,7 +54,7 @@ export interface ConnectionOptions {
   readonly header: Option.Option<string>
 }
 
-/** The points of each node, by the command line and the nodes file. */
+/** The number of points of each node on the ring, from the command line or else the nodes file. */
 export const replicasOf = (connection: ConnectionOptions, nodes: NodeList.NodeList): number =>
   NodeList.replicasOf(nodes, Option.getOrUndefined(connection.replicas))
 
@@ -67,7 +67,7 @@ const readPem = (option: string, path: Option.Option<string>) =>
 
 type SecretHeaders = Readonly<Record<string, Redacted.Redacted<string>>>
 
-/** The headers in a text, one a line. The errors do not show them. */
+/** Parses the headers in a text, one a line. Its errors do not quote the headers. */
 const parseHeaders = (source: string, text: string): Effect.Effect<SecretHeaders, UsageError> =>
   Effect.map(
     Effect.forEach(
@@ -89,7 +89,10 @@ const headersOf = (given: string): Effect.Effect<SecretHeaders, UsageError, File
   return Effect.flatMap(readText("--header", file), (text) => parseHeaders(`--header: each line of ${file}`, text))
 }
 
-/** Those of the command line replace those of the environment with the same name, in any case. */
+/**
+ * Reads the headers of the environment and of `--header`. A header of the command line replaces a header of the
+ * environment with the same name, in upper or lower case.
+ */
 const readHeaders = Effect.fnUntraced(function* (given: Option.Option<string>) {
   const fromEnvironment = yield* Effect.orElseSucceed(Config.string(headersVariable), () => "")
   const all = [
@@ -163,7 +166,10 @@ const clientOptions = (connection: ConnectionOptions) =>
     attemptTimeout: Duration.millis(Math.min(left, defaults.attemptTimeout))
   }))
 
-/** A client that places keys, and says so if programs or the nodes file place them differently. */
+/**
+ * The layer of a client that maps keys to nodes. It prints a note if running programs or the nodes file would map them
+ * differently.
+ */
 const placing = ({ replicas }: ConnectionOptions, options: Client.ClientOptions, role = noting()) =>
   Layer.scoped(
     GhostDB,
@@ -229,7 +235,10 @@ export const withProbe = <A, E, R>(
     })
   ).pipe(orUnusable)
 
-/** Gives a function that says what is wrong with a node's name. Its connections stay, so it sees when a name moves. */
+/**
+ * Makes a function that says what is wrong with a node's host name. Its connections stay open, so it sees when a name
+ * moves to another node.
+ */
 export const nameCheck = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   const settings = yield* resolveOrDie(yield* connectionSettings(connection))
   const limit = Duration.toMillis(connection.timeout)

@@ -51,7 +51,7 @@ const fromInput = Effect.gen(function* () {
 const firstSteps =
   "--nodes or GHOSTDB_NODES names a file, a URL or host:port,host:port; ghostdb serve starts embedded nodes and writes ./gdb.conf"
 
-/** What was probably meant by the name of a file that does not exist. */
+/** Advice for a nodes file that does not exist, if its name looks like addresses of nodes. It is empty otherwise. */
 const meant = (source: string): string => {
   const addresses = source.trim().split(/\s+/)
   const areNodes = Either.isRight(NodesFile.validate(addresses))

@@ -25,7 +25,7 @@ export interface StoreOptions {
   readonly sentinel: Option.Option<string>
 }
 
-/** An empty variable counts as unset, as it does for the other options. */
+/** Reads an environment variable. An empty variable counts as unset, as it does for the other options. */
 const variable = (name: string) =>
   Effect.map(
     Effect.option(Config.string(name)),
@@ -41,7 +41,7 @@ export const urlsIn = (store: string) =>
 
 export const isEncrypted = (urls: ReadonlyArray<string>): boolean => urls.some((url) => url.startsWith("rediss:"))
 
-/** Trusts an authority in addition to the public ones. */
+/** The TLS options that trust the certificate authority `ca` in addition to the public ones. */
 export const trusting = (ca: Option.Option<string>): Effect.Effect<TlsOptions, UsageError> => {
   if (Option.isNone(ca)) return Effect.succeed({})
   const message = problemIn("--ca", ca.value, "certificate")
@@ -52,7 +52,10 @@ const needsPackage = new UsageError({
   message: "Redis needs the package ioredis beside this one: npm install ioredis"
 })
 
-/** Loads the Redis client, which needs the optional `ioredis`, and checks the options. A password in the URL wins over that of the environment. */
+/**
+ * Loads the Redis client, which needs the optional `ioredis`, and checks the options. A password in the URL wins over
+ * that of the environment.
+ */
 export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: ReadonlyArray<string>, tls: TlsOptions) {
   const hasPassword = Either.getOrUndefined(ServerUrl.parse(urls[0]))?.password !== undefined
   const password = hasPassword ? Option.none() : yield* variable(passwordVariable)
@@ -68,7 +71,10 @@ export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: R
   const Redis = yield* Effect.tryPromise({ try: () => import("../../redis/Redis.js"), catch: () => needsPackage })
   const problem = Redis.problemOf(options)
   if (problem !== undefined) return yield* new UsageError({ message: `--store: ${forCommandLine(problem)}` })
-  /** A single URL may name a node of a Cluster, which only that server can tell. */
+  /**
+   * Finds out whether the servers are a Cluster. A single URL may name a node of a Cluster, which only that server can
+   * tell.
+   */
   const isCluster =
     urls.length > 1 || Option.isSome(given.sentinel)
       ? Effect.succeed(options.cluster === true)

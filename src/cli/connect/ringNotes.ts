@@ -1,4 +1,7 @@
-/** What the command says if it places keys differently from programs. Scripts parse standard output, so it is a note. */
+/**
+ * The notes that a command prints if it maps keys to other nodes than running programs do. They go to standard error,
+ * because scripts parse standard output.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as NodeList from "../../core/model/NodeList.js"
@@ -14,12 +17,12 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
     : Effect.void
 
 /**
- * The role of a command that places no keys. Commands never announce their ring to the nodes, so that a wrong option
- * causes no warnings in running programs.
+ * The role of a command that maps no keys to nodes, and so ignores other rings. Commands never announce their ring to
+ * the nodes, so that a wrong option causes no warnings in running programs.
  */
 export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
 
-/** The role of a command that places keys. */
+/** The role of a command that maps keys to nodes, and so prints a note if programs use another ring. */
 export interface Noting extends RingId.Role {
   /** Whether a node has told of programs with another ring. */
   readonly hasNoted: () => boolean
@@ -27,7 +30,7 @@ export interface Noting extends RingId.Role {
   readonly forget: () => void
 }
 
-/** It notes each difference once. */
+/** Makes a {@link Noting} role, which prints a note once for each difference between the rings. */
 export const noting = (): Noting => {
   const noted = new Set<string>()
   return {

@@ -4,8 +4,8 @@ import { span, toJson } from "../terminal/output.js"
 import type * as InspectEntry from "./InspectEntry.js"
 
 /**
- * An entry as `--json` prints it. Null is unknown, and the time left is below 0 when the TTL is over. `keptFor` is how long
- * the server keeps the key, which is the time left of an entry that does not record its own end.
+ * An entry as `--json` prints it. Null means unknown, and the time left is below 0 when the TTL is over. `keptFor` is
+ * how long the server keeps the key, which is the time left of an entry that does not record its own end.
  */
 export const documentOf = (explained: InspectEntry.Explained, keptFor: number | undefined, now: number) => {
   const { endedBy, entry, isExact, state, version } = explained
@@ -47,8 +47,8 @@ const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>):
 }
 
 /**
- * All that there is to say of an entry. `hint` says how to name the entry's store, if that was guessed, and `indent` is that of
- * the value's JSON.
+ * The lines that describe an entry, each a name and a text. `hint` says how to name the entry's store, if that was
+ * guessed, and `indent` is that of the value's JSON.
  */
 export const linesOf = (
   entry: ReturnType<typeof documentOf>,

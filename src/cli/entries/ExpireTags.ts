@@ -1,4 +1,7 @@
-/** Expires tags and clears stores for operators, who do not have the store, and finds out whether that ended anything. */
+/**
+ * Expires tags and clears stores for operators, who do not have the store, and finds out whether any entry was
+ * invalidated.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -12,7 +15,10 @@ import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import { UsageError } from "../terminal/exit.js"
 import { toJson } from "../terminal/output.js"
 
-/** The invalidation was written in each case. The result says whether it is known to have ended entries. */
+/**
+ * The outcome of expiring a tag or clearing a store. The invalidation was written whatever the result, which only says
+ * whether it is known to have ended entries.
+ */
 export interface Outcome {
   readonly result: "EXPIRED" | "CLEARED" | "NOT_FOUND" | "UNCONFIRMED"
   /** What the operator should know besides, in a sentence without its full stop. A failure always has one. */
@@ -46,7 +52,8 @@ const outcomeOf = Effect.fnUntraced(function* (
     return { result: "UNCONFIRMED", note } satisfies Outcome
   }
   if (uses.includes("used")) return { result: words.success, note: null } satisfies Outcome
-  // A fallback node has not got the versions of a dead one, which programs may still reach.
+  // A node that is dead to this command may hold the tag's version, and programs may still reach that node. So finding
+  // no version on its fallback node does not prove that the tag is unused.
   const dead = Option.match(yield* Stream.runHead(db.topology), {
     onNone: () => [],
     onSome: ({ dead, placement }) => (placement === "replicated" ? [] : dead.map(({ node }) => node))
@@ -61,7 +68,10 @@ const outcomeOf = Effect.fnUntraced(function* (
   return { result: "UNCONFIRMED", note: `${words.done}, but ${why}` } satisfies Outcome
 })
 
-/** Does what `GhostDB.expireTags` does. The tag of a declared table also stands for the readers of some of its rows. */
+/**
+ * Does what `GhostDB.expireTags` does. Expiring the tag of a declared table also invalidates the entries that have read
+ * only some of its rows.
+ */
 export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {
   if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
   const tags = [...new Set(given)]

@@ -18,9 +18,12 @@ import { fromEither } from "../../core/model/fromEither.js"
 import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import type { Json } from "../../core/model/Json.js"
 
-/** A version that has ended an entry, or made it stale. */
+/** A tag whose expiry, or a store whose clearing, has ended an entry or made it stale. */
 export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) & {
-  /** In milliseconds since the epoch; null if a server may have lost the version, which counts the same. */
+  /**
+   * When that happened, in milliseconds since the epoch. It is null if a server may have lost the version, which counts
+   * as an expiry too.
+   */
   readonly at: number | null
   readonly keepsStale: boolean
 }
@@ -28,7 +31,7 @@ export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) &
 /** One of the entries under a key. */
 export interface Explained {
   readonly version: string | null
-  /** Whether it says itself when it ends. */
+  /** Whether the entry records its own expiry. */
   readonly isExact: boolean
   readonly entry: EntryFormat.StoredEntry
   /** A `stale` value is served for as long as its store's `staleFor` allows. */
@@ -106,7 +109,10 @@ const stateOf = Effect.fnUntraced(function* (
   return { state: _tag === "Expired" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
 })
 
-/** The entry and its versions. `prefix` is that of the key's store, if that can be cleared. */
+/**
+ * Explains each entry under a key: there may be one for each version of the store's schema. `prefix` is the prefix of
+ * the key's store, if that store can be cleared.
+ */
 export const explain = Effect.fnUntraced(function* (
   db: GhostDBService,
   owner: Owners.Owner,
@@ -129,6 +135,6 @@ export const explain = Effect.fnUntraced(function* (
   return all
 })
 
-/** The server of a key on Redis, and how long that keeps it. */
+/** The server of a key on Redis, and how long that server keeps the key. */
 export const locateOnRedis = (db: GhostDBService, key: string): Effect.Effect<Located> =>
   Service.backendOf(db).locate?.(key) ?? Effect.succeed({})

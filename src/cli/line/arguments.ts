@@ -52,7 +52,7 @@ export const usageOf = (command: Definition): string =>
 
 const farthest = 2
 
-/** The names of our commands in other clients. */
+/** For each command, the names that other caches' clients have for it. */
 const elsewhere = {
   put: ["set", "store"],
   delete: ["del", "rm", "remove", "unset"],
@@ -69,7 +69,10 @@ const elsewhere = {
 
 const onLifetimes = ["ttl", "pttl", "touch", "persist"]
 
-/** What there is instead of commands of other caches that GhostDB's servers do not have. */
+/**
+ * Advice for commands of other caches that GhostDB's servers lack. Each text is listed with the commands that it
+ * answers.
+ */
 const missing = {
   "ghostdb get KEY --explain shows the time left; ghostdb put KEY VALUE --ttl 5m sets it": onLifetimes,
   "no server lists its keys; ghostdb size counts them": ["keys", "scan", "list", "ls"],
@@ -156,7 +159,7 @@ const split = (words: ReadonlyArray<string>, options: ReadonlyArray<Parameter>) 
   return Either.right({ given, others: others.concat(words.slice(at + 1)) })
 }
 
-/** Reads the words after the program's name. `windows` is for advice on quotes. */
+/** Reads the words after the program's name. `windows` says which shell's quotes an error message should suggest. */
 export const read = (
   words: ReadonlyArray<string>,
   commands: ReadonlyArray<Definition>,

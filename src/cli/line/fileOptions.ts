@@ -11,6 +11,9 @@ export const readText = (option: string, file: string): Effect.Effect<string, Us
     Effect.mapError((error) => new UsageError({ message: `${option}: ${error.message}` }))
   )
 
-/** The option's text, or the content of the file that it names after an `@`. Other users of a machine can read a command line. */
+/**
+ * The option's text, or the content of the file that it names after an `@`. A file keeps a secret from other users of
+ * the machine, who can read a command line.
+ */
 export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
   given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)

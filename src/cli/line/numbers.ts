@@ -1,6 +1,9 @@
 /** Finds numbers in JSON text that do not fit in a float64, the number type of the servers. Pure. */
 
-/** Digits without zeros at either end, and the power of ten of the last one: equal for equal numbers. */
+/**
+ * A form of a number's text that is the same for equal numbers: its digits without zeros at either end, and the power
+ * of ten of the last digit.
+ */
 const canonical = (text: string): string => {
   const [mantissa = "", exponent = "0"] = text.toLowerCase().split("e")
   const sign = mantissa.startsWith("-") ? "-" : ""

@@ -5,7 +5,7 @@ import * as Record from "effect/Record"
 import type { Parser } from "./values.js"
 
 export interface Parameter<A = unknown> {
-  /** A setting is an option with a value, a flag one without. */
+  /** A setting is an option with a value, and a flag is an option without one. */
   readonly kind: "argument" | "setting" | "flag"
   /**
    * An option's name without the hyphens, or an argument's as in the usage line: `KEY`, or `[KEY]` if it is optional.
@@ -51,7 +51,10 @@ export const flag = (name: string, description: string): Parameter<boolean> => (
 /** Turns an option into a positional argument. */
 export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kind: "argument" })
 
-/** The last argument of a command, which takes all remaining words. Its text is their JSON, since a word may hold anything. */
+/**
+ * The last argument of a command, which takes all remaining words. They reach its parser as a JSON array, since a word
+ * may hold anything.
+ */
 export const words = (name: string, description: string): Parameter<ReadonlyArray<string>> => ({
   ...argument(setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Either.right(JSON.parse(text)), [])),
   repeats: true
@@ -62,7 +65,7 @@ const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kin
 export const rowsOf = (table: Table): ReadonlyArray<Parameter> =>
   Object.values(table).flatMap((row) => (isParameter(row) ? [row] : rowsOf(row)))
 
-/** The values of all parameters, or what is wrong with the first that has none. */
+/** Parses the values of all parameters, or says what is wrong with the first that cannot be parsed. */
 export const valuesOf = <T extends Table>(table: T, given: Given): Either.Either<Values<T>, string> => {
   const values = Record.map(table, (row: Parameter | Table): Either.Either<unknown, string> => {
     if (!isParameter(row)) return valuesOf(row, given)
@@ -71,6 +74,6 @@ export const valuesOf = <T extends Table>(table: T, given: Given): Either.Either
     const source = `--${row.name}${row.variable === undefined ? "" : ` or $${row.variable}`}`
     return Either.mapLeft(row.parse(text), (expected) => `${source} is ${expected}, not ${JSON.stringify(text)}`)
   })
-  // Each member of the table has the value that its own parser made.
+  // The cast is safe, because each member of the table has the value that its own parser made.
   return Either.all(values) as Either.Either<Values<T>, string>
 }

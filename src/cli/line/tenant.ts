@@ -1,4 +1,4 @@
-/** The tenant that an operator means. */
+/** Turns `--namespace` into the owner of entries, and gives that owner's keys as the servers know them. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Owners from "../../cache/context/Owners.js"

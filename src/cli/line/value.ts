@@ -6,7 +6,7 @@ import { shorten } from "../../core/model/shown.js"
 import { UsageError } from "../terminal/exit.js"
 import { firstInexact } from "./numbers.js"
 
-/** What to do instead, where the text is not JSON, and where JSON would store something else. */
+/** The advice that an error gives: for a text that is not JSON, and for a number that would not be stored exactly. */
 export interface StoreAdvice {
   readonly notJson: string
   readonly inexact: string

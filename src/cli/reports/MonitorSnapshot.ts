@@ -11,7 +11,7 @@ export type Known = number | null
 export interface NodeSnapshot {
   readonly node: string
   readonly status: "unknown" | "live" | "slow" | "dead"
-  /** Epoch milliseconds. */
+  /** Since when the node has had its status, in epoch milliseconds. */
   readonly since: number
   readonly dialect: Dialect | null
   readonly leads: boolean
@@ -52,7 +52,7 @@ export const sickFirst = (a: NodeSnapshot, b: NodeSnapshot): number => ranks[a.s
 
 /** The whole cluster; numbers a second are those of the live nodes. */
 export interface Snapshot {
-  /** Epoch milliseconds. */
+  /** When the snapshot was taken, in epoch milliseconds. */
   readonly time: number
   readonly placement: Placement
   readonly live: number

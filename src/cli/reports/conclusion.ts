@@ -30,7 +30,7 @@ const ofLoads = new Map<string, string>(
   } satisfies Record<Exclude<NotStoredReason, "bypassed">, string>)
 )
 
-/** These misses happen whatever the cache holds. */
+/** The conclusions for misses that happen whatever the cache holds, by their reason. */
 const ofSkippedReads = new Map<string, string>(
   Object.entries({
     outage: "Most misses were in an outage: check the servers and the network",
@@ -41,7 +41,7 @@ const ofSkippedReads = new Map<string, string>(
   } satisfies { [Reason in MissReason | "unknown"]?: string })
 )
 
-/** These misses depend on what earlier loads have stored. */
+/** The conclusions for misses that depend on what earlier loads have stored, by their reason. */
 const ofEntries = new Map<string, string>(
   Object.entries({
     absent:
@@ -89,7 +89,10 @@ const fromAudits = ({ audited, failedAudits }: Numbers): string | undefined =>
     ? "Most audits checked nothing, because their loads failed or hung: mend those loads"
     : undefined
 
-/** One sentence, or the empty string. It repeats no number, since those are shown beside it. */
+/**
+ * The conclusion for a store: one sentence, or the empty string. It repeats no number, since the numbers are shown
+ * beside it.
+ */
 export const conclusionOf = (numbers: Numbers): string => {
   if (numbers.outdated > 0) return 'An invalidation is missing: search the logs for "GhostDB audit"'
   const [reads, loads] = [readParts(numbers), loadParts(numbers)]

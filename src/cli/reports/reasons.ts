@@ -1,4 +1,6 @@
-/** What each reason for a miss or an unstored load means, and the parts into which they divide a store's counts. Pure. */
+/**
+ * What each reason for a miss or an unstored load means, and the parts into which they divide a store's counts. Pure.
+ */
 import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.js"
 import type { StoreSummary } from "./StoreSummary.js"
 
@@ -43,7 +45,7 @@ export interface Part {
   readonly count: number
   /** The share of all reads or all loads, from 0 to 1. */
   readonly share: number
-  /** This is undefined for a reason of a later release. */
+  /** What the reason means, in words. It is undefined for a reason that only a later release knows. */
   readonly meaning: string | undefined
   /** The number of its colour and pattern on the page, the same in every store. It is 0 for hits and stored loads. */
   readonly look: number

@@ -2,17 +2,20 @@
 import { advisedReplicas as advised, replicasLine } from "../../core/model/NodeList.js"
 import * as Ring from "../../core/ring/Ring.js"
 
-/** The numbers of points that a ring's own is compared with. */
+/** The numbers of replicas, or points of each node, with which a ring's own number is compared. */
 export const replicasTried: ReadonlyArray<number> = [1, 10, 40, 50, 100, 200, advised]
 
 export interface Starved {
   /** The nodes with less than half of an even share, the smallest share first. */
   readonly nodes: ReadonlyArray<string>
-  /** Names the first of them, and the remedy. */
+  /** A text that names the node with the smallest share, and the remedy. */
   readonly advice: string
 }
 
-/** Undefined if every node has at least half of an even share. `percent` writes a share as the caller's table does. */
+/**
+ * Finds the nodes with less than half of an even share. Returns undefined if there are none. `percent` writes a share
+ * as the caller's table does.
+ */
 export const starved = (ring: Ring.Ring, percent: (share: number) => string): Starved | undefined => {
   const shares = Ring.shares(ring)
   const even = 1 / shares.size

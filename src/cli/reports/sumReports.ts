@@ -47,7 +47,7 @@ const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSumma
   return { ...numbers, conclusion: conclusionOf(numbers) }
 }
 
-/** In the order of their names. */
+/** Sums the reports into one summary for each store, in the order of the stores' names. */
 export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSummary> => {
   const all = reports.flatMap(({ stores }) => stores)
   return [...new Set(all.map(({ store }) => store))].sort().map((store) =>

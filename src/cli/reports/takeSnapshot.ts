@@ -15,7 +15,8 @@ const slowFactor = 3
 const leastSlow = 5
 
 /**
- * The number of pings whose median decides whether a node is slow. Three slow answers count, and a single one does not.
+ * The number of pings whose median decides whether a node is slow. So three slow answers make a node slow, and a single
+ * one does not.
  */
 const recentPings = 5
 
@@ -77,7 +78,7 @@ const nodeSnapshot = (view: Monitor.NodeView, clusterMillis: number, now: number
 const sumOf = (values: ReadonlyArray<Known>): Known =>
   values.reduce((sum, value) => (value === null ? sum : (sum ?? 0) + value), null)
 
-/** The state at a time in epoch milliseconds. */
+/** Takes a snapshot of the monitor's state at `now`, in epoch milliseconds. */
 export const takeSnapshot = (state: Monitor.MonitorState, now: number): Snapshot => {
   const totals = Monitor.totals(state, now)
   const views = [...state.nodes.values()]

@@ -22,7 +22,10 @@ const isDeeper = (value: unknown, levels: number): boolean =>
   value !== null &&
   (levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1)))
 
-/** As `JSON.stringify`, which runs out of stack for a value of some thousand levels. */
+/**
+ * Does what `JSON.stringify` does, but without recursion: that function runs out of stack for a value of some thousand
+ * levels.
+ */
 const deepJson = (root: unknown): string => {
   const pieces: Array<string> = []
   const left: Array<string | { readonly value: unknown }> = [{ value: root }]

@@ -104,7 +104,7 @@ export const outcome = (cause: Cause.Cause<CliError>): ExitReport => {
 
 const signals = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 
-/** The first signal that asks the process to end; the next one ends it at once. */
+/** Waits for the first signal that asks the process to end. A second signal ends the process at once. */
 export const signal: Effect.Effect<NodeJS.Signals> = Effect.async<NodeJS.Signals>((resume) => {
   const ignore = () => {
     for (const name of signals) process.off(name, onSignal)

@@ -38,11 +38,11 @@ const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand
   [/^tls\.(ca|cert|key) /g, "--$1 "]
 ]
 
-/** Names what the command line has in place of the clients' options. */
+/** Rewrites a client's message so that it names the command line's options in place of the client's. */
 export const forCommandLine = (text: string): string =>
   translations.reduce((text, [ofClient, ofCommand]) => text.replaceAll(ofClient, ofCommand), text)
 
-/** One line: `connection refused: nothing listens there`, `TLS: SELF_SIGNED_CERT_IN_CHAIN`. */
+/** Describes a fault in one line: `connection refused: nothing listens there`, `TLS: SELF_SIGNED_CERT_IN_CHAIN`. */
 export const faultText = ({ detail, reason, status }: Fault): string => {
   if (status !== undefined) return `answers, but refuses the request (${escapeControls(forCommandLine(detail))})`
   if (isHangUp({ detail, reason })) return `${words[reason]} (${escapeControls(detail)}): if this is Redis, use --store`

@@ -43,11 +43,14 @@ const replacements: Readonly<Record<string, string>> = {
   "…": "~"
 }
 
-/** Replaces what the commands draw by ASCII if the locale is not UTF-8. Not for values, which it would change. */
+/**
+ * Replaces the characters of bars, sparklines and arrows by ASCII if the locale is not UTF-8. It must not be used on
+ * cached values, which it would change.
+ */
 export const inCharset = (text: string, env: Readonly<Record<string, string | undefined>>): string =>
   hasUnicode(env) ? text : text.replace(/[^ -~]/gu, (character) => replacements[character] ?? character)
 
-/** Writes drawn lines to standard output, {@link inCharset}. */
+/** Writes lines of tables or charts to standard output, after passing them through {@link inCharset}. */
 export const printDrawn = (lines: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.flatMap(Standard, ({ env }) => print(lines.map((line) => inCharset(line, env)).join("\n")))
 
@@ -61,7 +64,7 @@ export type Style = keyof typeof codes
 /** Puts text in a style. */
 export type Paint = (style: Style, text: string) => string
 
-/** With colours, or without any. */
+/** Makes a {@link Paint} that adds colours, or that leaves the text as it is if `colour` is false. */
 export const painter = (colour: boolean): Paint =>
   colour ? (style, text) => `\u001b[${codes[style]}m${text}\u001b[0m` : (_, text) => text
 
@@ -173,7 +176,7 @@ export const sparkline = (
 export const count = (value: number | undefined): string =>
   value === undefined || Number.isNaN(value) ? "-" : Math.round(value).toLocaleString("en-US")
 
-/** A number a second, with a decimal if it is small. */
+/** Formats a rate per second, with a decimal if it is small. */
 export const rate = (value: number | undefined): string =>
   value === undefined || Number.isNaN(value) ? "-" : value > 0 && value < 10 ? value.toFixed(1) : count(value)
 

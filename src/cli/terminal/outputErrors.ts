@@ -4,7 +4,10 @@
 import { writeSync } from "node:fs"
 import { exitCodes } from "./exit.js"
 
-/** A reader that stops early, such as `head`, is not an error: exit like a program that SIGPIPE ended. */
+/**
+ * The exit code when a reader such as `head` stops early. That is no error, so the process exits like a program that
+ * SIGPIPE ended.
+ */
 const brokenPipe = 141
 
 const end = (error: NodeJS.ErrnoException) => {

@@ -1,6 +1,7 @@
 /**
  * Whether a node may serve its own keys, as an immutable record, and all its transitions. They are pure: `Handoff`
- * carries out their actions. README.md has the diagram. All times are milliseconds since the epoch, by this node's clock.
+ * carries out their actions. README.md has the diagram. All times are milliseconds since the epoch, by this node's
+ * clock.
  */
 
 /** The peers whose hints are missing, each with the time from which they must be complete. */

@@ -134,7 +134,8 @@ export class Terms {
   /** Ends the term of an owner that is back, and returns its next term. */
   returned(address: string, now: number): number {
     const owner = this.#owner(address)
-    // The term ends even if it had no request: the first one may yet come from a client that has not noticed the return.
+    // The term ends even if it had no request: its first request may yet come from a client that has not noticed the
+    // return.
     owner.term = this.#nextTerm(now)
     this.#move([owner], owner.term)
     return owner.term

@@ -1,7 +1,7 @@
 /**
- * COMPAT(0.2.0, data): A tag may have no version because it was never expired, or because the node has lost its version.
- * An epoch tells the two apart: it is a name for the missing version, which the node changes after each possible loss.
- * Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
+ * COMPAT(0.2.0, data): A tag may have no version because it was never expired, or because the node has lost its
+ * version. An epoch tells the two apart: it is a name for the missing version, which the node changes after each
+ * possible loss. Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
  *
  * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
  * the id of a tag's first version, but tell versions apart by their tokens.

@@ -45,7 +45,9 @@ export class Fences {
     return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
   }
 
-  /** Breaks the fences of a key, because it was stored or deleted by someone who had no fence. */
+  /**
+   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write.
+   */
   written(key: string): void {
     const { bytes, length } = utf8Of(key)
     this.#history.add(this.#hash.of(bytes, length))

@@ -1,6 +1,6 @@
 /**
- * JSON as Go's `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the members
- * of objects sorted by their names. Only the imitation of the published servers writes whole values so.
+ * JSON as Go's `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the
+ * members of objects sorted by their names. Only the imitation of the published servers writes whole values so.
  */
 
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`

@@ -1,6 +1,6 @@
 /**
- * Checks that a request is JSON, and finds the members of its two outer levels. It makes no objects of the values, which
- * could take fifty times the memory of the text.
+ * Checks that a request is JSON, and finds the members of its two outer levels. It makes no objects of the values,
+ * which could take fifty times the memory of the text.
  *
  * A value keeps its bytes, with two exceptions that readers in other languages may refuse: a lone surrogate becomes
  * U+FFFD, and a number that is too large for a float becomes `null`.

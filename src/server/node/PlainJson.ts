@@ -1,7 +1,7 @@
 /**
  * The fast path of `JsonDocument`, for JSON as `JSON.stringify` usually writes it. It takes less than half the time. It
- * gives up at anything else, valid or not: a blank, an escaped surrogate, a number that may be too large for a float, or
- * more than 30 levels. So it never decides that a text is wrong, and never has to change one.
+ * gives up at anything else, valid or not: a blank, an escaped surrogate, a number that may be too large for a float,
+ * or more than 30 levels. So it never decides that a text is wrong, and never has to change one.
  *
  * No read may pass the end of the text, where a `DataView` throws. `last` is the last position that has four bytes.
  */

@@ -19,8 +19,8 @@ const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
 /**
- * The number of receipts that a count keeps in its own entry. Further senders get an entry each, so that the count stays
- * small. Redis has a lower limit, because its scripts parse receipts more slowly.
+ * The number of receipts that a count keeps in its own entry. Further senders get an entry each, so that the count
+ * stays small. Redis has a lower limit, because its scripts parse receipts more slowly.
  */
 const fewOnNodes = 16
 

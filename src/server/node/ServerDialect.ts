@@ -1,6 +1,7 @@
 /**
  * The server side of the three dialects: how a node reads request bodies and writes its replies. They are those of the
- * Go servers byte for byte, except that values keep their spelling. `ServerDialectV1` and `ServerDialectGobj` implement it.
+ * Go servers byte for byte, except that values keep their spelling. `ServerDialectV1` and `ServerDialectGobj` implement
+ * it.
  */
 
 import type { Dialect } from "../../core/model/Dialect.js"

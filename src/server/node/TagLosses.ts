@@ -37,7 +37,10 @@ export class TagLosses {
     return { since: Math.max(this.#since, this.#lostInAny + 1), epoch: this.epochs.saved }
   }
 
-  /** The time since which the node has lost no version of the tag at `place`, or else of any tag. It is `from` or later. */
+  /**
+   * The time since which the node has lost no version of the tag at `place`, or of any tag if no `place` is given. The
+   * result is `from` or later.
+   */
   since(from = this.#since, place?: string): number {
     const single = place === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(place) & (groups - 1)]
     return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)

@@ -102,7 +102,8 @@ export class EvictionOrder {
     this.chances.beginWrite()
     const before = replaced === 0 ? 0 : this.flagsOf(replaced)
     if (isSuccessor) {
-      // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves nothing.
+      // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves
+      // nothing.
       const isUnproven = replaced === 0 || (before & ~onProbation) === wasLoaded
       return isUnproven ? wasLoaded | onProbation : afterUse(before)
     }

@@ -1,6 +1,7 @@
 /**
- * Collects the garbage of long values. It lies outside the JavaScript heap, where V8 lets hundreds of megabytes pile up,
- * because it knows of no limit. A node's heap is small, so a collection of all of it takes a few milliseconds.
+ * Collects the garbage of long values. That garbage lies outside the JavaScript heap, where V8 lets hundreds of
+ * megabytes pile up, because it knows of no limit. A node's heap is small, so a collection of all of it takes a few
+ * milliseconds.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"

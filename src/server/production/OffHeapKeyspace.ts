@@ -3,8 +3,8 @@
  * fixed memory. Expiry is exact, as in `Keyspace`. When room is needed, expired entries and the spent counts of rate
  * limits go first, and then those that `EvictionOrder` chooses. No operation of a request looks at all entries.
  *
- * An entry is a record of `BlockMemory`: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers, keys that
- * differ only in lone surrogates are one key.
+ * An entry is a record of `BlockMemory`: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers,
+ * keys that differ only in lone surrogates are one key.
  */
 
 import { Buffer } from "node:buffer"

@@ -1,6 +1,7 @@
 /**
- * Whether a snapshot is the file that its node wrote, or a copy. A copy may lack any number of later writes, and nothing
- * in it says so. The time at which the file system made the file tells them apart, since copying does not keep it.
+ * Whether a snapshot is the file that its node wrote, or a copy. A copy may lack any number of later writes, and
+ * nothing in it says so. The time at which the file system made the file tells a copy from the original, since copying
+ * does not keep it.
  */
 import { realpathSync, type Stats, statSync } from "node:fs"
 import { hostname } from "node:os"

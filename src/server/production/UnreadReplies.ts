@@ -1,11 +1,11 @@
 /** Counts and limits the memory of long replies that clients have not read yet. */
 export class Unread {
-  /** The memory that they take, in bytes. */
+  /** The memory that the unread replies take, in bytes. */
   bytes = 0
   /** The callbacks of the waiting connections, each with the bytes that it needs, in the order of their arrival. */
   private readonly waiting = new Map<() => void, number>()
 
-  /** `limit` is how much they may take together; a single value may take more. */
+  /** `limit` is how many bytes the unread replies may take together; a single value may take more. */
   constructor(readonly limit: number) {}
 
   get isAwaited(): boolean {

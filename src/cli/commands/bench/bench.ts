@@ -49,7 +49,7 @@ export interface BenchOptions {
   readonly rate: Option.Option<number>
   readonly requests: Option.Option<number>
   readonly seconds: Duration.Duration
-  /** Bytes. */
+  /** The size of each value, in bytes. */
   readonly valueSize: number
   readonly warmup: Duration.Duration
 }
@@ -88,7 +88,8 @@ const prepareLoad = Effect.fnUntraced(function* (db: GhostDBService, options: Be
   yield* Effect.addFinalizer(() =>
     removed.pipe(
       Effect.timeout(connection.timeout),
-      // Finalizers cannot be interrupted, so a timeout has no effect in one: this runs in its own fiber.
+      // Finalizers cannot be interrupted, so a timeout has no effect in a finalizer. The removal therefore runs in its
+      // own fiber.
       Effect.interruptible,
       Effect.forkDaemon,
       Effect.flatMap(Fiber.await)
@@ -131,7 +132,7 @@ const measureLoad = (options: BenchOptions) =>
       Option.flatMap(exit, (exit) => (exit._tag === "Success" ? Option.some(exit.value) : Option.none()))
     )
     yield* Fiber.interrupt(stopAtSignal)
-    // The load may not have used every node.
+    // All nodes are pinged, because the load may not have used every node.
     const live = yield* db.ping
     const topology = yield* topologyNow
     const circumstances: report.Circumstances = {

@@ -21,7 +21,7 @@ export interface Tally {
   errors: number
 }
 
-/** A load. */
+/** The workload of a benchmark: which commands to run, how fast, and for how long. */
 export interface Load {
   /** The maximum number of commands in flight. */
   readonly inFlight: number
@@ -59,13 +59,15 @@ export interface Measured {
 export interface Running {
   /** Measures until the load has ended or {@link stop} has been called. */
   readonly measure: Effect.Effect<Measured>
-  /** Ends it early. */
+  /** Ends the load early. */
   readonly stop: Effect.Effect<void>
   /** The progress: the fraction done, from 0 to 1, the commands answered, and the seconds measured. */
   readonly progress: () => { readonly fraction: number; readonly answers: number; readonly seconds: number }
 }
 
-/** An hour: a command that takes longer is counted as this long. */
+/**
+ * The longest latency that is recorded: an hour, in nanoseconds. A command that takes longer is counted as this long.
+ */
 const longest = 3.6e12
 
 const newTally = (): Tally => ({
@@ -171,7 +173,7 @@ export const make = ({ duration, inFlight, next, rate, requests, warmup }: Load)
       if (rate === undefined) return runNext(elapsed())
       const dueAt = (index / rate) * 1e9
       const wait = (dueAt - elapsed()) / 1e6
-      // Timers have a resolution of one millisecond.
+      // Timers have a resolution of one millisecond, so a command that is due within half of that starts at once.
       return wait > 0.5
         ? Effect.zipRight(
             Effect.sleep(wait),

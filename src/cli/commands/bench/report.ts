@@ -28,7 +28,7 @@ export interface Circumstances {
   readonly keys: number
   readonly distribution: string
   readonly warmupSeconds: number
-  /** The signal that ended it early. */
+  /** The signal that ended the load early. */
   readonly signal: string | undefined
 }
 

@@ -37,7 +37,10 @@ const zipf = (size: number, uniform: Uniform): (() => number) => {
   }
 }
 
-/** The mean is the middle key; three standard deviations reach the first and the last. */
+/**
+ * Picks keys by a normal distribution. Its mean is the middle key, and three standard deviations reach the first and
+ * the last.
+ */
 const gaussian =
   (size: number, uniform: Uniform): (() => number) =>
   () => {

@@ -10,10 +10,10 @@ import { UsageError } from "../../terminal/exit.js"
 import { credentialsOf, type ServeOptions } from "./settings.js"
 import { renewing } from "./signals.js"
 
-/** What only a node with entries of its own has. */
+/** The options that apply only to a node with entries of its own, and so are refused with `--store`. */
 const ofEntries = ["nodes", "data", "snapshotInterval", "memory", "entries", "connections"] as const
 
-/** Returns the node's address. */
+/** Starts the gateway, and returns its address as a list of one. */
 export const gateway = (options: ServeOptions, url: string, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
     const { dialect, healthOfStore, host, port } = options
@@ -30,7 +30,8 @@ export const gateway = (options: ServeOptions, url: string, reload: Effect.Effec
         ? yield* Effect.transposeMapOption(options.ca, (file) => readText("--ca", file))
         : Option.none()
     const { isCluster, options: store, Redis } = yield* Store.prepare(options, urls, yield* Store.trusting(ca))
-    // With a certificate of this node, the authority is that of its clients.
+    // `--ca` verifies this node's clients only if the node has a certificate of its own. Otherwise it is only for the
+    // store.
     const own = Option.isNone(options.cert) ? { ...options, ca: Option.none() } : options
     const { tls, tokens } = yield* credentialsOf(own)
     let db: GhostDBService | undefined

@@ -15,7 +15,10 @@ import type { NodeSettings } from "./settings.js"
 /** The path of the program that a node's process runs. It is beside this file, in the source and in the bundle. */
 const program = fileURLToPath(new URL("nodeProgram.js", import.meta.url))
 
-/** How long a node has to end before it is killed: for its clients and its last snapshot. */
+/**
+ * How long a node may take to end before it is killed. It needs the time to answer its clients and write its last
+ * snapshot.
+ */
 const endTime = Duration.seconds(110)
 
 const firstDelay = 100
@@ -34,7 +37,7 @@ const askInterval = Duration.seconds(5)
  */
 const maxUnanswered = 12
 
-/** Sends a message to a node's process, and ignores the error if that has ended. */
+/** Sends a message to a node's process, and ignores the error if the process has ended. */
 const send = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => {})
 
 const ended = (child: ChildProcess): Effect.Effect<string> =>
@@ -62,7 +65,7 @@ const hangs = (child: ChildProcess): Effect.Effect<void> =>
     }
   }).pipe(Effect.scoped)
 
-/** Waits for the end of the process, and says why it ended. One that hangs is killed. */
+/** Waits for the end of the process, and says why it ended. A process that hangs is killed. */
 const lifeOf = (child: ChildProcess): Effect.Effect<string> =>
   Effect.raceFirst(ended(child), Effect.asVoid(hangs(child))).pipe(
     Effect.flatMap((reason) => {

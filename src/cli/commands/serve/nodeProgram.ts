@@ -9,7 +9,7 @@ import * as StandaloneNode from "../../../server/StandaloneNode.js"
 import { withLog } from "./log.js"
 import { type NodeSettings, optionsOf } from "./settings.js"
 
-/** What the parent sends: first the settings. */
+/** The messages that the parent sends. `Start`, with the settings, comes first. */
 export type ParentMessage =
   | { readonly _tag: "Start"; readonly settings: NodeSettings; readonly isLogJson: boolean }
   | { readonly _tag: "Renew"; readonly credentials: StandaloneNode.Credentials }
@@ -21,7 +21,7 @@ export type NodeMessage =
   | { readonly _tag: "Failed"; readonly problem: string }
   | { readonly _tag: "Here" }
 
-/** Sends a message to the parent, and ignores the error if that has ended. */
+/** Sends a message to the parent, and ignores the error if the parent has ended. */
 const send = (message: NodeMessage): void => void process.send?.(message, undefined, undefined, () => {})
 
 const ended = Effect.async<void>((resume) => {
@@ -34,7 +34,7 @@ const log = (line: string) => {
   try {
     writeSync(2, line)
   } catch {
-    // Nobody reads it, or the disk is full: the node serves on.
+    // Nobody reads the log, or the disk is full. The node goes on serving.
   }
 }
 

@@ -31,8 +31,9 @@ const isAlive = (id: number): boolean => {
 }
 
 /**
- * Whether a process that has ended left the file behind. Its id may be in use again, as after the restart of a
- * container; but only this process listens on these addresses.
+ * Whether a process that has ended left the file behind. That process's id may be in use again, as after the restart of
+ * a container. So the file also counts as left over if it lists exactly these addresses, on which only this process
+ * listens.
  */
 const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean => {
   // The line with `replicas` is ignored, since the earlier process may have had another `--replicas`.
@@ -45,7 +46,8 @@ const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean =>
 export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
   Effect.gen(function* () {
     const fs = yield* FileSystem.FileSystem
-    // The text is empty for what this command cannot have written: a named pipe would block, a huge file fill the heap.
+    // Anything that this command cannot have written is not read, and counts as empty: a named pipe would block, and a
+    // huge file would fill the heap.
     const found = Effect.flatMap(fs.stat(file), ({ size, type }) =>
       type === "File" && size <= maxFileBytes ? fs.readFileString(file) : Effect.succeed("")
     )

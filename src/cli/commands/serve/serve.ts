@@ -32,8 +32,8 @@ const embedded = ({ dialect, emulateQuirks, host, metricsInterval, port }: Serve
   )
 
 /**
- * Nodes in processes of their own; a single one is in this process. At each `reload`, they get what the files hold
- * then.
+ * Starts nodes in processes of their own, or a single node in this process. At each `reload`, the nodes get the tokens
+ * and certificates that the files hold then.
  */
 const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
@@ -113,7 +113,7 @@ export const serve = ({
         : isEmbedded
           ? embedded(options, nodes)
           : standalone(options, nodes, isLogJson, signals.reload)
-      // For production, the operator has a nodes file of all machines.
+      // For production, no nodes file is written by default, since the operator keeps one that lists all machines.
       const written = Option.orElse(file, () => (isForProduction ? Option.none() : Option.some("./gdb.conf")))
       const listed = NodeList.make(addresses, Option.getOrUndefined(replicas))
       if (Option.isSome(written)) yield* nodesFile(written.value, listed, force)

@@ -38,7 +38,7 @@ export interface ServeOptions extends ProductionOptions {
   readonly emulateQuirks: boolean
 }
 
-/** A node's options as JSON, in which a process gets them: times are in milliseconds. */
+/** A node's options as JSON, the form in which they are sent to its process. Times are in milliseconds. */
 export type NodeSettings = Omit<StandaloneNodeOptions, "metricsInterval" | "snapshotInterval"> & {
   readonly metricsInterval: number
   readonly snapshotInterval: number
@@ -95,7 +95,7 @@ export const certificatesOf = ({
     return message === undefined ? certificates : yield* new UsageError({ message })
   })
 
-/** The tokens of the nodes, one a line. */
+/** Reads the tokens of `--token`, one a line, from its text or from the file that it names. */
 export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
   Effect.flatMap(secretOf("--token", given), (text) => {
     const tokens = text
@@ -158,7 +158,8 @@ export const settingsOf = (
     return Array.from({ length: nodes }, (_, index) => ({
       ...shared,
       port: port === 0 ? 0 : port + index,
-      // By the port, so that commands with one folder do not share a file; the system's ports change with each start.
+      // The file is named after the port, so that commands with one folder do not share a file. Ports that the system
+      // chooses change with each start, so those nodes are numbered instead.
       snapshot: Option.getOrUndefined(
         Option.map(data, (folder) => join(folder, `${port === 0 ? `any-${index + 1}` : port + index}.snapshot`))
       )

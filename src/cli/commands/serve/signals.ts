@@ -1,4 +1,7 @@
-/** What signals ask of nodes for production. */
+/**
+ * Handles the signals of nodes for production: SIGHUP reads tokens and certificates again, and the others end the
+ * process.
+ */
 import { isatty } from "node:tty"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -19,11 +22,14 @@ export interface Signals {
    * The first signal that asks the process to end. Later ones change nothing: the nodes may be saving their entries.
    */
   readonly end: Effect.Effect<NodeJS.Signals>
-  /** Each SIGHUP that asks to read files again. */
+  /** Waits for the next SIGHUP that asks to read the files again. */
   readonly reload: Effect.Effect<void>
 }
 
-/** Receives signals until the scope closes, and until the process has ended if one asks for that. */
+/**
+ * Handles signals until the scope closes. Once a signal has asked the process to end, the handlers stay until it has
+ * ended.
+ */
 export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(function* () {
   const ends = yield* Queue.unbounded<NodeJS.Signals>()
   const reloads = yield* Queue.sliding<void>(1)
@@ -47,7 +53,10 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
   return { end: Queue.take(ends), reload: Queue.take(reloads) }
 })
 
-/** At each `reload`, the nodes get the tokens and certificates that the files hold then. They have begun with `first`. */
+/**
+ * At each `reload`, the nodes get the tokens and certificates that the files hold then. `first` are the credentials
+ * with which the nodes were started.
+ */
 export const renewing = (
   nodes: ReadonlyArray<Pick<StandaloneNode, "renew">>,
   options: ServeOptions,

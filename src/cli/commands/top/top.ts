@@ -31,7 +31,7 @@ const clearBelow = "\u001b[J"
 
 /** Shows the alternate screen, without a cursor, until the scope closes or the process ends. */
 const screen = Effect.flatMap(Terminal.Terminal, ({ display }) => {
-  // Runs even if the process ends without running finalizers.
+  // This restores the screen even if the process ends without running finalizers.
   const atExit = () => {
     try {
       writeSync(1, leave)
@@ -173,7 +173,7 @@ export const top = (options: TopOptions) =>
         yield* draw(monitor, NodesFile.redact(options.connection.nodes))
       })
     ).pipe(
-      // A log line would appear in the middle of the view.
+      // On a terminal the log is turned off, because a log line would appear in the middle of the view.
       error.isTTY === true ? Logger.withMinimumLogLevel(LogLevel.None) : identity
     )
   })

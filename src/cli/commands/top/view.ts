@@ -61,7 +61,7 @@ const stateText = (node: NodeSnapshot, now: number): string => {
 
 interface NodeColumn extends Column {
   readonly cell: (node: NodeSnapshot, now: number) => Cell
-  /** Columns with higher numbers are left out first, all those with the same number together. */
+  /** On a narrow terminal, columns with higher numbers are left out first, all those with the same number together. */
   readonly priority: number
 }
 
@@ -119,7 +119,7 @@ const nodeTable = (
   const kept = nodeColumns.flatMap((column, i) => (column.priority <= most ? [{ column, i }] : []))
   const trendWidth = columns - fits(most) - gap.length
   const hasTrend = trendWidth >= leastTrend
-  // One scale for all nodes: otherwise a fast one would look as slow as a slow one.
+  // All nodes share one scale. Otherwise a fast node's trend would look like that of a slow node.
   const high = Math.max(
     ...nodes.flatMap(({ roundTrips }) => roundTrips.slice(-trendWidth).map((millis) => millis ?? 0)),
     1

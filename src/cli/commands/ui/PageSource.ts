@@ -1,4 +1,4 @@
-/** What differs between a page for nodes and one for Redis. */
+/** The data source of the page of `ghostdb ui`: everything that differs between nodes and Redis. */
 import type * as Effect from "effect/Effect"
 import type { Find } from "./entries.js"
 import type * as Server from "./server.js"

@@ -24,7 +24,10 @@ const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): Assume
   source: Option.isSome(connection.replicas) ? "option" : nodes.replicas === undefined ? "default" : "file"
 })
 
-/** Which node to ask for a key, and a sentence on the key's place. In a raft cluster, the leader is asked if there is one. */
+/**
+ * Chooses the node to ask for a key, and makes a sentence that says which nodes hold the key. In a raft cluster, the
+ * leader is asked if there is one.
+ */
 const placeOf = (state: Monitor.MonitorState, key: string, replicas: number) => {
   const owners = Ring.owners(Ring.make(state.nodes.keys(), { replicas }), key)
   const live = owners.filter((node) => state.nodes.get(node)?.status !== "dead")

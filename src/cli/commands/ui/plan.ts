@@ -25,8 +25,8 @@ const addressesIn = (body: unknown, name: string) => {
 }
 
 /**
- * The most points of a ring that a page may ask for, unless the cluster itself has more: they take some tenths of a
- * second.
+ * The most points of a ring that a page may ask for, unless the cluster itself has more: building such a ring takes
+ * some tenths of a second.
  */
 const mostPoints = 200_000
 
@@ -35,10 +35,13 @@ const pointsOfNode = 20
 
 const costOf = (nodes: number, replicas: number): number => nodes * Math.max(replicas, pointsOfNode)
 
-/** Writes a share as the page does, whose modules the command does not load. */
+/**
+ * Formats a share as the page does. The page's own function is not used, because the command does not load the page's
+ * modules.
+ */
 const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
 
-/** The moves that the page shows. */
+/** How many moves of keys between nodes the page shows at most. */
 const mostMoves = 20
 
 export const planHandler =

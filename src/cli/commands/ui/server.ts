@@ -18,7 +18,7 @@ export interface ServerOptions {
   readonly port: number
   /** The whole page: HTML with its style and its script in it. */
   readonly page: string
-  /** Keyed by the last part of the path. */
+  /** The handlers of the page's requests, by the last part of their path. */
   readonly handlers: Readonly<Record<string, PageHandler>>
   /** The events that each stream begins with. */
   readonly greeting: () => string
@@ -26,13 +26,13 @@ export interface ServerOptions {
 
 /** A running server. */
 export interface Server {
-  /** Contains the token: anyone who has the URL may view the page. */
+  /** The page's URL. It contains the token, so anyone who has it may view the page. */
   readonly url: string
   /** Sends an event to each open page. A page that does not keep up misses events. */
   readonly broadcast: (event: string) => void
 }
 
-/** An event of a stream. */
+/** Formats a server-sent event. */
 export const event = (name: string, data: unknown): string => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`
 
 const maxBody = 4 * 1024 * 1024
@@ -42,7 +42,7 @@ const hashOf = (text: string): string => `'sha256-${createHash("sha256").update(
 const between = (page: string, tag: string): string =>
   page.slice(page.indexOf(`<${tag}>`) + tag.length + 2, page.indexOf(`</${tag}>`))
 
-/** Allows only the page's own script and style, and loads nothing from elsewhere. */
+/** The Content Security Policy, which allows only the page's own script and style, and nothing from elsewhere. */
 const policy = (page: string): string =>
   [
     "default-src 'none'",
@@ -64,7 +64,10 @@ const safeHeaders = {
 
 const hostName = (host: string): string => host.replace(/:\d+$/, "").replace(/^\[|\]$/g, "")
 
-/** It is not enough that a name resolves to this machine: another site can make its own name do so (DNS rebinding). */
+/**
+ * Whether the `Host` header is an IP address, `localhost` or the server's own host. It is not enough that a name
+ * resolves to this machine: another site can make its own name do so (DNS rebinding).
+ */
 const isOwnHost = (host: string | undefined, own: string): boolean => {
   if (host === undefined) return false
   const name = hostName(host)

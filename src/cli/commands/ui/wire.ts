@@ -10,7 +10,7 @@ import type { Starved } from "../../reports/starvedNodes.js"
 export interface StreamStart {
   /** Where the nodes come from, or the Redis servers, without secrets. */
   readonly source: string
-  /** It is false on Redis. */
+  /** Whether the cache is on GhostDB nodes. It is false on Redis. */
   readonly hasNodes: boolean
   /** Whether entries may be written and invalidated. */
   readonly writes: boolean
@@ -42,7 +42,7 @@ export interface Stores {
   readonly isUnread: boolean
 }
 
-/** How full the nodes are that tell it. */
+/** The memory usage of each node that reports it. */
 export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
 /** An entry as its store sees it. */
@@ -58,7 +58,7 @@ export interface KeyLookup {
   readonly where: string
   /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
-  /** Whether that differs from the value that a store gives. */
+  /** Whether the stored JSON wraps the value that a store gives, and so differs from it. */
   readonly isEnvelope?: boolean
   /** A key has an entry for each version of its store's schema. */
   readonly entries: ReadonlyArray<ShownEntry>

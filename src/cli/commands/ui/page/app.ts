@@ -52,14 +52,17 @@ const plan = async (): Promise<void> => {
 
 // The line at the top
 
-/** This is undefined while `ghostdb ui` does not answer, so that the summary keeps showing that failure. */
+/**
+ * The first event of the server's stream. It is undefined while `ghostdb ui` does not answer, so that the summary keeps
+ * showing that failure.
+ */
 let started: StreamStart | undefined
 let lastSnapshot: Snapshot | undefined
 let lastStores: Stores | undefined
 
 const showSummary = (): void => {
   const line = byId("summary")
-  // Green would seem to praise the stores' hit rate.
+  // The summary is not green if it shows stores, because the colour would seem to praise their hit rate.
   const healthy = lastStores?.stores.length ? "" : "live"
   if (started?.hasNodes === true && lastSnapshot !== undefined) {
     setText(line, summary(lastSnapshot, lastStores?.stores))
@@ -70,7 +73,10 @@ const showSummary = (): void => {
   }
 }
 
-/** The page polls nodes slowly while no program reports, since each poll then counts as a miss there. */
+/**
+ * Polls the stores' numbers and shows them. While no program reports, nodes are polled slowly, since each poll then
+ * counts as a miss there.
+ */
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)
   if (found !== undefined) showStores(found)

@@ -10,7 +10,7 @@ const height = 60
 const highest = (values: ReadonlyArray<Known>): number =>
   values.reduce<number>((high, value) => Math.max(high, value ?? 0), 0)
 
-/** The line through the points, with gaps for unknown values. */
+/** The SVG path through the points, with gaps for unknown values. */
 export const linePath = (points: ReadonlyArray<Point>, high: number, width: number, height: number): string => {
   let pen = "M"
   return points
@@ -32,7 +32,9 @@ export const linePath = (points: ReadonlyArray<Point>, high: number, width: numb
 const colours = 6
 const dashes = ["", "7 3", "2 3", "10 3 2 3", "5 2 2 2 2 2"]
 
-/** The colour and dashes of a node's line, in 30 combinations. The dashes are for readers who cannot tell colours apart. */
+/**
+ * The colour and dashes of a node's line, in 30 combinations. The dashes are for readers who cannot tell colours apart.
+ */
 const lookOf = (i: number): Readonly<Record<string, string>> => ({
   class: `colour${i % colours}`,
   "stroke-dasharray": dashes[(i + Math.floor(i / colours)) % dashes.length] ?? ""
@@ -82,7 +84,7 @@ const showLegend = (nodes: ReadonlyArray<NodeSnapshot>): void => {
 // A chart
 
 interface Line {
-  /** The node that it is about; undefined for the cluster. */
+  /** The node that the line shows; undefined for the whole cluster. */
   readonly node?: string
   readonly look: Readonly<Record<string, string>>
   readonly points: ReadonlyArray<Point>
@@ -128,7 +130,7 @@ const draw = (path: Element, { look, node }: Line, d: string): void => {
   else path.setAttribute("data-node", node)
 }
 
-/** A piece of the line that has this look. */
+/** Draws a short line with this colour and these dashes, for a legend. */
 const sampleOf = (look: Readonly<Record<string, string>>): SVGElement => {
   const sample = svg("svg", { class: "sample", viewBox: "0 0 36 8", "aria-hidden": "true" })
   sample.append(svg("path", { ...look, d: "M0 4H36" }))

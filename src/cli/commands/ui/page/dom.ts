@@ -29,7 +29,7 @@ export const setText = (target: Element, text: string): void => {
   if (target.textContent !== shown) target.textContent = shown
 }
 
-/** An address that may continue on the next line before its port or after a dot of a name, but not within either. */
+/** Makes an element for an address, which may wrap only before its port or after a dot of a host name. */
 export const address = (text: string): HTMLElement => {
   const isName = /[a-z]/i.test(text) && !text.startsWith("[")
   const parts = text.split(isName ? /(?=:\d+$)|(?<=\.)/ : /(?=:\d+$)/)

@@ -39,14 +39,17 @@ const showLookup = ({ entries, found, isEnvelope, value, where }: KeyLookup): Re
   ]
 }
 
-/** `what` is the key, tag or store that the request names. */
+/** Sends a write or an invalidation, and shows its result. `what` is the key, tag or store that the request names. */
 const write = (path: string, what: string | undefined, body: object): Promise<void> =>
   answer<Written>(path, body, ({ note, result }) => [
     element("p", note ? "slow" : "", what === undefined ? result : `${JSON.stringify(what)}: ${result}`),
     ...(note ? [element("p", "", `${note}.`)] : [])
   ])
 
-/** Asks first, because the namespace is in another form, and an empty one means all. */
+/**
+ * Expires a tag or clears a store. It asks for confirmation first, because the namespace is typed in another form, and
+ * an empty namespace means all.
+ */
 const invalidate = async (path: string, name: "tag" | "store", verb: string): Promise<void> => {
   const [what, namespace] = [typed(path, name), typed("key", "namespace")]
   const scope = namespace === "" ? "in every namespace" : `in the namespace ${JSON.stringify(namespace)}`

@@ -52,7 +52,7 @@ const evennessTable = ({ assumed, evenness }: Plan): HTMLElement =>
     )
   )
 
-/** Shows the answer to a what-if, or the ring as it is. */
+/** Shows what the change in the form would do to the ring, or the ring as it is if there is no change. */
 export const showPlan = (plan: Plan): void => {
   const { assumed, imbalance, moved, moves, placement, shares, starved } = plan
   setText(

@@ -1,7 +1,7 @@
-/** The rows of several nodes on one time line. Pure. */
+/** Puts the rows of metrics of several nodes on one time line, for the charts. Pure. */
 import type { Known, NodeSnapshot } from "../../../reports/MonitorSnapshot.js"
 
-/** A point of a line: its place from left to right, from 0 to 1, and its value. */
+/** A point of a line: its horizontal position, from 0 to 1, and its value. */
 export type Point = readonly [place: number, value: Known]
 
 /** Values at equal distances, the last one at the right edge. */
@@ -10,7 +10,10 @@ export const evenly = (values: ReadonlyArray<Known>): ReadonlyArray<Point> =>
 
 type Timed = Pick<NodeSnapshot, "status" | "rowAgeMillis" | "rowPeriodMillis">
 
-/** The time from a node's last row to the newest row of all, and between its rows. */
+/**
+ * How far a node's last row is `behind` the newest row of all nodes, and the `period` between its rows, in
+ * milliseconds.
+ */
 const timesOf = (node: Timed, newest: number) => ({
   behind: (node.rowAgeMillis ?? newest) - newest,
   period: Math.max(node.rowPeriodMillis ?? 0, 1)
@@ -49,7 +52,7 @@ export const axisTop = (highest: number): number => {
   return power * ([1, 2, 4, 6, 8].find((step) => step * power >= highest) ?? 10)
 }
 
-/** A line for each node, on one time line: that of a dead node ends where its rows end. */
+/** A line for each node, on one time line: the line of a dead node ends where its rows end. */
 export const timeLines = <N extends Timed>(
   nodes: ReadonlyArray<N>,
   values: (node: N) => ReadonlyArray<Known>

@@ -39,7 +39,7 @@ const barOf = (title: string, parts: ReadonlyArray<Part>): HTMLElement => {
 const rowsOf = (store: StoreSummary): ReadonlyArray<HTMLElement> => {
   const numbers = columns.map(([title, text]) => {
     const cell = element("td", "number", text(store))
-    // A narrow window has no row of titles, and shows this one in the cell.
+    // A narrow window has no row of titles, and shows the column's title in the cell.
     cell.dataset.title = title
     return cell
   })
