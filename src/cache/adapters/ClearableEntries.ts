@@ -112,15 +112,15 @@ const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map((
  */
 const refusedMark = "refused"
 
-/** Such a mark stays for this many milliseconds. */
+/** The entry that marks a refused value stays for this many milliseconds. */
 const markLife = 60_000
 
 const notTaken = "the cluster did not store the value, which may be larger than maxRequestBytes"
 
 /**
- * A namespace of the client, in its own part of the key space. With `isRefilled`, a value that a fiber sets after it found
- * none may be a loaded one or a new one. So it neither replaces what another process has written since, nor lets that
- * stay: if the two differ, the key is left without a value.
+ * Makes a namespace in its own part of the client's key space. With `isRefilled`, a value that a fiber sets after a
+ * miss may be either a loaded value or a new one. If another process has written the key since the miss, either value
+ * may be the older. So if the two differ, the key is left without a value.
  */
 export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled = false } = {}): Namespace => {
   const client = Service.backendOf(db)
@@ -149,10 +149,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       send(FailOpen.strict(via))
     )
 
-  // A value that is not refilled may have no other copy, and a retry could remove one that another process has set since.
+  // A failed removal is retried only if values are refilled. Otherwise a value may have no other copy, and a retry
+  // could remove one that another process has set since.
   const remove = (key: string) => Effect.asVoid(Batch.only(invalidating([key], isRefilled, (via) => via.delete([key]))))
 
-  /** Sends a `clear` that waits for its retry, which would otherwise end the values that are set now. */
+  /** Sends a failed `clear` that waits for its retry. Sent later, it would invalidate the values that are set now. */
   const catchUp = Fibers.withCaller((fiber) => {
     const keys = [space.generation]
     const waits = () =>
@@ -232,9 +233,10 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
   })
 
   /**
-   * Ends the entries that differ from the refused values, and the loads in flight, which may have read what these values
-   * replace. Those loads are then refused in turn. If each removed the key, loads that overlap would never store again.
-   * So the refused value is left as a mark, and a load with the same value finds nothing left to do.
+   * Handles values whose fenced write was refused. It invalidates the entries that differ from them, and the loads in
+   * flight, which may have read what these values replace. Those loads are then refused in turn. If each refusal
+   * removed the key, overlapping loads would never store again. So the refused value is left as a mark, and a load with
+   * the same value finds nothing left to do.
    */
   const afterRefusal = Effect.fnUntraced(function* (refused: ReadonlyArray<Write>, now: number) {
     const same = yield* sameEntries(refused)
@@ -247,7 +249,8 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
         ttl: ttlForServer(markLife)
       }))
     const marked = Batch.zip(keysOf(marks), yield* backend.put(marks))
-    // The same value gets the shorter TTL. If that is refused too, a later write has replaced it.
+    // If the server has the same value with a longer TTL, the TTL is shortened. If that write is refused too, a later
+    // write has replaced the entry.
     const longer = same.flatMap(({ outlives, write }) => (outlives ? write : []))
     if (longer.length === 0) return marked
     const shortened = yield* Fill.run(backend, longer, { kind: "replace", isExact: true }, (fill) =>
@@ -300,7 +303,7 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
 
   const log = ({ error, key }: Unstored) => Warnings.notStored(context, key, Cause.fail(error))
 
-  /** Runs a write of a fiber that ends what it has found. */
+  /** Runs a removal or a `clear`, after `end` has dropped the fiber's pending refills of the keys concerned. */
   const ending = <A, E>(
     end: (refills: Refills, fiber: Fiber.RuntimeFiber<unknown, unknown>) => void,
     write: Effect.Effect<A, E>

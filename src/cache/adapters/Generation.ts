@@ -1,6 +1,6 @@
 /**
- * The generation of an adapter's store is a version like a tag's. There is one for each store, so it has no TTL. No two
- * are alike, so removing it ends all entries.
+ * The generation of an adapter's store: a version like a tag's, which every entry records. There is only one for each
+ * store, so it has no TTL. No two generations are alike, so removing it invalidates all entries.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

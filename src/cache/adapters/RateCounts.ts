@@ -1,11 +1,14 @@
 /**
- * Counts that clients keep by themselves, without losing a change, on servers that can neither count nor compare and set.
+ * Rate-limit counts that the clients keep by themselves, without losing a change, on servers that can neither count nor
+ * compare and set.
  *
- * Each version has an id, and its successor is stored under that id by `add`: one process wins, and the others go on
- * from the winner's version. Nobody holds a lock, so a process that dies holds up nobody.
+ * Each version of a count has an id. Its successor is stored under that id by `add`, in an entry called a link: one
+ * process wins, and the others go on from the winner's version. Nobody holds a lock, so a process that dies holds up
+ * nobody.
  *
- * The winner also puts its version into a head, where the next change begins. Heads may lag: the links lead on from
- * there. There are two, written in turn, since a key of GhostDB's own servers is absent for a moment during a `put`.
+ * The winner also puts its version into a head, the entry where the next change begins to read. A head may lag, and
+ * then the links lead on from it. There are two heads, written in turn, since a key of GhostDB's own servers is absent
+ * for a moment during a `put`.
  */
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
@@ -27,10 +30,13 @@ export class NotCounted extends Data.TaggedError("NotCounted")<{ readonly messag
 
 export type CountError = NoMoreServers | KeyError | NotCounted
 
-/** For how many milliseconds a link stays at least: a process that has read its predecessor must run into it. */
+/**
+ * A link stays for at least this many milliseconds, so that a process that has read the version before it still
+ * collides with it.
+ */
 const linksStay = 5000
 
-/** After so many milliseconds of losing, a process asks the others for a pause, which lasts `maxPause` at most. */
+/** After losing the race for this many milliseconds, a process asks the others to pause, for `maxPause` at most. */
 const patience = 100
 const maxPause = 500
 
@@ -47,7 +53,7 @@ const pauseOf = (key: string) => `${key}:pause`
 const later = (a: Version | undefined, b: unknown): Version | undefined =>
   isVersion(b) && b.number > (a?.number ?? 0) ? b : a
 
-/** Reads the later head of a key, and other entries with it. */
+/** Reads both heads of a key, and the `others`. Returns the newer head, followed by the values of the `others`. */
 const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
   backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
     Effect.flatMap((results) => fromEither(Either.all(results))),
@@ -64,7 +70,7 @@ interface Link {
   readonly number: number
 }
 
-/** Removes the links that the heads have passed. The others end with their TTL. */
+/** Removes the links whose versions the heads have reached. The other links expire by their TTL. */
 const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
   Effect.forEach(
     Object.entries(Arr.groupBy(links, ({ key }) => key)),
@@ -83,7 +89,7 @@ export interface RateCounts {
   readonly latest: (key: string) => Effect.Effect<Version | undefined, NoMoreServers | KeyError>
 }
 
-/** The links that it adds are removed for as long as the scope is open. */
+/** Makes the counts of a client. While the scope is open, a background fiber removes the links that they add. */
 export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Return<RateCounts, never, Scope.Scope> {
   const backend = FailOpen.strict(client)
   const write = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) =>
@@ -118,7 +124,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
       return yield* new NotCounted({ message: "the cluster does not store the count: the key may be too long" })
     }
     yield* removeLater({ key, entry, number: next.number })
-    // The place may have been free only because the true successor was removed.
+    // The `add` may have succeeded only because the link to the true successor had already been removed.
     const isLate = Fibers.now(clock) - readAt >= linksStay
     if (head !== undefined && head.number >= next.number && (isLate || head.first !== next.first)) return head
     if (later(next, head) === next) yield* Effect.ignore(write("put", headOf(key, next.number), next, ttl))
@@ -148,7 +154,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
       if (version === next) return found
       readAt = triedAt
       const time = Fibers.now(clock)
-      // Otherwise a process that is slower than the others would never win.
+      // It asks the others to pause, since a process that is slower than they are would otherwise never win.
       if (tries > 0 && time - tryingSince > patience) {
         const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
         yield* write("put", pauseOf(key), until, 1)

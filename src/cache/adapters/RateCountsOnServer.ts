@@ -1,4 +1,4 @@
-/** Has the server count, and hands it the count that clients have kept by themselves, if there is one. */
+/** Lets the server count for a rate limit. If clients have kept a count by themselves, the server takes it over. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"

@@ -1,4 +1,4 @@
-/** Shared limits in the form of Effect's store, which differs between its versions. */
+/** Wraps the shared rate limits as Effect's `RateLimiterStore`, whose interface differs between Effect 3 and 4. */
 import * as RateLimiter from "@effect/experimental/RateLimiter"
 import * as Effect from "effect/Effect"
 import type { CountError } from "./RateCounts.js"

@@ -32,7 +32,7 @@ const mistakeOf = ({ key, limit, refillRate, tokens }: Request): string | undefi
 
 type Counted = Effect.Effect<RateCount.Answer, RateCounts.CountError>
 
-/** A call that waits until the request before it is answered. */
+/** A call that waits until the request in flight for its key is answered. */
 interface Call {
   readonly take: RateCount.Take
   readonly resume: (answer: Counted) => void
@@ -47,7 +47,10 @@ export interface Options {
   readonly bucket: "bucket" | "restingBucket"
 }
 
-/** Both algorithms. A limiter has one request in flight for a key, and the calls that come meanwhile share the next. */
+/**
+ * Makes the fixed-window and token-bucket functions. A limiter has one request in flight for a key, and the calls that
+ * come meanwhile share the next request.
+ */
 export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Options) {
   const backend = Service.backendOf(yield* GhostDB)
   const scope = yield* Effect.scope
@@ -76,7 +79,7 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
       const takes = batch.map(({ take }) => take)
       const exit = yield* Effect.exit(count(key, takes))
       if (Exit.isFailure(exit)) {
-        // Those beyond the batch fail too. Otherwise each further batch would wait for a deadline of its own.
+        // The calls beyond the batch fail too. Otherwise each further batch would wait for a deadline of its own.
         for (const call of oldest) if (calls.delete(call)) call.resume(Effect.failCause(exit.cause))
         continue
       }
@@ -90,7 +93,10 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
     waiting.delete(key)
   })
 
-  /** Serves the calls that have waited, in a fiber of its own: no caller's interruption concerns the others. */
+  /**
+   * Returns the first call's `result`, and serves the calls that have waited behind it. They are served in a separate
+   * fiber, so that no caller's interruption affects the others.
+   */
   const release = (key: string, calls: Set<Call>, result: Counted): Counted => {
     if (calls.size === 0) {
       waiting.delete(key)
@@ -116,7 +122,10 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
       return Effect.sync(() => calls.delete(call))
     })
 
-  /** The first call on a key sends its request itself, since a fiber would cost as much as all the rest. */
+  /**
+   * Counts one call. The first call on a key sends its request in its own fiber, since a fork would cost as much as all
+   * the rest. Later calls wait for the next request.
+   */
   const run = (key: string, take: RateCount.Take): Counted =>
     Effect.uninterruptibleMask((restore) => {
       if (isClosed) return closed

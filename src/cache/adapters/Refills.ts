@@ -5,7 +5,7 @@
 import type * as Fiber from "effect/Fiber"
 import type { Target } from "../flight/Fill.js"
 
-/** What was known of a key when it had no value. */
+/** The fence and the generation that a fiber got when it missed a key. */
 export interface Refill extends Target {
   /** The value belongs to the namespace's generation at the time of the miss. */
   readonly generation: string
@@ -31,7 +31,9 @@ export class Refills {
     if (earlier !== undefined) this.release([earlier])
   }
 
-  /** What the fiber has found, if it loads the key. The key counts as written after that. */
+  /**
+   * Removes and returns the refill of a key that this fiber has missed, if any. A further `set` is then a plain write.
+   */
   end(fiber: Owner, key: string): Refill | undefined {
     const own = this.open.get(fiber)
     const refill = own?.get(key)
@@ -39,7 +41,7 @@ export class Refills {
     return refill
   }
 
-  /** The fiber has cleared the namespace, or has ended. */
+  /** Drops all refills of a fiber and gives back their fences, when it has cleared the namespace or has ended. */
   endAll(fiber: Owner): void {
     const own = this.open.get(fiber)
     if (own === undefined || own.size === 0) return

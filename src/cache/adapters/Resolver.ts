@@ -96,7 +96,8 @@ export const cached: {
         const caller = Caller.of(fiber)
         const { loads, namespace } = caller
         const isInLoad = loads.length > 0
-        // The requests of a transaction share no batch with others, and those of loads only with each other.
+        // The requests of a transaction share no batch with others. Requests from inside loads share one only with each
+        // other.
         const isInTransaction = transactionOf(Fibers.contextOf(fiber)) !== undefined
         const join = isInTransaction ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
         return join(
@@ -115,7 +116,7 @@ export const cached: {
       // A resolver that was made earlier must still run in the transaction of its caller, and for that one's tenant.
       return (
         RequestResolver.mapInputContext(resolver, (caller: Context.Context<never>) => Context.merge(caller, context))
-          // Equal for all requests of one traversal, so that they form a batch.
+          // This identity is equal for all requests of one traversal, so that they form a batch.
           .identified("effect-ghostdb/cached", resolver, group, transactionOf(context))
       )
     })

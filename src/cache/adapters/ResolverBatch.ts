@@ -33,7 +33,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
 ): Effect.Effect<void, never, GhostDB | R> =>
   Fibers.withService(GhostDB, (db, fiber): Effect.Effect<void, never, GhostDB | R> => {
     const internals = Internals.of<A, R, K>(store)
-    // The fiber of a batch is that of any one requester, whose load must not inherit from the others.
+    // A batch runs in the fiber of an arbitrary requester, whose load must not inherit the tags of the others' entries.
     const caller = Caller.of(fiber, EnclosingLoads.none)
     const client = internals?.client ?? db
     return internals === undefined || internals.isChanged
@@ -41,7 +41,7 @@ export const resolve = <A, F, E extends ParseError, R, X extends Expiry, G, K>(
       : ResolverRead.run(client, caller, internals, batch)
   })
 
-/** Gives a requester the result for its key, and tells the loads that it is part of. */
+/** Gives a requester the result for its key, and passes the entry's tags on to the loads that the requester runs in. */
 export const received = <A, F>(
   db: GhostDBService,
   store: AnyStore,
@@ -58,7 +58,8 @@ export const received = <A, F>(
   const pending = PendingRead.of(loads, backend, entries, entries.settings)
   const value = Effect.flatMap(result, ({ exit, ingredient }) => {
     if (ingredient !== undefined) pending?.meets(asked.key, ingredient)
-    // `dependsOn` has named a row for the load, and expiring that tag would not end the entry that the load is made of.
+    // The outer load has named tags with `dependsOn`, but the resolver's entry has none, so expiring those tags would
+    // leave that entry in place.
     const isUnguarded =
       Exit.isSuccess(exit) &&
       !internals.isChanged &&
@@ -75,7 +76,7 @@ const used = <A, F>(loads: EnclosingLoads.Loads, ingredient: Ingredient | undefi
   return exit
 }
 
-/** Identifies the transaction of a caller with this context, unless the store has opted out of the rule. */
+/** Identifies the transaction of a caller with this context. It is undefined if the store is not `transactional`. */
 export const transactionOf = (context: Context.Context<never>, store: AnyStore): object | undefined =>
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)?.id
 
@@ -85,6 +86,6 @@ export const transactionOf = (context: Context.Context<never>, store: AnyStore):
 export const roleOf = ({ auditing, namespace }: Caller.Caller): string =>
   `${namespace.owner}:${Callers.nameOf(auditing)}`
 
-/** What the callers of one batch have in common, if this is their client. `caller` names one of them. */
+/** Names the group of callers who may share a batch on this client. `caller` gives the name of the present caller. */
 export const groupOf = (db: GhostDBService, store: AnyStore, caller: () => string): string =>
   Service.groupOf(Internals.of(store)?.client ?? db, caller)

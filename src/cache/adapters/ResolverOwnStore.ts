@@ -1,4 +1,7 @@
-/** A cached resolver reaches a store that a user has written or changed by its methods, which take neither fences nor tags. */
+/**
+ * Resolves a batch for a cached resolver whose store a user has written or changed. Such a store is reached only
+ * through its public methods, which take neither fences nor tags.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

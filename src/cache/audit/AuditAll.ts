@@ -9,8 +9,8 @@ import * as Audited from "./Audited.js"
 import * as Leftovers from "./Leftovers.js"
 
 /**
- * Runs a test, whose context may have a client. It dies with its findings however it ends, because a server or a fork
- * may swallow a defect.
+ * Runs a test under audit. `client` is the client in the test's context, if any. However the test ends, the effect dies
+ * if there are findings, because a server or a forked fiber may have swallowed the original defect.
  */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext | undefined): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(
@@ -35,7 +35,7 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
 const unaudited =
   "GhostDB auditAll: hits outside the test's own fibers were not audited, such as those of a server that tests share; wrap the cache's layer in GhostDB.audited"
 
-/** A defect tells of at most this many findings. */
+/** The message of a test's defect lists at most this many findings. */
 const shownFindings = 10
 
 const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
@@ -55,7 +55,10 @@ export const audit = (context: ClientContext): Effect.Effect<void, never, Scope.
     yield* checkAtClose(context)
   })
 
-/** A test that builds its own layers closes them before `auditAll` ends. So its entries are checked when this scope closes. */
+/**
+ * Checks a test's entries when this scope closes. A test that builds its own layers closes them before `auditAll` ends,
+ * so the check at the test's end would come too late.
+ */
 export const checkAtClose = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
   Effect.addFinalizer((exit) =>
     Effect.gen(function* () {

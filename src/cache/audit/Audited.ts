@@ -1,6 +1,7 @@
 /**
  * The tests that run in `auditAll`, and the clients that are audited. A server that tests share runs in fibers of its
- * own, and a test need not have that server's client in its context. So they find each other here.
+ * own, and a test need not have that server's client in its context. So tests and clients find each other through this
+ * registry.
  */
 import * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
@@ -12,7 +13,7 @@ import type { Auditing } from "../context/Auditing.js"
 /** One run of `auditAll`. */
 export interface Test {
   readonly findings: Array<Error>
-  /** These give further findings when the test has ended. */
+  /** Functions that are called when the test has ended, and give further findings. */
   readonly verdicts: Array<() => ReadonlyArray<Error>>
   readonly outer: Test | undefined
   /** The clients that the test is known to use: that of its context, and those that its fibers have made or read. */
@@ -25,11 +26,11 @@ export interface Test {
 
 /** A call whose load can run again after its caller has gone. */
 export interface Read {
-  /** The call was made by a fiber of this test. */
+  /** The test whose fiber made the call, if any. */
   readonly test: Test | undefined
   /** Gives the reports of the outdated entries among these keys. */
   readonly check: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Error>>
-  /** Gives the keys whose entries are there, are invalidated by hand, and are equal to a fresh load. */
+  /** Returns the keys whose entries exist, equal a fresh load, and must be invalidated by the program itself. */
   readonly confirm: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string>>
 }
 
@@ -43,7 +44,10 @@ export class Audited {
   constructor(readonly context: ClientContext) {}
 }
 
-/** All copies of the package share these. A fiber knows its test by the list of findings. */
+/**
+ * The audited clients and the running tests, shared by all copies of the package. A fiber's test is looked up by the
+ * array of findings that the fiber carries.
+ */
 const { audited, running } = /* @__PURE__ */ perProcess("Auditing/1/tests", () => ({
   audited: new Map<ClientContext, Audited>(),
   running: new Map<Test["findings"], Test>()
@@ -73,13 +77,13 @@ export const switchOff = (context: ClientContext): void => void audited.delete(c
 
 export const auditedOf = (context: ClientContext): Audited | undefined => audited.get(context)
 
-/** Where `auditAll` is nested, only the inner one counts. */
+/** The running tests, leaving out each `auditAll` that has another nested in it. */
 const innermost = (): ReadonlyArray<Test> => {
   const all = [...running.values()]
   return all.filter((test) => !all.some(({ outer }) => outer === test))
 }
 
-/** The audited clients of a test. If it is not known to use one, it may use any that no other test is known to use. */
+/** The audited clients that a test is known to use. If there are none, all those that no other test is known to use. */
 export const clientsOf = (test: Test): ReadonlyArray<Audited> => {
   const all = [...audited.values()]
   const known = all.filter(({ context }) => test.clients.has(context))
@@ -91,7 +95,10 @@ export const clientsOf = (test: Test): ReadonlyArray<Audited> => {
 export const using = (client: Audited): ReadonlyArray<Test> =>
   innermost().filter((test) => clientsOf(test).includes(client))
 
-/** The tests that fail by a finding: that of the fiber, or else those of the client, or else all that run. */
+/**
+ * The tests that a finding fails: the fiber's own test, or else the tests that use the client, or else all running
+ * tests.
+ */
 export const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
   const own = of(auditing)
   if (own !== undefined) return [own]
@@ -112,7 +119,7 @@ export const report = (
   return Effect.forEach(found, ({ message }) => Redaction.fromSpans(Effect.logError(message)), { discard: true })
 }
 
-/** A fiber outside all tests has got a hit from a client that is not audited. */
+/** Records in all running tests that a fiber outside them has got a hit from a client that is not audited. */
 export const miss = (context: ClientContext): void => {
   for (const { missed } of running.values()) missed.add(context)
 }

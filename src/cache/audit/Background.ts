@@ -21,9 +21,15 @@ const most = { loads: 4, audits: 256 }
 const pauses = {
   /** The second round comes late enough for a time stamp in seconds to have changed. */
   beforeSecondRound: 1100,
-  /** A store's audits stop for this long after the load of one has failed. A caller's may fail for an unknown key. */
+  /**
+   * After an audit's load has failed, the store's audits stop for this long. The failure of a caller's own load does
+   * not stop them, since it may only mean an unknown key.
+   */
   afterFailedAudit: 5000,
-  /** A popular key whose row is gone would otherwise keep the audits of its store stopped. */
+  /**
+   * A key whose audit has failed is not audited for this long. A popular key whose row is gone would otherwise keep the
+   * audits of its store stopped.
+   */
   ofFailedKey: 60_000
 }
 
@@ -41,7 +47,7 @@ class Audits {
 
 const auditsOf = /* @__PURE__ */ ClientContext.slot(() => new Audits())
 
-/** Behind a wrapper, one key may stand for several entries. */
+/** Identifies a suspect's entry by its origin and key, since behind a wrapper one key may stand for several entries. */
 const placeOf = ({ found, key }: Suspect): string => `${found.origin?.name ?? ""}${key}`
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {
@@ -49,7 +55,7 @@ const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Roun
   return Fibers.now(clock) < (auditsOf(context).storesStoppedUntil.get(store) ?? -Infinity)
 }
 
-/** Starts an audit of these hits, unless the client has no room for it. */
+/** Starts an audit of these hits, unless the client already runs as many audits or rounds as it may. */
 export const start = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   hits: ReadonlyArray<Suspect>,
@@ -69,7 +75,7 @@ export const start = <A, E, R>(
     return suspects.length === 0 ? Effect.void : new Audit(subject, audits, suspects, visited).start()
   }).pipe(Effect.uninterruptible)
 
-/** One audit. Its rounds are tasks of the client, which `awaitIdle` waits for, and its pauses are not. */
+/** One audit of some hits. The client's `awaitIdle` waits for its rounds, but not for the pauses between them. */
 class Audit<A, E, R> {
   /**
    * The times at which the remaining rounds are due. They are set when the first round ends, and each later round
@@ -110,7 +116,10 @@ class Audit<A, E, R> {
     })
   }
 
-  /** Runs the next round, and then all that are due. An audit that fails or takes too long ends without a verdict. */
+  /**
+   * Forks a fiber that runs the next round, and any further rounds that are due. An audit that fails or takes too long
+   * ends without a verdict.
+   */
   #forkRounds(): Effect.Effect<Fiber.RuntimeFiber<void>, never, R> {
     const { audits, subject } = this
     const rounds = Effect.gen(this, function* () {
@@ -153,7 +162,10 @@ class Audit<A, E, R> {
     })
   }
 
-  /** In production, a load that fails says that the source is in trouble, and nothing about the entry. */
+  /**
+   * Pauses the audits of the store and of the key after a load has failed. In production, such a failure says that the
+   * source is in trouble, and nothing about the entry.
+   */
   #stopAfterFailure(key: string, cause: Cause.Cause<unknown>): Effect.Effect<false> {
     const {
       audits,
@@ -165,7 +177,7 @@ class Audit<A, E, R> {
     return Effect.as(Alarm.failed(this.subject, cause), false)
   }
 
-  /** Releases all other suspects, whose next hits may then start audits. */
+  /** Keeps only the suspects in `left`. The next hits on the other entries may then start new audits. */
   #keep(left: ReadonlyArray<Suspect>): void {
     const kept = new Set(left)
     for (const suspect of this.suspects) if (!kept.has(suspect)) this.audits.places.delete(placeOf(suspect))
@@ -173,7 +185,10 @@ class Audit<A, E, R> {
   }
 }
 
-/** While a server is away, invalidations may wait for it, or reach another node than this client reads. */
+/**
+ * Whether the client knows of a dead server. While a server is away, invalidations may wait for it, or reach another
+ * node than this client reads.
+ */
 const hasDeadServer = <A, E, R>({ backend }: Round.Subject<A, E, R>): Effect.Effect<boolean> =>
   Effect.map(
     Effect.exit(Stream.runHead(backend.admin.topology)),

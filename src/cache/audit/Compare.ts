@@ -15,7 +15,10 @@ const memberOf = (json: unknown, name: string | number): unknown =>
 /** A text that is equal for lists with the same items in any order. */
 const asBag = (list: ReadonlyArray<unknown>): string => list.map(KeyText.json).sort().join()
 
-/** All arguments are parsed JSON. A part in which the loads differ among themselves, such as a time stamp, is left out. */
+/**
+ * Returns the paths at which the cached value differs from the loads, all given as parsed JSON. A part in which the
+ * loads differ among themselves, such as a time stamp, is left out.
+ */
 export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): ReadonlyArray<Path> => {
   const paths: Array<Path> = []
   const visit = (cached: unknown, loads: ReadonlyArray<unknown>, path: Path): void => {

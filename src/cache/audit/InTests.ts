@@ -9,12 +9,13 @@ import * as Alarm from "./Alarm.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
-/** A load's sleeps on a test clock take real time. They are shortened beyond this many milliseconds. */
+/** In an audit, a load's sleeps on a test clock take real time. Sleeps beyond this many milliseconds are shortened. */
 const briefSleep = 100
 
 /**
- * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp from
- * outside Effect. The last one sleeps longer, since the difference may come from a timeout that has cut a real query short.
+ * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp
+ * from outside Effect. In the last round the load's sleeps are shortened less (`fullSleep`), since the difference may
+ * come from a timeout that has cut a real query short.
  */
 const laterRounds = [
   { pause: 2, fullSleep: briefSleep },
@@ -30,7 +31,10 @@ export interface Options extends Pick<Round.Options, "onFailure" | "visited"> {
   readonly isServed: boolean
 }
 
-/** In a test, a load that fails where the entry has a value shows that the row is gone. */
+/**
+ * Counts every failed load as a difference. In a test, a load that fails where the entry has a value shows that the row
+ * is gone.
+ */
 export const countsFailures: Round.Options["onFailure"] = () => Effect.succeed(true)
 
 const runRound = <A, E, R>(
@@ -40,7 +44,7 @@ const runRound = <A, E, R>(
   options: Round.Options
 ) => Round.run({ ...subject, load: (keys) => Effect.withClock(subject.load(keys), clock) }, suspects, options)
 
-/** Gives the entries that differ from a single load, and reports nothing. */
+/** Loads once, and returns the entries that differ from the result. It reports nothing. */
 export const differing = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   entries: ReadonlyArray<Suspect>
@@ -52,7 +56,7 @@ export const differing = <A, E, R>(
     onFailure: countsFailures
   })
 
-/** Adds the outdated ones among these entries to the findings. */
+/** Audits these entries in up to three rounds, and adds a finding for each that is outdated. */
 export const check = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   entries: ReadonlyArray<Suspect>,

@@ -23,15 +23,18 @@ import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
 /**
- * A test also checks this many entries of earlier tests, if they are invalidated by hand. All of them would make the time
- * of a suite quadratic.
+ * Of the entries that earlier tests left, a test also checks at most this many: the latest ones that the program, and
+ * not only a declared table, must invalidate. Checking all would make a suite's time quadratic.
  */
 const inherited = 50
 
-/** These limits are in milliseconds of real time: a test may end with a node that hangs, on a clock that stands still. */
+/** Time limits in milliseconds of real time, since a test may end with a hanging node and a clock that stands still. */
 const limits = { lookup: 2000, loads: 10_000 }
 
-/** Remembers a call's load for its keys. It will run with the call's services, tenant and asynchronous context. */
+/**
+ * Remembers a call's load under its keys, so that the end of a test can run it again. It will run with the call's
+ * services, tenant and asynchronous context.
+ */
 export const remember = <A, E, R>(
   client: Audited.Audited,
   test: Audited.Test | undefined,
@@ -101,8 +104,9 @@ const outdated = <A, E, R>(
   })
 
 /**
- * Whether a load's failure speaks of the data, as "not found" does. The load runs after its caller, whose connection may be
- * closed by then. That shows as a defect, as a driver's plain `Error`, or as an error that has one as its `cause`.
+ * Whether a load's failure is about the data, as "not found" is, rather than about a closed connection. The load runs
+ * after its caller has ended, whose connection may be closed by then. A closed connection shows as a defect, as a
+ * driver's plain `Error`, or as an error that has a `cause`.
  */
 const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
   Option.exists(Cause.failureOption(cause), (error) => {
@@ -116,7 +120,7 @@ const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, entries: ReadonlyAr
     return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
   })
 
-/** Calls `f` once for each call, with its keys. */
+/** Groups the keys by the call that read them, and runs `f` once for each group. */
 const byCall = <B>(
   reads: ReadonlyArray<readonly [key: string, Audited.Read]>,
   f: (read: Audited.Read, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>>
@@ -133,8 +137,8 @@ const isAlone = (test: Audited.Test, client: Audited.Audited) =>
   Audited.using(client).every((other) => other === test || other.isEnding)
 
 /**
- * Runs before a test, which answers only for the entries that were right at its start. The suite may have emptied its
- * tables since the last one, or closed what the loads of that one have used.
+ * Forgets the remembered entries that are not confirmed as right before a test starts, so that the test is not blamed
+ * for them. The suite may have emptied its tables since the previous test, or closed what that test's loads used.
  */
 export const beforeTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
   Effect.gen(function* () {
@@ -144,7 +148,10 @@ export const beforeTest = (test: Audited.Test, client: Audited.Audited): Effect.
     for (const [key, read] of all) if (!right.has(key) && client.reads.get(key) === read) client.reads.delete(key)
   })
 
-/** Adds the outdated entries to a test's findings. While other tests use the client, the last of them checks the rest. */
+/**
+ * Adds the outdated entries that a test has read to its findings. Of the tests that use a client at the same time, the
+ * last to end also checks the entries of no running test.
+ */
 export const afterTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
   Effect.gen(function* () {
     const isLast = isAlone(test, client)

@@ -18,9 +18,11 @@ export type Statements = ReadonlyMap<string, ReadonlyArray<unknown>>
 
 /** What a database says of a load's statements. */
 export interface Answer {
-  /** The tables that they read beyond the declared ones. One `isListed` if the outbox has it as a declared table. */
+  /**
+   * The undeclared tables that the statements read. `isListed` says that the outbox has the table as a declared table.
+   */
   readonly tables: ReadonlyArray<{ readonly name: string; readonly isListed: boolean }>
-  /** The queries about which it cannot tell, each with the reason. */
+  /** The queries whose tables the database cannot determine, each with the reason. */
   readonly unknown: ReadonlyMap<string, string>
 }
 
@@ -34,13 +36,16 @@ export interface Database {
   readonly ask: (statements: Statements, declared: ReadonlyArray<string>) => Effect.Effect<Answer>
   /** Whether the outbox has declared tables. */
   readonly hasTables: boolean
-  /** The names of the stores whose keys its rules remove. */
+  /** The names of the stores whose keys the outbox's rules remove. */
   readonly stores: ReadonlyArray<string>
 }
 
 const databasesOf = /* @__PURE__ */ perOwner("Auditing/1/databases", () => new Set<Database>())
 
-/** Has a database asked about a client's loads until the scope closes, provided that the client is audited. */
+/**
+ * Registers a database until the scope closes. If the client is audited, the database is asked which tables the
+ * client's loads read.
+ */
 export const watch = (context: ClientContext, database: Database): Effect.Effect<void, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() => void databasesOf(context).add(database)),
@@ -53,7 +58,7 @@ const sent = /* @__PURE__ */ perProcess(
   () => new WeakMap<Dependencies, Map<string, ReadonlyArray<unknown>>>()
 )
 
-/** Adds a statement to those of some loads. */
+/** Records that each of these loads has sent a statement. */
 export const note = (loads: EnclosingLoads.Loads, text: string, parameters: ReadonlyArray<unknown>): void => {
   for (const load of loads) if (sent.get(load)?.has(text) === false) sent.get(load)?.set(text, parameters)
 }
@@ -77,7 +82,7 @@ export const check = <A, E, R, B>(
   const judge = (exit: Exit.Exit<B, E>) =>
     Effect.gen(function* () {
       const declared = [...(load.tables ?? [])]
-      // Without a declaration, the load has either lost its only one, or its store is invalidated in another way.
+      // A load that declares no table has either forgotten to, or its store is invalidated in another way.
       const isExcused = () => declared.length === 0 && client.written.has(store)
       if (isExcused()) return
       if (declared.length === 0 && (!hasTables || hasOtherMeans(call, keys, load, databases))) return
@@ -92,7 +97,8 @@ export const check = <A, E, R, B>(
       if (missing.length === 0) return
       const finding = new Error(describe(store, [...new Set(missing.map(({ name }) => name))].sort()))
       const tests = Audited.concerned(client, call.caller.auditing)
-      // The test may yet delete one of the store's keys.
+      // The verdict waits for the test's end, since the test may yet delete one of the store's keys, which excuses the
+      // load.
       for (const { verdicts } of tests) verdicts.push(() => (isExcused() ? [] : [finding]))
       if (tests.length === 0) yield* Effect.zipRight(Audited.report(client, undefined, [finding]), Effect.die(finding))
     })
@@ -101,7 +107,10 @@ export const check = <A, E, R, B>(
   )
 }
 
-/** Whether the store cannot hold a declaration, has tags of its own, can be cleared, or is a rule's. */
+/**
+ * Whether the store is invalidated by other means than declared tables: its entries cannot hold tags, it has tags of
+ * its own, it can be cleared, or a rule of the outbox removes its keys.
+ */
 const hasOtherMeans = <A, E, R>(
   { entries, settings, source }: LoadCall<A, E, R>,
   keys: ReadonlyArray<Wanted>,

@@ -10,7 +10,10 @@ import type { Frame, Framed } from "../context/Frames.js"
 import type { MissReason } from "../stats/Reasons.js"
 import * as FlightState from "./FlightState.js"
 
-/** A flight reads an entry, loads a value that is missing, loads one that replaces an old one, or makes one stale. */
+/**
+ * What a flight does. A `"lookup"` reads an entry, a `"load"` loads a missing value, a `"refresh"` loads a value that
+ * replaces an old one, and an `"expiry"` makes an entry stale.
+ */
 export type Kind = "lookup" | "load" | "refresh" | "expiry"
 
 /**
@@ -21,24 +24,32 @@ export type Role = "first" | "takeover" | "abandoned"
 
 type Wake = "hung" | "value"
 
-/** A caller, as far as sharing is concerned. */
+/** A caller who asks for a key, with the facts that decide which flights it may share. */
 export interface Asker {
   /** The back ends of one client may answer differently, so only callers of the same one share a flight. */
   readonly backend: Backend
   /** Stores whose entries are interchangeable have the same shape, and share flights. */
   readonly shape: string
-  /** A caller that is part of loads must not share a lookup that a near cache may answer. */
+  /**
+   * The caller's clock, and the loads that it runs inside. Inside a load, it must not share a lookup that a near cache
+   * may answer.
+   */
   readonly caller: { readonly clock: Clock.Clock; readonly loads: ReadonlyArray<unknown> }
-  /** Other callers take this one's load for hung after so many milliseconds. */
+  /** After this many milliseconds, other callers treat this caller's load as hung. */
   readonly patience: number
-  /** This is `SingleFlight.count` when the caller began. What any later flight finds is new enough for it. */
+  /**
+   * The value of `SingleFlight.count` when the caller began. Any flight that starts later is new enough for the caller.
+   */
   readonly began: number
   /**
    * True once the caller has waited for a flight that may be about another tenant's entry. It does so only once, or
    * else all tenants would load one after the other.
    */
   readonly hasWaitedUnsure: boolean
-  /** The caller has stopped waiting for a load that may be waiting for it, or that is not shared, and joins no other. */
+  /**
+   * True if the caller has stopped waiting for a load that may be waiting for the caller, or that is not shared. It
+   * then joins no other flight.
+   */
   readonly hasGivenUp: boolean
 }
 
@@ -47,9 +58,11 @@ export interface Flight extends Framed {
   readonly key: string
   readonly kind: Kind
   readonly state: FlightState.FlightState
-  /** Why the leader of a load has missed. */
+  /** Why the lookup of the caller who started this load was a miss. */
   readonly reason: MissReason
-  /** These callers have joined a load after it began, and so may know of a write that it has missed. None has left it. */
+  /**
+   * The callers who joined the load after it began and still wait for it. They may know of a write that it has missed.
+   */
   readonly lateCallers: ReadonlySet<Asker> | undefined
   readonly role: Role
   /** Why the waiting callers were woken before the end: the load counts as `"hung"`, or the key has a `"value"`. */
@@ -60,7 +73,7 @@ export interface Flight extends Framed {
   readonly load: Load | undefined
 }
 
-/** A load says which tag versions its entries will record. `tags/Dependencies.ts` has the rest of it. */
+/** A running load, which tells the tag versions that its entries will record. `tags/Dependencies.ts` implements it. */
 export interface Load {
   expected(): Versions
 }
@@ -71,15 +84,15 @@ export interface Load {
  */
 export class OwnedFlight implements Flight {
   /**
-   * The callers that wait. The first of them creates it, since most flights have none, and it costs as much as all the
-   * rest.
+   * The callers that wait for this flight. The first waiter creates the list, since most flights have no waiter, and
+   * the list costs as much as the rest of the flight.
    */
   waitList: WaitList | undefined = undefined
   reason: MissReason = "absent"
   lateCallers: Set<Asker> | undefined = undefined
   role: Role = "first"
   wokenBy: Wake | undefined = undefined
-  /** These times are those of the leader's monotonic clock. {@link setPatience} explains them. */
+  /** When the load counts as slow and as hung, by the leader's monotonic clock. See {@link setPatience}. */
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
@@ -109,9 +122,9 @@ export type Versions = Iterable<readonly [string, unknown]>
 
 /** The callers that wait for a flight. */
 export interface WaitList {
-  /** The callers wait for this. It is replaced if they are woken before the end. */
+  /** The callers wait on this `Deferred`. If they are woken before the flight ends, a new one replaces it. */
   ended: Deferred.Deferred<void>
-  /** This fiber wakes them when the load counts as hung. */
+  /** The timer fiber that wakes the waiting callers when the load counts as hung. */
   alarm: { fiber: Fiber.RuntimeFiber<void> | undefined } | undefined
   /** The number of waiting callers that had joined before the work began. */
   early: number
@@ -121,16 +134,16 @@ export interface WaitList {
   isKept: boolean
 }
 
-/** A caller waits for these flights. */
+/** One waiting caller, represented by the flights that it waits for. */
 export type Waiter = ReadonlyArray<Flight>
 
 /** A flight that a caller can wait for. */
 export interface Joined {
   readonly flight: Flight
   /**
-   * The caller has either started the flight in the background, or began `earlier` than the flight, or joined it
-   * `before`, `during` or `after` its work. If it is `unsure` whether the flight is about its own entry, it never gets
-   * the result, and reads again.
+   * When the caller came to the flight. With `start`, it started the flight in the background. With `earlier`, it began
+   * before the flight did. Otherwise it joined `before`, `during` or `after` the flight's work. If it is `unsure`
+   * whether the flight is about its own entry, it never gets the result, and reads again.
    */
   readonly since: "start" | "earlier" | "before" | "during" | "after" | "unsure"
 }
@@ -168,11 +181,11 @@ export const setPatience = (flight: OwnedFlight, { caller, patience }: Asker, hu
   flight.hungAt = now + patience * (hung + 1)
 }
 
-/** Whether a load's effect is still running at this time of its leader's clock. */
+/** Whether the leader's clock has reached `time` while the load's effect is still running. */
 export const isPast = ({ asker, state }: OwnedFlight, time: number): boolean =>
   time !== Infinity && asker !== undefined && FlightState.isRunning(state) && Fibers.now(asker.caller.clock) >= time
 
-/** Ends the waits for a flight that goes on. */
+/** Wakes the callers who wait for a flight, although the flight has not ended. */
 export const wake = (flight: OwnedFlight, reason: Wake): void => {
   const { waitList } = flight
   if (waitList === undefined || waitList.waiters.size === 0) return

@@ -5,8 +5,8 @@
 
 export type FlightState =
   /**
-   * The flight reads the entry. Only callers of the same moment join it, because a later one may have begun after a
-   * write that this read does not see.
+   * The flight reads the entry. Only callers of the same moment (see `moment` in `SingleFlight.ts`) join it, because a
+   * later one may have begun after a write that this read does not see.
    */
   | { readonly _tag: "looking"; readonly moment: number }
   /** The flight runs the user's effect, or is about to. Callers join it until a time of the monotonic clock. */
@@ -47,22 +47,25 @@ export const isRunning = (self: FlightState): boolean =>
 export const isStoring = (self: FlightState): boolean =>
   self._tag === "storing" || (self._tag === "detached" && self.wasStoring)
 
-/** The user's effect begins. What it reads is new enough for every caller that has joined so far. */
+/** Records that the user's effect begins. What it reads is new enough for every caller that has joined so far. */
 export const begin = (self: FlightState): FlightState => (self._tag === "loading" ? { ...self, hasBegun: true } : self)
 
-/** The user's effect has ended. */
+/** Moves a load to `storing`, once the user's effect has ended. */
 export const store = (self: FlightState): FlightState => (self._tag === "loading" ? storing : self)
 
-/** The key was written during the load, one of its tags was expired, or no server could rule that out. */
+/**
+ * Moves a storing load to `refused`: its key was written during the load, one of its tags was expired, or no server
+ * could rule these out.
+ */
 export const refuse = (self: FlightState): FlightState => (self._tag === "storing" ? refused : self)
 
-/** This process writes the key, or another flight takes this one's place. */
+/** Detaches a flight, because this process writes its key or another flight replaces it. */
 export const detach = (self: FlightState): FlightState => {
   if (self._tag === "storing") return detachedLate
   return self._tag === "looking" || self._tag === "loading" ? detached : self
 }
 
-/** Later callers start their own load. Unless one does, this flight's value is still stored. */
+/** Closes a load to later callers, who start their own. Unless one of them does, this load's value is still stored. */
 export const retire = (self: FlightState): FlightState => (self._tag === "loading" ? alone : self)
 
 /** The flight ends, with or without a result. Only the first end counts. */

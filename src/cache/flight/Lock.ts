@@ -82,7 +82,7 @@ const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
   const isOwn = (found: Read) =>
     found._tag === "Hit" && Option.exists(decode(found.value), (holder) => holder.token === token)
   let added = false
-  // Nobody waits for the release, so the store's read timeout does not apply to it.
+  // Nobody waits for the release, so it uses the back end without the store's read timeout.
   const { base = backend } = backend
   const release = Effect.ignore(
     Effect.flatMap(readOn(base), (found) => (isOwn(found) ? Effect.asVoid(removeOn(base)) : Effect.void))
@@ -100,14 +100,15 @@ const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
       added = true
       const entry = { key: lockKey, value: { token, until: now + lease }, ttl: ttlForServer(lease) }
       if ((yield* Batch.only(backend.add([entry]))) === "STORED") return true
-      // Either another process was first, or the reply was lost and this process holds the lock. If there is none, the
-      // client fails open in an outage: there is nothing to wait for.
+      // Either another process was first, or the reply was lost and this process holds the lock. If there is no lock
+      // entry, the client fails open in an outage: there is nothing to wait for.
       const after = yield* readOn(backend)
       return after._tag === "Miss" || isOwn(after)
     }),
     releasing: (work) => {
       const ended = Effect.unsafeMakeLatch()
-      // The fiber starts before the work: a closing client interrupts background loads without waiting for their end.
+      // The releasing fiber starts before the work: a closing client interrupts background loads without waiting for
+      // their end.
       const later = Effect.flatMap(Fibers.stay(ended.await), () => (added ? release : Effect.void))
       return Effect.acquireUseRelease(
         backend.context.forkWrite(later),
@@ -123,9 +124,12 @@ export interface Locked<A, E, R, E2, R2, E3> {
   readonly backend: Backend
   readonly key: string
   readonly options: LockSettings
-  /** The answer that another process has stored. The caller reads it fresh, past near caches. */
+  /** Reads the answer that another process may have stored. It must read from the server, not from a near cache. */
   readonly lookup: Effect.Effect<Option.Option<A>, E | NoMoreServers, R>
-  /** `reachable` is false if the lock's nodes did not answer: the caller should not wait for another write to them. */
+  /**
+   * Computes the value. `reachable` is false if the lock's nodes did not answer, in which case it should not wait for
+   * another write to them.
+   */
   readonly compute: (reachable: boolean) => Effect.Effect<A, E2, R2>
   /** Runs if the lock or the lookup fails in an outage. If it succeeds, the value is computed anyway. */
   readonly onOutage: (error: NoMoreServers) => Effect.Effect<void, E3>
@@ -170,7 +174,7 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
     )
   })
 
-/** Computes if no other process holds the lock or has stored an answer; otherwise none. */
+/** Computes the value if no other process holds the lock or has stored an answer. Otherwise it returns `None`. */
 export const tryWithLock = <A, E, R, E2, R2>({
   compute,
   backend,

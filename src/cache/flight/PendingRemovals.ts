@@ -1,22 +1,25 @@
 /**
- * The keys of a client whose removals wait for a retry. The servers may still have their old entries or tag versions, so
- * stores read neither. A read asks before it is sent, because its reply may be from before a retry that succeeds meanwhile.
+ * The keys of a client whose removals wait for a retry. The servers may still have their old entries or tag versions,
+ * so stores read neither. A read checks this list before it is sent, because a retry may succeed while the reply with
+ * the old entry is on its way.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import { perOwner } from "../../core/model/perProcess.js"
 
 /** A sender retries the removals of some keys. */
 export interface Sender {
-  /** Equal keys stand for the same entry if their senders have the same place. */
+  /**
+   * Names where this sender's keys lead. Equal keys stand for the same entry if their senders have the same `place`.
+   */
   readonly place: string
   /** Cancels the retry of a key, because a later write has replaced or removed its entry. */
   cancel(key: string): void
 }
 
 export class Unsent {
-  /** Failed removals are numbered, and this is the number of the last. */
+  /** Failed removals are numbered in order, and this is the latest number. */
   count = 0
-  /** The keys that wait, once for each sender. */
+  /** The number of keys that wait for a retry. A key counts once for each of its senders. */
   size = 0
   readonly #keys = new Map<string, Map<Sender, number>>()
 
@@ -24,7 +27,7 @@ export class Unsent {
     return this.size > 0 && this.#keys.has(key)
   }
 
-  /** Those of the keys that wait, or undefined if none does. */
+  /** Returns the given keys whose removals wait for a retry, or undefined if there are none. */
   among(keys: ReadonlyArray<string>): ReadonlySet<string> | undefined {
     if (this.size === 0) return undefined
     const waiting = keys.filter((key) => this.#keys.has(key))
@@ -44,8 +47,8 @@ export class Unsent {
   }
 
   /**
-   * Cancels the retries of a key after a confirmed write that began at this {@link count}. They would only remove the
-   * new entry.
+   * Cancels the retries of a key after a confirmed write, since they would only remove the new entry. `began` is the
+   * value of {@link count} when the write began; removals that failed later are still retried.
    */
   overwritten(key: string, place: string, began: number): void {
     for (const [sender, number] of this.#keys.get(key) ?? []) {

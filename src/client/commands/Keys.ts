@@ -1,4 +1,4 @@
-/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Many` run it. */
+/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Batches` run it. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"

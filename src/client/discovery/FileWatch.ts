@@ -40,7 +40,7 @@ const reasonOf = (file: string, error: Error): string => {
   }
 }
 
-/** Begins a text that is UTF-16 and was read as UTF-8: its byte-order mark. */
+/** What the byte-order mark of a UTF-16 file becomes when the file is read as UTF-8. */
 const utf16 = "\ufffd\ufffd"
 
 /** The text, also if it is UTF-16 with a byte-order mark, as Windows writes it. */
@@ -55,8 +55,8 @@ const readText = (fs: Files, file: string) =>
   )
 
 /**
- * The text of a named pipe. The system waits for a writer, in a thread that would keep the process from ending: after
- * an interruption, this process is the writer, until the reading is over.
+ * Reads a named pipe. The system waits for a writer, in a thread that would keep the process from ending. So after an
+ * interruption, this process opens the pipe for writing itself until the read is over.
  */
 const readPipe = (fs: Files, file: string) =>
   Effect.suspend(() => {
@@ -134,7 +134,7 @@ const eventsIn = (
     Stream.void,
     Stream.map(changes(path, matters), () => undefined)
   ).pipe(
-    // fs.watch throws if the system has no watches left: a defect in the stream
+    // `fs.watch` throws if the system has no watches left, which shows as a defect in the stream.
     Stream.catchAllCause((cause) => Stream.execute(warn(cause))),
     Stream.repeat(rewatch)
   )
@@ -174,7 +174,7 @@ export const watch = Effect.fnUntraced(function* (
       ),
       Stream.unwrap
     )
-    // A link that leads elsewhere, or a directory in the place of another, is watched from then on.
+    // If a link leads elsewhere, or a directory has been replaced, the watch starts again on the new directories.
     const follow = Effect.gen(function* () {
       const [before, now] = [yield* Ref.get(watched), yield* directories]
       if (before.map(({ id }) => id).join("\n") !== now.map(({ id }) => id).join("\n"))

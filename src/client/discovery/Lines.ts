@@ -44,7 +44,10 @@ interface NodeLine {
   readonly address: string
 }
 
-/** A URL in the place of an address may have a password before its host, or a token in its query. */
+/**
+ * Hides the secrets in a line before it is shown. A URL in place of an address may have a password before its host, or
+ * a token in its query.
+ */
 const withoutSecrets = (text: string): string =>
   // Both patterns are anchored, since a search from each colon would take quadratic time.
   text.replace(/^([^:]*:(?:\/\/)?).*@/s, "$1…@").replace(/^([^?]*\?).*=.*/s, "$1…")
@@ -139,7 +142,7 @@ export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<strin
   )
 ]
 
-/** The addresses that name one server, or undefined if none do. */
+/** Describes the addresses that are different spellings of one server; undefined if there are none. */
 export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): string | undefined => {
   const spellings = new Map<string, Array<string>>()
   for (const node of nodes) {
@@ -167,8 +170,9 @@ const surplus = (word: string, other: string): number =>
 const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
 
 /**
- * Whether the comment of a line looks like `# ghostdb: replicas=500`. Without GhostDB's name, it takes `=` or `:` and a
- * line of its own, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks. So is a line behind a second `#`.
+ * Whether the comment of a line looks like `# ghostdb: replicas=500`. Without GhostDB's name, it counts only with `=`
+ * or `:` and on a line of its own, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks. Text after a second
+ * `#` is a remark too.
  */
 const resemblesReplicas = (line: string): boolean => {
   const [address = "", comment = ""] = line.split("#", 2)

@@ -33,7 +33,10 @@ const changesIn = Effect.fnUntraced(function* (directory: string, matters: (chan
   return Stream.mapEffect(Stream.fromQueue(events), (event) => event)
 })
 
-/** Stops at the limit, because a pipe or a device does not tell its size beforehand. */
+/**
+ * Reads a file as text, and fails beyond `maxFileBytes`. It counts while it reads, because a pipe or a device does not
+ * tell its size beforehand.
+ */
 const readText = async (file: string, encoding: string | undefined, signal: AbortSignal): Promise<string> => {
   const handle = await fs.open(file)
   try {
@@ -73,7 +76,10 @@ const files: Files = {
     )
 }
 
-/** The events of other files end in the callback, so they cost no step of a stream. */
+/**
+ * Streams the changes in a directory. Events of other files are dropped in the watcher's callback, so they cost no step
+ * of the stream.
+ */
 export const changes: Changes = (directory, matters) => Stream.unwrapScoped(changesIn(directory, matters))
 
 export const watchLocal = (

@@ -13,7 +13,7 @@ export interface Removals {
   readonly replicas: number | undefined
   /** Each node that is missing since it was listed, with the time of the first reading without it. */
   readonly missing: ReadonlyMap<string, number>
-  /** The last of `listed` if it may be the beginning of a longer address that is still being written. */
+  /** The last address of `listed`, if it may be the beginning of a longer address that is still being written. */
   readonly cut: string | undefined
   /** When `listed` was first read; undefined if a later reading could not be used. */
   readonly since: number | undefined
@@ -43,8 +43,8 @@ export const nodes = ({ cut, listed, missing, replicas }: Removals): NodeList.No
   NodeList.make([...(cut === undefined ? listed : listed.slice(0, -1)), ...missing.keys()], replicas)
 
 /**
- * A reading at `now` lists these nodes. A missing node is removed if the source was the same `confirmAfter` ago. Until
- * then, a new last node is not used if the address of a missing node begins with it.
+ * The state after a reading at `now`. A missing node is removed once the source has been unchanged for `confirmAfter`.
+ * Until then, a new last node is not used if the address of a missing node begins with it.
  */
 export const read = (
   self: Removals,
@@ -66,7 +66,7 @@ export const read = (
   return { listed, replicas: self.replicas, missing, cut: isCut ? last : undefined, since }
 }
 
-/** A reading could not be used: the next usable one confirms nothing. */
+/** The state after a reading that could not be used. The next usable reading then confirms no removal. */
 export const unusable = (self: Removals): Removals => ({ ...self, since: undefined })
 
 /** When to read the source again to confirm a change; undefined if none waits. */

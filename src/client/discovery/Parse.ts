@@ -1,3 +1,6 @@
+/**
+ * Parses a nodes file or a list of addresses, and reports a problem as a `NodesFileError`.
+ */
 import * as Either from "effect/Either"
 import { NodesFileError } from "../../core/model/GhostDBError.js"
 import * as Lines from "./Lines.js"

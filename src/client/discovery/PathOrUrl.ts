@@ -24,7 +24,7 @@ export const withoutSecrets = ({ origin, pathname }: URL): string =>
   pathname.includes("@") ? hiddenUrl : origin + pathname
 
 /**
- * A path that must have been meant as a URL, with a misspelt scheme or none: `https:/user:password@host`,
+ * Whether a path must have been meant as a URL, with a misspelt scheme or none: `https:/user:password@host`,
  * `user:password@host`, `host/nodes?token=…`.
  */
 const isLikeUrl = (path: string): boolean =>

@@ -1,3 +1,6 @@
+/**
+ * Fetches a nodes file from a URL, and polls it for changes.
+ */
 import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import * as HttpClient from "@effect/platform/HttpClient"
 import type * as HttpClientError from "@effect/platform/HttpClientError"
@@ -41,9 +44,9 @@ const maximumBytes = 1024 * 1024
 /** A URL: the text that may be shown, and the parts of its request. */
 interface NodesUrl {
   readonly shown: string
-  /** Without credentials. */
+  /** The URL without its credentials. */
   readonly url: URL
-  /** The header that has them. */
+  /** The value of the `Authorization` header, made from the URL's credentials. */
   readonly authorization: string | undefined
 }
 
@@ -179,7 +182,10 @@ const fetchUrl = (
   )
 }
 
-/** `fetch` follows redirections by itself, from https to http as well. Its other options stay. */
+/**
+ * Stops `fetch` from following redirections by itself, since it would also follow one from https to http. Its other
+ * options stay.
+ */
 const withoutRedirects = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.flatMap(Effect.serviceOption(FetchHttpClient.RequestInit), (given) =>
     Effect.provideService(self, FetchHttpClient.RequestInit, {
@@ -194,8 +200,9 @@ const isWord = (node: string): boolean => /^[\w-]+$/.test(node)
 const hasDigit = (node: string): boolean => /\d/.test(node)
 
 /**
- * Whether a reply is rather an error page than the nodes: "maintenance" is a valid host name. It keeps none of the
- * present nodes, and has only words without a digit, or a single word although no present node is one.
+ * Whether a reply looks more like an error page than a list of nodes, as "maintenance" does although it is a valid host
+ * name. Such a reply keeps none of the present nodes. It has only words without a digit, or a single word although no
+ * present node is a plain word.
  */
 const isPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
   nodes.every((node) => isWord(node) && !present.includes(node)) &&
@@ -213,7 +220,7 @@ export const watchUrl = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Watched, NodesFileError, HttpClient.HttpClient> {
   const source = yield* fromEither(parseUrl(url))
   const client = HttpClient.withScope(
-    // the spans would contain the whole URL
+    // Tracing is off, since the spans would contain the whole URL with its secrets.
     HttpClient.withTracerDisabledWhen(yield* HttpClient.HttpClient, () => true)
   )
   const timeout = durationMillis("timeout", options?.timeout ?? "10 seconds")

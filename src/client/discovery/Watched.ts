@@ -1,3 +1,6 @@
+/**
+ * Turns repeated readings of a file or a URL into a stream of node lists.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -74,7 +77,7 @@ const endsOpen = (reading: Reading): boolean => Either.isRight(reading) && !/[\r
 
 /** How a source is read again and again. */
 export interface Readings {
-  /** Emits whenever it is time to read; what is emitted during a reading causes one more. */
+  /** Emits whenever it is time to read. Anything emitted during a reading causes one more reading. */
   readonly triggers: Stream.Stream<unknown>
   readonly read: Effect.Effect<Reading>
 }
@@ -84,7 +87,7 @@ export interface Source {
   /** Names the source in logs. */
   readonly file: string
   readonly content: string
-  /** Made once for each run of `changes`. */
+  /** Sets up the later readings. It runs once for each run of the stream `changes`. */
   readonly readings: Effect.Effect<Readings>
   /** Why these nodes cannot be meant to replace the present ones, if there is a reason. */
   readonly doubt?: ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined) | undefined
@@ -93,7 +96,10 @@ export interface Source {
 /** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
 export const monotonicMillis = Effect.map(Clock.currentTimeNanos, (nanos) => Number(nanos) / 1e6)
 
-/** Emits at the time that was set. Setting a new time replaces one that is still pending. */
+/**
+ * Makes an alarm, whose `ticks` emits at the time given to `set`. Setting a new time replaces one that is still
+ * pending.
+ */
 const makeAlarm = Effect.map(Effect.makeLatch(false), (isSet) => {
   let at = 0
   const tick = isSet.await.pipe(

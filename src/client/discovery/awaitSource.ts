@@ -27,7 +27,10 @@ const longest = 1000
 /** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line or a huge file. */
 const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefined && reason !== tooLarge
 
-/** The source as soon as it can be used. Each new reason to wait is logged. `name` names it there. */
+/**
+ * Reads a source of nodes again and again until it can be used. Each new reason to wait is logged, and `name` names the
+ * source in the log.
+ */
 export const awaited = Effect.fnUntraced(function* (
   name: string,
   source: Effect.Effect<Watched, NodesFileError>,

@@ -1,3 +1,6 @@
+/**
+ * Finds the directories that must be watched to notice a change of a nodes file.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Files, Paths } from "./Files.js"
@@ -5,15 +8,18 @@ import type { Files, Paths } from "./Files.js"
 /** As many links as Linux follows in a path. */
 const mostLinks = 40
 
-/** A directory, and what tells it from another one that takes its place. */
+/** A directory to watch. Its `id` changes if another directory replaces it. */
 export interface Directory {
   readonly path: string
   readonly id: string
-  /** Whether a change of this path can change the file. That of a log or a database beside it cannot. */
+  /** Whether a change of this path can change the nodes file. A change of a log or a database beside it cannot. */
   readonly matters: (changed: string) => boolean
 }
 
-/** Some file systems report a name in another case or normal form than the one that opens the file. */
+/**
+ * Normalizes a file name for comparison. Some file systems report a name in another case or normal form than the one
+ * that opens the file.
+ */
 const folded = (name: string): string => name.normalize().toLowerCase()
 
 /**

@@ -6,7 +6,7 @@ import { ok } from "../protocol/Decode.js"
 import { greet } from "../protocol/Dialects.js"
 import type { Connections } from "../transport/Transport.js"
 
-/** What a server does not tell is undefined. */
+/** Where an entry is, and for how long. A member is undefined if the server does not tell it. */
 export interface Located {
   /** The milliseconds until the server drops the entry; `Infinity` for never. */
   readonly keptFor?: number | undefined

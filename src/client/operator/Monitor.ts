@@ -90,7 +90,7 @@ export const make = Effect.fnUntraced(function* ({
         : Effect.void
     )
 
-  /** A node's first ping after an outage includes the time to connect, so a second one is measured. */
+  /** Pings a node. The first ping after an outage includes the time to connect, so a second one is measured then. */
   const measuredPing = (node: string) =>
     Effect.suspend(() =>
       state.current.nodes.get(node)?.status === "live"

@@ -141,7 +141,7 @@ const update = (self: MonitorState, node: string, change: (view: NodeView) => No
   return view === undefined ? self : { ...self, nodes: new Map(self.nodes).set(node, change(view)) }
 }
 
-/** The list of nodes has changed: remaining nodes keep their state. */
+/** Records a new list of nodes. The nodes that remain keep their state. */
 export const reloaded = (self: MonitorState, nodes: ReadonlyArray<string>, now: number): MonitorState => {
   const views = new Map(nodes.map((node) => [node, self.nodes.get(node) ?? newNode(node, now)]))
   const joined = nodes.filter((node) => !self.nodes.has(node)).map((node) => ({ node, kind: "joined" as const }))
@@ -154,7 +154,7 @@ export const reloaded = (self: MonitorState, nodes: ReadonlyArray<string>, now: 
   )
 }
 
-/** A ping was answered. */
+/** Records that a node has answered a ping. */
 export const answered = (
   self: MonitorState,
   node: string,
@@ -180,7 +180,7 @@ export const answered = (
     : next
 }
 
-/** A ping was not answered. */
+/** Records that a node has not answered a ping. */
 export const unanswered = (self: MonitorState, node: string, fault: Fault, now: number): MonitorState => {
   const before = self.nodes.get(node)
   if (before === undefined) return self
@@ -200,7 +200,7 @@ export const unanswered = (self: MonitorState, node: string, fault: Fault, now: 
     : addEvent(next, { at: now, node, kind: "dead", detail: `${fault.reason} ${fault.detail}`.trimEnd() })
 }
 
-/** A node reported its number of entries, or none. Of raft members, only the leader reports it. */
+/** Records a node's number of entries, or that it reported none. Of raft members, only the leader reports it. */
 export const counted = (
   self: MonitorState,
   node: string,
@@ -228,7 +228,7 @@ const nextRows = (rows: ReadonlyArray<Rates.Row>, isNew: boolean, now: number): 
   return now + Math.max(period - age, leastWait)
 }
 
-/** The rows of a node were fetched. */
+/** Records a node's rows of metrics, and when to fetch them next. */
 export const rowsRead = (
   self: MonitorState,
   node: string,
@@ -286,7 +286,7 @@ export const totals = (self: MonitorState, now: number): Totals => {
   }
 }
 
-/** An interval has ended: add the current totals to the history. */
+/** Adds the current totals to the history, at the end of an interval. */
 export const ticked = (self: MonitorState, now: number): MonitorState => ({
   ...self,
   totals: keep(self.totals, totals(self, now), history)

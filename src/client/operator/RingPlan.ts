@@ -127,7 +127,10 @@ export interface Death {
   readonly busiest: { readonly node: string; readonly share: number } | undefined
 }
 
-/** The number of hashes that each node takes over from each other one that dies, by their positions in the ring. */
+/**
+ * For each node, how many hashes each other node would take over if it died. Nodes are given by their indexes in
+ * `addresses`.
+ */
 const inheritances = ({ addresses, owners, points }: Ring.Ring): ReadonlyArray<ReadonlyMap<number, number>> => {
   const all = addresses.map(() => new Map<number, number>())
   const last = points.length - 1

@@ -1,3 +1,6 @@
+/**
+ * Checks whether a node's host name leads to more than one node.
+ */
 import * as Effect from "effect/Effect"
 import { survey } from "../cluster/SharedHostName.js"
 import type { Connections } from "../transport/Transport.js"

@@ -1,3 +1,6 @@
+/**
+ * Checks whether the clients of some nodes use the same ring as the caller.
+ */
 import * as Effect from "effect/Effect"
 import type { Role } from "../../core/model/RingId.js"
 import type { Ring } from "../../core/ring/Ring.js"

@@ -23,7 +23,7 @@ const advice: { readonly [status: number]: string } = {
   431: "the option `headers` is too long for the node"
 }
 
-/** The node, or a proxy in front of it, refuses this request, and so is alive. */
+/** The fault for a request that the node, or a proxy in front of it, has refused. A refusal shows that it is alive. */
 const refused = (status: number, detail: string): Decoded<never> => ({
   ok: false,
   fault: { reason: "BadReply", detail, status }
@@ -37,10 +37,14 @@ export const notOk = ({ status }: Reply): Decoded<never> => {
   return refused(status, advised === undefined ? detail : `${detail}: ${advised}`)
 }
 
-/** A node's own word for a request that it cannot carry out, where its dialect has no HTTP statuses. */
+/**
+ * The fault for a reply with `INVALID_REQUEST_ERR`, by which a node refuses a request in a dialect without HTTP
+ * statuses.
+ */
 export const invalidRequest: Decoded<never> = refused(400, "INVALID_REQUEST_ERR")
 
-// Does not quote the message, which may contain a stored value.
+// The fault for a reply whose message the command does not expect. It does not quote the message, which may contain a
+// stored value.
 export const unexpected: Decoded<never> = bad("the message is not an outcome of the command")
 
 const outcome = <A extends string>(outcomes: ReadonlyArray<A>) => {
@@ -60,13 +64,16 @@ export const flushOutcome = (message: string): Decoded<FlushResult> =>
 /** The most rows of metrics in a reply. A server keeps some thousand. */
 const mostRows = 100_000
 
-/** A row of the class, whose field `Timestamp` is text and all others are numbers; a missing one has its default. */
+/**
+ * Makes a reader for rows of metrics of the class `type`. The field `Timestamp` is text, all others are numbers, and a
+ * missing field gets its default.
+ */
 const rows = <Row extends object>(type: {
   readonly prototype: Row
   readonly fields: object
 }): ((u: unknown) => Decoded<ReadonlyArray<Row>>) => {
   const defaults = Object.keys(type.fields).map((name) => [name, name === "Timestamp" ? "" : 0] as const)
-  // Without the class's schema, which takes 50 times as long as parsing the row.
+  // Rows are read without the class's schema, which takes 50 times as long as parsing them.
   const read = (from: unknown): Row | undefined => {
     if (!isRecord(from)) return undefined
     const row: Record<string, unknown> = Object.create(type.prototype)
@@ -75,7 +82,7 @@ const rows = <Row extends object>(type: {
       if (typeof value !== typeof missing) return undefined
       row[name] = value
     }
-    // Has each field of the class, with a value of its type.
+    // The cast is safe because the row has each field of the class, with a value of its type.
     return row as Row
   }
   return (u) => {

@@ -15,7 +15,7 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
   raft: gobj("raft")
 }
 
-/** The same for nodes of this package, which have fences. */
+/** The protocol of each dialect for nodes of this package, which have fences. */
 const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 /**
@@ -36,9 +36,12 @@ export interface Greeting {
   readonly replaces: boolean
   /** A fence, which only nodes of this package have. */
   readonly fence: string | undefined
-  /** The id of its clients' ring, if it was asked and compares rings. It is empty while the node knows none. */
+  /**
+   * The id of the ring that the node's clients use, if it was asked and compares rings. It is empty while the node
+   * knows none.
+   */
   readonly ring: string | undefined
-  /** Whether a client has lately found another node behind this one's name, if it was asked. */
+  /** Set if the node was asked, and a client has lately found another node behind the same host name. */
   readonly hasNamesake?: true
 }
 
@@ -75,7 +78,7 @@ export const greetWith = (claim: Claim): typeof greet => ({
   encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
 })
 
-/** A handshake that also asks whether the node has a namesake, or tells it so. */
+/** A handshake that also asks whether another node has the same host name. With `true`, it tells the node so. */
 export const greetAbout = (Namesake: boolean): typeof greet => ({
   ...greet,
   encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })

@@ -1,3 +1,6 @@
+/**
+ * The protocol of v2 and raft servers, whose requests and replies wrap an entry in the member `Gobj`.
+ */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { Hit, Miss, type Read } from "../../core/model/Answer.js"
@@ -24,7 +27,7 @@ import { type Decoded, memberOf, membersOf, onKeys, type Protocol, type ReplyRea
 const envelopeOf = (ttl: "number" | "string") =>
   Schema.Struct({
     Gobj: Schema.Struct({
-      // Parsed from JSON, and so not checked again.
+      // The value comes from parsed JSON, so it is not checked again.
       Value: Schema.declare((u): u is Json => u !== undefined),
       TTL: Schema.declare((u): u is number | string => typeof u === ttl)
     }),
@@ -77,7 +80,7 @@ const leaderAddress = (reply: GobjReply): Decoded<Option.Option<string>> => {
 // Nearly all replies have exactly the expected text: comparing takes a fraction of the time of parsing. A table of
 // texts would have to hash each reply, which takes longer than parsing it.
 
-/** `ttl` is the text of the TTL in every reply. */
+/** The exact text of a usual reply. `ttl` is the TTL as the dialect writes it in every reply. */
 const replyText = (ttl: string, value: string, status: 0 | 1, message: string): string =>
   `{"Gobj":{"Key":"","Value":${value},"TTL":${ttl}},"Status":${status},"Message":"${message}","Error":""}\n`
 

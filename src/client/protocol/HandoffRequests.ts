@@ -26,7 +26,9 @@ const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
   return typeof json === "string" ? json.slice(0, -1) + member : wrapped("", json.subarray(0, -1), member)
 }
 
-/** The request of a client that cannot reach these owners. */
+/**
+ * Adds the members `Absent` and `Seen` to a request, which tell a fallback node which owners the client cannot reach.
+ */
 const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): Request<A> => ({
   command: request.command,
   earlier: request.earlier,
@@ -35,7 +37,10 @@ const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): 
   decode: redirectable(request.decode)
 })
 
-/** The protocol of a fallback node of these owners. `seen` has ages, so it is read when a request is sent. */
+/**
+ * The protocol for a node that serves in place of the `absent` owners. `seen` contains ages, so it is called when a
+ * request is sent.
+ */
 export const onFallback = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
   ...protocol,
   absent,

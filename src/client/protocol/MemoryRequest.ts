@@ -1,4 +1,7 @@
-/** The question how full a node is. It is a ping, which a server that does not know the question answers as any other. */
+/**
+ * The request that asks how full a node is. It is a ping with the member `Memory`, which other servers answer as a
+ * plain ping.
+ */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { parse } from "../../core/model/JsonCodec.js"

@@ -33,8 +33,8 @@ export interface Request<A> {
   /** Makes the body. Throws if the value cannot be encoded. */
   readonly encode: () => JsonText
   /**
-   * What a node must carry out before it, in this order, unless it replaces entries by itself: a published server does
-   * not drop the old entry at a `put`, but forgets to free it, and later expires or evicts the new one in its place.
+   * Requests that must be carried out before this one, in this order, unless the node replaces entries by itself. A
+   * published server does not drop the old entry at a `put`, and later expires or evicts the new entry in its place.
    */
   readonly earlier?: ReadonlyArray<Omit<Request<unknown>, "whenTooLarge">> | undefined
   /** The answer if the request is too large to be sent. */
@@ -42,7 +42,10 @@ export interface Request<A> {
   readonly decode: (reply: Reply) => Decoded<A>
 }
 
-/** The number of entries that a count means: servers forget to count some, and take them off all the same. */
+/**
+ * Turns a server's count of entries into a number of at least 0. Servers fail to count some entries but still subtract
+ * them, so a count can be negative.
+ */
 export const entriesOf = (size: Option.Option<number>): Option.Option<number> =>
   Option.map(size, (count) => Math.max(0, count))
 
@@ -96,7 +99,7 @@ class KeyRequest<A> implements Request<A> {
   ) {}
 }
 
-/** A `put`, which a `delete` of the key goes before. */
+/** A `put` that is preceded by a `delete` of its key. */
 class PutRequest extends KeyRequest<Written> {
   constructor(
     private readonly key: string,
@@ -112,14 +115,17 @@ class PutRequest extends KeyRequest<Written> {
   }
 }
 
-/** The member by which a node knows clients that understand it. A `put` gives a fence back. */
+/**
+ * The JSON member `Fence` of a request. Even when empty, it tells a node that the client understands fences. A `put`
+ * returns its fence in it.
+ */
 export const memberOf = (fence?: Fence): string => (fence === undefined ? ',"Fence":""' : `,"Fence":"${fence.text}"`)
 
-/** The members of a request that names only a key. */
+/** The JSON members `Fence` and, if the time left is wanted, `Left`, for a request that names only a key. */
 export const membersOf = (question?: Question): string =>
   question?.withTimeLeft === true ? `${memberOf(question.fence)},"Left":""` : memberOf(question?.fence)
 
-/** Reads a reply behind which a node has put the time that the entry has left. */
+/** Reads a reply to which a node may have appended the member `Left`, the milliseconds that the entry has left. */
 const timed =
   (read: ReplyReader<Read>): ReplyReader<Read> =>
   (reply) => {

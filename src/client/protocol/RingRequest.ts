@@ -4,7 +4,7 @@ import { type Claim, isIdOrEmpty } from "../../core/model/RingId.js"
 import { bad, ok } from "./Decode.js"
 import type { OwnRequest } from "./HandoffRequests.js"
 
-/** The answer is the id of the ring that the node's clients use. */
+/** The request that tells a node the client's ring. The answer is the id of the ring that the node's clients use. */
 export const reminder = (claim: Claim): OwnRequest<string> => ({
   command: "ring",
   encode: () => JSON.stringify(claim),

@@ -1,3 +1,6 @@
+/**
+ * The protocol of v1 servers, which store values as strings.
+ */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { Hit, Miss, type Read } from "../../core/model/Answer.js"
@@ -70,11 +73,11 @@ const keyDialect = (hasFences: boolean): KeyDialect => {
 
 const keyCommands = onKeys(keyDialect(false))
 
-/** A command that this dialect does not have. */
+/** A request for a command that v1 servers lack. Their status 404 is read as an empty answer. */
 const lacking = (command: string) =>
   unkeyed<Option.Option<never>>(command, Option.none(), (reply) => (reply.status === 404 ? none : notOk(reply)))
 
-/** A key that no user has. */
+/** A key that no user has. It is put and deleted before each flush. */
 const filler = "\u0001flush"
 
 /** The protocol of v1 servers. */
@@ -96,5 +99,5 @@ export const v1: Protocol = {
   getWatchdogMetrics: unkeyed("getWatchdogMetrics", [], messageRows(watchdogRows))
 }
 
-/** The protocol of this package's nodes in that dialect. */
+/** The protocol of this package's nodes in the v1 dialect, which adds fences. */
 export const fencedV1: Protocol = { ...v1, ...onKeys(keyDialect(true)) }

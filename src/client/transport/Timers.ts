@@ -29,8 +29,8 @@ export interface Timers {
 }
 
 /**
- * The number of slices of an attempt. A blocked process uses up only one slice, so that an attempt lasts at least as
- * many turns of the event loop.
+ * An attempt's timeout is counted in this many slices. A blocked event loop costs one slice however long the block
+ * lasts, so one long pause cannot time an attempt out.
  */
 const slicesOfAttempt = 16
 

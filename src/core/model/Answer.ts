@@ -19,7 +19,7 @@ export class Hit {
 export class Miss {
   readonly _tag = "Miss"
 
-  /** A node of this package sends a fence with each miss, which saves the load a request. */
+  /** A node of this package sends a fence with each miss, which saves the load a request for one. */
   constructor(readonly fence?: Fence | undefined) {}
 }
 

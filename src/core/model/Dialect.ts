@@ -1,3 +1,6 @@
+/**
+ * The names of the protocols that the versions of GhostDB's servers speak.
+ */
 import * as Schema from "effect/Schema"
 
 /**

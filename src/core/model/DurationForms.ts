@@ -2,5 +2,5 @@
 
 export type OtherForm = never
 
-/** Whether a value is one of these forms. */
+/** Whether a value is an `OtherForm` of a duration, which on Effect 3 is never the case. */
 export const isOtherForm = (_: unknown): _ is OtherForm => false

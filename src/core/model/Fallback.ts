@@ -6,7 +6,10 @@
 /** An owner that a client cannot reach. */
 export interface Absent {
   readonly owner: string
-  /** The owner's term on the fallback node, as far as the client knows it. Each return of the owner begins a new one. */
+  /**
+   * The number of the owner's current absence on the fallback node, as far as the client knows it. Each return of the
+   * owner begins a new term.
+   */
   readonly term: number
 }
 
@@ -20,11 +23,11 @@ export interface Sighting {
   readonly isDown: boolean
 }
 
-/** A node reads so many owners of one request, and so many characters of an address. */
+/** A node reads at most this many owners from one request, and `maxAddressLength` characters of an address. */
 const maxOwners = 1024
 export const maxAddressLength = 300
 
-/** The member `Absent`, such as `10.0.0.1:7991 0`. The key's own owner comes first. */
+/** Encodes absent owners as a request's member `Absent`, such as `10.0.0.1:7991 0`. The key's own owner comes first. */
 export const encodeAbsent = (owners: ReadonlyArray<Absent>): string =>
   owners.map(({ owner, term }) => `${owner} ${term}`).join(",")
 
@@ -34,7 +37,7 @@ export const decodeAbsent = (text: string): ReadonlyArray<Absent> =>
     return { owner: one.slice(0, at).slice(0, maxAddressLength), term: Number(one.slice(at + 1)) }
   })
 
-/** The member `Seen`, in the order of `Absent`. */
+/** Encodes a request's member `Seen`, whose sightings are in the order of the owners in `Absent`. */
 export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
   sightings
     .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)
@@ -58,7 +61,7 @@ export type Redirect =
   /** The request names an old term: the owner has returned, `age` milliseconds ago. */
   | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
 
-/** The member `Returned`, which is all that such a reply has. */
+/** Encodes a redirect as the member `Returned`, which is the only member of such a reply. */
 export const encodeRedirect = (redirect: Redirect): string => {
   switch (redirect._tag) {
     case "Returning":

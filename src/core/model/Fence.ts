@@ -12,24 +12,27 @@ export const broken: Fence = { text: "broken" }
 
 export const isBroken = ({ text }: Fence): boolean => text.endsWith("broken")
 
-/** A node treats a put with such a fence as a write: if it is carried out, it breaks the fences of other loads. */
+/** Marks a fence as that of a write. If a node carries out a put with it, that breaks the fences of other loads. */
 export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
-/** A `get` that carries a fence asks only whether that still holds. It is answered by a miss with this text if so. */
+/** A `get` that carries a fence asks only whether the fence still holds. If so, the answer is a miss with this text. */
 export const stillHolds = "holds"
 
-/** A gateway answers a ping with this text, because it has a fence for each key and none for all. */
+/** A gateway answers a ping with this text in place of a fence, because it has fences only for single keys. */
 export const byKey = "by key"
 
-/** Tells the node that has made a fence from all others, and from itself before a restart. All gateways give the same. */
+/**
+ * Identifies the node that has made a fence. The result differs between nodes, and after a node's restart. All gateways
+ * give the same.
+ */
 export const issuerOf = (text: string | undefined): string | undefined => text?.split("-")[1] ?? text
 
 /**
- * A node that has no version of a tag says in its fence whether it may have lost one. It knows of all writes `since`
- * that time, in milliseconds since 1970, and it changes the `epoch` whenever it may have lost a version. Other servers
- * say neither, which gives undefined.
+ * Reads from the fence of a missing tag version whether the node may have lost that version. The node knows of all
+ * writes `since` that time, in milliseconds since 1970, and it changes the `epoch` whenever it may have lost a version.
+ * Other servers say neither, which gives undefined.
  */
 export const epochOf = (fence: Fence | undefined): { readonly since: number; readonly epoch: string } | undefined => {
   const text = fence?.text ?? ""

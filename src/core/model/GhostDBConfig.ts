@@ -263,7 +263,7 @@ const isTls = (value: unknown) => {
   return texts.every((text) => typeof text === "string") && (key === undefined || Redacted.isRedacted(key))
 }
 
-// For untyped code; otherwise the compiler checks most of these.
+// These rules serve untyped code. In typed code, the compiler checks most of them.
 const oneOf = (name: keyof Settings & keyof GhostDBOptions, ...known: ReadonlyArray<unknown>): Rule => [
   `one of ${known.join(", ")}`,
   (value) => known.includes(value),
@@ -302,7 +302,7 @@ const rules: ReadonlyArray<Rule> = [
 
 const durations = ["attemptTimeout", "deadline", "idleTimeout", "leaderLease", "pollInterval", "nodesTimeout"] as const
 
-/** NaN for an invalid duration. */
+/** Converts a duration to milliseconds, or to NaN if it is invalid. */
 const millis = (input: DurationLike | ShortText): number => Option.getOrElse(parseDuration(input), () => Number.NaN)
 
 /**
@@ -318,7 +318,7 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
     const value = options[name]
     return value === undefined ? [] : [[name, millis(value)]]
   })
-  // Whatever is given for a name is checked by its rule.
+  // The cast is safe because the loop below checks each option by its rule.
   const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
   for (const [expected, ok, names] of rules) {
     for (const name of names) {

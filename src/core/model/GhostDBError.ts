@@ -152,7 +152,7 @@ export class NoMoreServers extends Schema.TaggedError<NoMoreServers>("effect-gho
     if (failures.length === 0) {
       return "no GhostDB node served the command: none could be tried in time, none is known yet, or the client's layer has been closed: provide it once, around all code that uses it"
     }
-    // The nodes may be healthy.
+    // If only this client was slow, the nodes may be healthy, so the message does not blame them.
     const what = failures.every(({ reason }) => isSlowClient(reason))
       ? "this client could not handle the GhostDB command in time"
       : "no GhostDB node served the command"

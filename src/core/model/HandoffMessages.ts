@@ -11,7 +11,10 @@ export interface Peer {
   readonly node: string
   /** Whether the client has passed the peer's hints on. */
   readonly isReached: boolean
-  /** For how long those hints are complete. If the peer was not reached: for how long it has counted as dead. */
+  /**
+   * For how many milliseconds back the peer's hints are complete. If the peer was not reached, for how long it has
+   * counted as dead.
+   */
   readonly age: number
 }
 
@@ -20,9 +23,12 @@ export type Message =
   | { readonly _tag: "Status"; readonly away: number | undefined }
   /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
-  /** Has an owner drop keys that were written on a fallback node. A client that `renewsVersions` lets those of tags end. */
+  /**
+   * Makes an owner drop keys that were written on a fallback node. With `renewsVersions`, the client says that tag
+   * versions may expire, since it renews them.
+   */
   | { readonly _tag: "Invalidate"; readonly keys: ReadonlyArray<string>; readonly renewsVersions?: boolean | undefined }
-  /** The same for the keys in a Bloom filter. */
+  /** Makes an owner drop the keys that match a Bloom filter. */
   | { readonly _tag: "InvalidateMatching"; readonly filter: string }
   | { readonly _tag: "InvalidateAll" }
   /** Lets a fallback node forget the hints with this id, because the owner has them. */
@@ -142,7 +148,7 @@ export const decode = (document: unknown): Message | Malformed => {
 
 /** The reply to all messages but `Collect` and `TakeFences`. */
 export interface Status {
-  /** Whether no client has settled the node since it started, or since the asking client lost it. */
+  /** True if no client has sent the node `Settle` since it started, or since the asking client lost it. */
   readonly isBehind: boolean
   /** The peers whose hints the node awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
@@ -164,7 +170,7 @@ export interface Hints {
   /** The owner's next term, if it is back. */
   readonly term: number | undefined
   readonly id: number
-  /** For how long the node's hints are complete. */
+  /** For how many milliseconds back the node's hints are complete. */
   readonly age: number
   /** `null` stands for all keys. */
   readonly keys: ReadonlyArray<string> | null
@@ -194,7 +200,8 @@ const isHints = Schema.is(HintsDocument)
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {
   if (hints === busy) return { Busy: true }
   const { age, awaits, filter, id, keys, term } = hints
-  // COMPAT(0.1.0, requests): Its clients know of no filter, so `Written: null` tells them that all keys were written.
+  // COMPAT(0.1.0, requests): That release's clients know of no filter, so `Written: null` tells them that all keys were
+  // written.
   const written = filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter }
   return { Term: term, Id: id, Known: age, ...written, Awaits: awaits }
 }

@@ -1,7 +1,7 @@
 /** What can be shown of an HTTP client's error. Its message is not shown: it may contain secrets, such as the URL. */
 import * as Predicate from "effect/Predicate"
 
-/** The reason: `Transport`, `Decode`, `EmptyBody`, … */
+/** The reason of an HTTP client's error, such as `Transport`, `Decode` or `EmptyBody`. */
 export const reasonOf = (error: unknown): string => {
   const reason = Predicate.hasProperty(error, "reason") ? error.reason : undefined
   const tag = Predicate.hasProperty(reason, "_tag") ? reason._tag : reason
@@ -15,7 +15,7 @@ export const statusOf = (error: unknown): number | undefined => {
   return Predicate.isNumber(status) ? status : undefined
 }
 
-/** The error behind it. */
+/** The underlying error that an HTTP client's error wraps. */
 export const causeOf = (error: unknown): unknown => {
   const reason = Predicate.hasProperty(error, "reason") ? error.reason : undefined
   const holder = Predicate.hasProperty(reason, "cause") ? reason : error

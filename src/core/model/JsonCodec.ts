@@ -18,7 +18,7 @@ export const stringify = (key: string, value: unknown): JsonText => {
   return jsonText(json)
 }
 
-/** From this length on, bytes cost less than a string. */
+/** From this many characters on, a JSON text is cheaper to keep as UTF-8 bytes than as a string. */
 const long = 32 * 1024
 
 const encoder = new TextEncoder()

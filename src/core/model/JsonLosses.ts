@@ -1,22 +1,22 @@
 /**
- * What JSON cannot hold. `JSON.stringify` replaces it or leaves it out, without an error. A store refuses such a value.
- * A plain `put` stores it, and a warning names the place.
+ * Finds the parts of a value that JSON cannot hold, which `JSON.stringify` replaces or leaves out without an error. A
+ * store refuses such a value. A plain `put` stores it, and a warning names the path of the part.
  */
 import { notJson } from "./JsonCodec.js"
 import { quoted, shown } from "./shown.js"
 
-/** Go reads no more levels, of which a request has two around the value. */
+/** The deepest nesting of a value that servers in Go can read, given that a request adds two levels around it. */
 const maxLevels = 9_998
 
 /**
- * Whether a value is nested too deeply for published servers, which would carry out something else. `JSON.stringify`
- * writes half as many levels, or any number: that depends on the release of Node.js.
+ * Whether a value is nested too deeply for published servers, which would carry out something else. Depending on the
+ * release of Node.js, `JSON.stringify` overflows the stack at half that depth, or has no limit.
  */
 export const isTooDeep = (value: unknown): boolean => {
   try {
     JSON.stringify(value)
   } catch (error) {
-    // Not for a cycle.
+    // A `RangeError` is a stack overflow. A cycle throws another error, and does not count as too deep.
     return error instanceof RangeError
   }
   let level = [value]
@@ -31,7 +31,7 @@ export const isTooDeep = (value: unknown): boolean => {
 export interface Flaw {
   readonly path: Array<string | number>
   readonly found: string
-  /** What a plain `put` does to it. */
+  /** What a plain `put` does to the part, such as "is stored as null". */
   readonly fate: string
 }
 
@@ -53,12 +53,12 @@ export const showPath = (
   return `$${path.map(step).join("")}`
 }
 
-/** Objects that keep what they hold where JSON does not look. */
+/** The kinds of objects whose content `JSON.stringify` does not see, since it is not in their members. */
 const opaque = /^(Map|Set|WeakMap|WeakSet|Error|RegExp|Promise|ArrayBuffer|DataView|\w+Array)$/
 
 /**
- * The kind of an object whose members are not its content. With `isStrict`, that is also any other that names its kind and
- * has no members, such as `Headers` or an iterator.
+ * Returns the kind of an object, such as `Map`, if its members are not its content. With `isStrict`, this includes any
+ * other object that names its kind and has no members, such as `Headers` or an iterator.
  */
 const hidingKind = (part: object, isStrict: boolean): string | undefined => {
   const text = Object.prototype.toString.call(part)
@@ -70,16 +70,19 @@ const hidingKind = (part: object, isStrict: boolean): string | undefined => {
 /** The maximum depth of values that a store reads back. */
 export const maxDepth = 512
 
-/** The most flaws of one value, and the most places of which a client warns. */
+/** The most flaws that are collected for one value, and the most warnings that a client gives. */
 const most = 1000
 
-/** From this number of objects on, each is visited once: cycles end, and small values need no memory for that. */
+/** After this many objects, a walk remembers those that it visits. So cycles end, and small values need no such set. */
 const few = 1000
 
-/** In a loop over members, V8 answers this form without a lookup. */
+/** Inside a `for…in` loop, V8 answers `hasOwnProperty.call` without a lookup. */
 const hasOwn = Object.prototype.hasOwnProperty
 
-/** One walk through a value. It runs for each that is stored, so paths are made on the way back from a flaw. */
+/**
+ * One walk through a value, which collects its flaws. It runs for every stored value, so a path is built only on the
+ * way back from a flaw.
+ */
 class Walk {
   readonly flaws: Array<Flaw> = []
   /** Whether parts were left out, because they are too far down. */
@@ -165,11 +168,14 @@ export const unstorable = (json: unknown, depth = 0): Flaw | undefined => {
 
 const none: ReadonlyArray<string> = []
 
-/** What the values of one client lose, once for each place. */
+/** Warns of the parts of a client's values that JSON loses, once for each path. */
 export class Losses {
   readonly #reported = new Set<string>()
 
-  /** A warning for each new place at which JSON cannot hold the value. Throws if it is nested too deeply. */
+  /**
+   * Returns a warning for each path not yet reported at which JSON cannot hold the value. Throws if the value is nested
+   * too deeply.
+   */
   warnings(command: string, key: string, value: unknown): ReadonlyArray<string> {
     // These are not stored at all.
     if (typeof value === "function" || typeof value === "symbol" || value === undefined) return none
@@ -183,7 +189,8 @@ export class Losses {
     if (walk.isDeep && isTooDeep(value)) throw notJson(key, "it is nested too deeply")
     if (walk.flaws.length === 0) return none
     return walk.flaws.flatMap(({ fate, found, path }) => {
-      // The items of an array are one place; of a value without parts, the key is the place.
+      // All items of an array share one warning. A value without parts has no path, so it gets one warning for each
+      // key.
       const place = path.length === 0 ? [key] : path.map((at) => (typeof at === "number" ? 0 : at))
       const id = JSON.stringify([command, found, path.length, ...place])
       if (this.#reported.has(id) || this.#reported.size >= most) return []

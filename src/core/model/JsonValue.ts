@@ -39,7 +39,10 @@ export const isSame = (stored: unknown, json: unknown): boolean => {
   )
 }
 
-/** An encoded value as a server gives it back: without undefined members, and with nothing in common with the original. */
+/**
+ * Copies an encoded value as a server would give it back: without undefined members, and sharing no object with the
+ * original.
+ */
 export const copy = (json: Json): Json => {
   // JSON has no negative zero.
   if (typeof json !== "object" || json === null) return json === 0 ? 0 : json

@@ -1,3 +1,6 @@
+/**
+ * The schemas of the system and application metrics that nodes report.
+ */
 import * as Schema from "effect/Schema"
 
 /** A count or a size in a metrics row; 0 if the server leaves it out. */

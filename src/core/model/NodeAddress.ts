@@ -39,10 +39,10 @@ const codeOf = (character: string): string =>
  */
 const invisible = /(?![ \t])[\p{Cc}\p{Cf}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/u
 
-/** Text in another encoding, or none. */
+/** Matches characters which show that a text was not UTF-8: it was in another encoding, or binary. */
 const undecoded = /[\0\ufffd]/
 
-/** The problem of a host that is not in brackets. */
+/** Describes what is wrong with a host name or an IPv4 address; undefined if it is valid. */
 const hostProblem = (host: string): string | undefined => {
   if (host === "") return "the host is missing"
   if (endsInNumber.test(host)) return ipv4.test(host) ? undefined : "not an IPv4 address, although it ends in a number"

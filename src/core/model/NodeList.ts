@@ -1,4 +1,4 @@
-/** The list of nodes with its number of points, which together make a ring. */
+/** The list of nodes, with the number of points that each has on the ring (`replicas`). Together they make a ring. */
 
 /**
  * The addresses of nodes. If their file has a line such as `# ghostdb: replicas=500`, the array also has that number,
@@ -30,5 +30,5 @@ export const replicasOf = (self: NodeList, option: number | undefined): number =
 export const isOverridden = (self: NodeList, option: number | undefined): boolean =>
   self.length > 1 && self.replicas !== undefined && replicasOf(self, option) !== self.replicas
 
-/** The line of a nodes file that sets the number. It is a comment to a reader that does not know it. */
+/** The line of a nodes file that sets `replicas`. It is a comment to a reader that does not know it. */
 export const replicasLine = (replicas: number): string => `# ghostdb: replicas=${replicas}`

@@ -1,6 +1,7 @@
 /**
- * The form of PEM texts. Node.js takes an empty text for a missing one, and silently skips an authority that it cannot
- * read. It then trusts other authorities than those that were meant, so servers and clients check their texts first.
+ * Checks and repairs the form of PEM texts. Node.js takes an empty text for a missing one, and silently skips an
+ * authority that it cannot read. It then trusts other authorities than those that were meant, so servers and clients
+ * check their texts first.
  */
 
 export type Kind = "certificate" | "private key"
@@ -14,7 +15,10 @@ const block = /-----BEGIN ([A-Z0-9 ]+)-----(?:(?!-----).)*-----END \1-----/gs
 export const fromUtf16 = (text: string): string =>
   text.includes("\0") ? text.replaceAll("\0", "").replaceAll("\ufffd\ufffd", "") : text
 
-/** A PEM text in one line, as environment variables hold it: its line feeds are spelt `\n`, or have become blanks. */
+/**
+ * Restores the line breaks of a PEM text that is in one line, as environment variables hold it: its line feeds are
+ * spelt `\n`, or have become blanks.
+ */
 const inLines = (text: string): string => {
   const spelt = text.replaceAll("\\r", "").replaceAll("\\n", "\n")
   return spelt.trim().includes("\n")
@@ -31,7 +35,10 @@ export const normalized = (text: string): string => inLines(fromUtf16(text))
 export const blocksOf = (text: string, kind: Kind): ReadonlyArray<string> =>
   Array.from(text.matchAll(block)).flatMap(([whole, label = ""]) => (label.endsWith(kind.toUpperCase()) ? [whole] : []))
 
-/** Whether a text is what an interrupted write leaves behind, in the words of {@link problemOf}. */
+/**
+ * Describes the problem of a text that is empty or cut off, as after an interrupted write, in the same form as
+ * {@link problemOf}. It is undefined for any other text.
+ */
 export const incompleteness = (text: string, kind: Kind): string | undefined => {
   if (text.trim() === "") return `is empty: it must be the PEM text of a ${kind}`
   return /-----[BE]/.test(text.replace(block, "")) ? "is cut off: one of its PEM blocks is incomplete" : undefined

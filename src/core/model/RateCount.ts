@@ -29,7 +29,7 @@ export interface Take {
   readonly tokens: number
   /** The time that one token stands for. */
   readonly interval: number
-  /** Absent if there is none. */
+  /** The most tokens in a window or a bucket. It is absent if there is no limit. */
   readonly limit?: number | undefined
   /** Whether a bucket gives tokens that it does not have yet. */
   readonly allowOverflow: boolean
@@ -84,7 +84,7 @@ export const shifted = ({ at, tokens, until }: Count, millis: number): Count => 
   until: until + millis
 })
 
-/** The count that calls have found, and when. Their answers follow from it. */
+/** The count that some calls found before they were counted, and the time. Their answers follow from these two. */
 export interface Found {
   readonly count?: Count | undefined
   readonly now: number
@@ -103,7 +103,10 @@ export const maxNumber = 1e100
 
 const isNumber = (u: unknown): u is number => typeof u === "number" && Math.abs(u) <= maxNumber
 
-/** Further members must be numbers too: a count is written again as it is, which fails if it is nested too deeply. */
+/**
+ * Whether a value is a `Count`. Any further members must be numbers too, since a count is written back as it is, which
+ * fails if it is nested too deeply.
+ */
 export const isCount = (u: unknown): u is Count =>
   isRecord(u) && [u.tokens, u.at, u.until, ...Object.values(u)].every((member) => Number.isFinite(member))
 

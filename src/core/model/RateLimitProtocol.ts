@@ -39,19 +39,25 @@ export type Counter = (
   request: CountRequest
 ) => Effect.Effect<CountReply | undefined, NoMoreServers | KeyError>
 
-/** The `first` of all versions that a server writes, and so of their descendants. */
+/** The value of `first` in all versions that a server writes, and so in the versions that descend from them. */
 export const onServer = "server"
 
 /** The most calls in one request. */
 export const maxTakes = 256
 
-/** With this many receipts of other senders in a count's entry on Redis, a sender's receipt gets an entry of its own. */
+/**
+ * A receipt is the stored reply to a sender's last request. On Redis, it gets an entry of its own if the count's entry
+ * has this many receipts of other senders.
+ */
 export const fewReceipts = 4
 
-/** The most receipts in a count's entry, where they cannot have their own. */
+/** The most receipts in a count's entry, on a server where receipts cannot have entries of their own. */
 export const maxReceipts = 256
 
-/** No sender has this name. */
+/**
+ * The sender of the receipt that says until when other receipts may have entries of their own. No real sender has this
+ * name.
+ */
 export const elsewhere = "*"
 
 /**

@@ -30,7 +30,10 @@ const pairsOf = (headers: unknown): ReadonlyArray<readonly [name: string, value:
   return items.every(isPair) ? items : undefined
 }
 
-/** The headers, their values Redacted; `Left` is one line that names what is wrong, and shows no value. */
+/**
+ * Validates the headers, and wraps their values in `Redacted`. A `Left` is one line that names what is wrong, and shows
+ * no value.
+ */
 export const resolve = (headers: unknown): Either.Either<RequestHeaders, string> => {
   const pairs = pairsOf(headers)
   if (pairs === undefined) return Either.left(`headers must be an object, not ${kindOf(headers)}`)

@@ -1,25 +1,33 @@
 /** The short text by which clients and nodes compare rings, such as `40 3 9f0c11aa`. */
 import type * as Effect from "effect/Effect"
 
-/** How a client takes part in the comparison. */
+/** How a client takes part when clients and nodes compare their rings. */
 export interface Role {
-  /** Whether nodes may take its ring for the one in use. Otherwise the client only asks. */
+  /**
+   * Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which ring that is.
+   */
   readonly claims: boolean
   /** Gets the ids of both rings whenever a node shows that they differ. */
   readonly onDifference: (node: string, own: string, others: string) => Effect.Effect<void>
-  /** Is told when a name leads to several nodes, which a ring's id does not show. Without it, no name is checked. */
+  /**
+   * Is called when a host name leads to several nodes, which a ring's id does not show. Without this function, no name
+   * is checked.
+   */
   readonly onNamesakes?: (node: string, mistake: string) => Effect.Effect<void>
 }
 
 /** What a client tells a node. */
 export interface Claim {
-  /** The client's ring. It is empty if the client only asks for that of the others. */
+  /** The id of the client's ring. It is empty if the client only asks which ring the other clients use. */
   readonly Ring: string
   /** The ring on which the client and the node last agreed, if the client has changed it since. */
   readonly Was?: string | undefined
 }
 
-/** All rings of a single node have the same id, because that node has all keys whatever it is called. */
+/**
+ * Makes the id of a ring. All rings of a single node have the same id, because that node has all keys whatever it is
+ * called.
+ */
 export const make = (replicas: number, nodes: number, hashOfAddresses: number): string =>
   nodes === 1 ? "1 1 0" : `${replicas} ${nodes} ${(hashOfAddresses >>> 0).toString(16)}`
 

@@ -47,7 +47,10 @@ const short = /^(\d+(?:\.\d+)?)(ms|[smhd])$/
 
 const isShort = (text: string): text is ShortText => short.test(text)
 
-/** {@link parse}, which throws on an invalid duration (a defect inside an Effect). `name` is the option's. */
+/**
+ * Converts a duration to milliseconds like {@link parseDuration}, but throws if it is invalid (a defect inside an
+ * Effect). `name` is the option's name, for the message.
+ */
 export const durationMillis = (name: string, input: DurationLike | ShortText): number =>
   Option.getOrThrowWith(parseDuration(input), () =>
     illegal(`${name} is a Duration or its text, as "30 seconds" or "30s": not ${shown(input)}`)
@@ -107,7 +110,10 @@ export const ttlForServer = (millis: number): number => {
   return Number.isSafeInteger(seconds) && seconds >= 1 ? seconds : forever
 }
 
-/** The TTL in a form that every service knows, also one that was written by hand. */
+/**
+ * Converts a short text such as `"5m"`, or a form that only Effect 4 has, to a `Duration`, which every service
+ * understands, also one that a user has written.
+ */
 const known = (ttl: Ttl | ShortText | undefined): Ttl | undefined =>
   (typeof ttl === "string" && isShort(ttl)) || isOtherForm(ttl) ? Duration.millis(toMillis(ttl)) : ttl
 

@@ -1,4 +1,4 @@
-/** Mistakes in the arguments of a call, mostly of untyped code: the message names the call and its line. */
+/** Reports mistakes in the arguments of a call, mostly from untyped code. The message names the call and its line. */
 
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -31,7 +31,9 @@ const place = (): string => {
   return file === undefined || file.startsWith("node:") || file.includes("node_modules") ? "" : ` at ${file}`
 }
 
-/** What should be an effect. Throws if it is none, as the promise of an `async` function. */
+/**
+ * Returns a value that should be an effect. Throws if it is something else, such as the promise of an `async` function.
+ */
 export const effect = <A, E, R>(expected: string, given: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
   if (Effect.isEffect(given)) return given
   const found = Predicate.isPromiseLike(given) ? "a promise: see Effect.promise" : kindOf(given)
@@ -74,6 +76,6 @@ export const checkTtl = <A, E, R>(
     return command
   })
 
-/** Logs what has no effect, or is not stored as it was given. */
+/** Logs each warning, such as of an option that has no effect, or of a value that is not stored as it was given. */
 export const logWarnings = (warnings: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })

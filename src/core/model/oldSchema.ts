@@ -2,10 +2,10 @@
 import * as Predicate from "effect/Predicate"
 import { illegal } from "./shown.js"
 
-/** That package exports this symbol as `TypeId`. */
+/** `@effect/schema` exports this symbol as `TypeId`. */
 const typeId = Symbol.for("@effect/schema/Schema")
 
-/** Throws on such a schema. The usual message would only call it a function. */
+/** Throws a helpful error for a schema of `@effect/schema`. The usual message would only call it a function. */
 export const refuseOldSchema = (schema: unknown): void => {
   if (!Predicate.hasProperty(schema, typeId)) return
   throw illegal('the schema is from @effect/schema, which has moved into Effect: import it from "effect/Schema"')

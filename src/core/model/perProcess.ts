@@ -6,11 +6,14 @@
 export const perProcess = <A>(name: string, make: () => A): A => {
   const id = Symbol.for(`effect-ghostdb/${name}`)
   if (!Reflect.has(globalThis, id)) Reflect.set(globalThis, id, make())
-  // Only the line above writes it.
+  // The cast is safe because only the line above writes this global.
   return Reflect.get(globalThis, id) as A
 }
 
-/** Keeps one value for each owner, such as a client, which all copies share. The name is that of {@link perProcess}. */
+/**
+ * Keeps one value for each owner, such as a client, which all copies share. `name` follows the rules of
+ * {@link perProcess}.
+ */
 export const perOwner = <Owner extends object, A>(name: string, make: () => A): ((owner: Owner) => A) => {
   const values = perProcess(name, () => new WeakMap<Owner, A>())
   return (owner) => {

@@ -7,7 +7,7 @@ const maximum = 200
 /** The first 200 characters: a key of a megabyte, or a web page in one line, must not fill the log. */
 export const shorten = (text: string): string => (text.length > maximum ? `${text.slice(0, maximum)}…` : text)
 
-// Control characters but tabs, line breaks, and characters that change the direction of text.
+// Matches control characters other than tabs, line separators, and characters that change the direction of text.
 const harmful = /(?!\t)[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu
 
 /**
@@ -22,7 +22,10 @@ export const escaped = (text: string): string =>
 /** The text in quotes, shortened, in one line. */
 export const quoted = (text: string): string => escaped(JSON.stringify(shorten(text)))
 
-/** Text is quoted and shortened, a duration has its unit, and an object is shown only by its kind. */
+/**
+ * Shows a value in a message. Text is quoted and shortened, a duration has its unit, and an object is shown only by its
+ * kind.
+ */
 export const shown = (value: unknown): string => {
   if (typeof value === "string") return quoted(value)
   if (Duration.isDuration(value)) return Duration.format(value)
@@ -31,7 +34,7 @@ export const shown = (value: unknown): string => {
   return Array.isArray(value) ? "an array" : "an object"
 }
 
-/** Only the kind of something that may be a cached value or a secret. */
+/** Shows only the kind of a value, such as "a string", for values that may be cached data or secrets. */
 export const kindOf = (value: unknown): string =>
   value === undefined || value === null || typeof value === "object" ? shown(value) : `a ${typeof value}`
 

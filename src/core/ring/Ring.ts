@@ -98,7 +98,7 @@ export const crc32 = (text: string): number => {
  * @internal
  */
 export const orderKey = (hash: number): number => {
-  // bits of leading zero digits; the last digit stays, so that 0 is "0"
+  // This is the number of bits in the leading zero digits. The last digit stays, so that 0 is "0".
   const leading = Math.min(Math.clz32(hash) & ~3, 28)
   return ((hash << leading) >>> 0) * 16 + (8 - leading / 4)
 }
@@ -109,10 +109,13 @@ const pointsOf = (node: string, replicas: number): Float64Array => {
   return points
 }
 
-/** With no more nodes than this, a point, which is less than 2^36, and its owner fit in one exact number. */
+/** With at most this many nodes, a point (less than 2^36) and its owner's index fit in one exact number. */
 const packable = 2 ** 17
 
-/** Sorts points, of which each owner has `replicas` in turn. Of equal ones, the first owner's comes first. */
+/**
+ * Sorts the points, and returns them with the index of each one's owner. `unsorted` has `replicas` points for each
+ * owner in turn. Of equal points, the first owner's comes first.
+ */
 const sorted = (unsorted: Float64Array, replicas: number): readonly [points: Float64Array, owners: Uint32Array] => {
   const owners = new Uint32Array(unsorted.length)
   if (unsorted.length > packable * replicas) {

@@ -1,4 +1,4 @@
-/** Warns of the private members of Effect and Node.js that are missing. `src/README.md` lists them. */
+/** Warns of the private members of Effect and Node.js that are missing. `src/core/README.md` lists them. */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import * as EffectInternals from "./EffectInternals.js"

@@ -6,7 +6,7 @@ import * as Redaction from "./Redaction.js"
 
 type Attributes = Readonly<Record<string, unknown>>
 
-/** Nodes of GhostDB, as spans name them. */
+/** The span attribute that says that the server is a GhostDB node. */
 export const ghostdb: Attributes = { "db.system.name": "ghostdb" }
 
 const spanned = <A, E>(
@@ -27,7 +27,10 @@ const spanned = <A, E>(
     )
   )
 
-/** A command with a span, which names its error. `server` says what runs it. */
+/**
+ * Runs a command in a span, whose `error.type` is the tag of the command's error. `server` has the attributes of the
+ * system that runs the command.
+ */
 export const one = <A, E extends { readonly _tag: string }>(
   server: Attributes,
   operation: string,
@@ -38,7 +41,7 @@ export const one = <A, E extends { readonly _tag: string }>(
     Effect.tapError(run(span), ({ _tag }) => Effect.sync(() => span.attribute("error.type", _tag)))
   )
 
-/** A command on many keys, likewise: the error is that of the first key that has one. */
+/** Runs a command on many keys in one span, whose `error.type` is that of the first key that failed. */
 export const many = <A, E extends { readonly _tag: string }>(
   server: Attributes,
   operation: string,

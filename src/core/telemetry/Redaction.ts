@@ -12,7 +12,10 @@ import * as SchemaMessages from "./SchemaMessages.js"
 /** Errors of the package whose messages hold a key. */
 const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])
 
-/** Says whether an error's message may hold a value. It is a member, because Effect wraps the errors of spans. */
+/**
+ * The property that says whether an error's message may hold a value. The mark is a property of the error itself,
+ * because Effect wraps the errors of spans.
+ */
 const mayShowValue = Symbol.for("effect-ghostdb/mayShowValue")
 
 const mark = (error: object, value: boolean) =>
@@ -26,19 +29,22 @@ const holdsValue = (error: unknown, depth = 0): boolean => {
 }
 
 /**
- * The error of a decoder, whose message says what was expected and where, but not what was found: users log errors, and
- * their spans end with them. Its `issue` still has the value.
+ * Changes a decoder's error so that its message says what was expected and where, but not what was found, since users
+ * log errors and spans record them. The error's `issue` still has the value.
  */
 export const withoutValue = (error: ParseResult.ParseError, ast: SchemaAST.AST): ParseResult.ParseError => {
   mark(error, false)
-  // Made when it is read: an error that counts as a miss needs no message.
+  // The message is made when it is read, since an error that counts as a miss needs none.
   const text = () => SchemaMessages.of(error, ast)
   Object.defineProperty(error, "message", { get: text, configurable: true })
   Object.defineProperty(error, "toString", { value: text, configurable: true })
   return error
 }
 
-/** What a function of a schema has thrown may quote its input, as `JSON.parse` does. Only its caller gets to see it. */
+/**
+ * Marks an exception from a schema's function as one that may quote its input, as those of `JSON.parse` do. Only the
+ * caller gets to see its message, and no log or span.
+ */
 export const thrownBySchema = (defect: unknown): unknown => {
   if (Predicate.isObject(defect)) mark(defect, true)
   return defect
@@ -61,7 +67,7 @@ class Withheld extends Error {
 
 const reasons = /* @__PURE__ */ new WeakMap<object, string>()
 
-/** Gives an error that holds a value a reason without it, which a log may show. */
+/** Attaches a reason to an error whose message holds a value. A log shows the reason in place of the message. */
 export const withReason = <E extends object>(error: E, reason: string): E => {
   reasons.set(error, reason)
   return error
@@ -87,9 +93,9 @@ export const fromSpans = (log: Effect.Effect<void>): Effect.Effect<void> =>
   })
 
 /**
- * An effect with a span, which `inSpan` makes; what runs within the span goes through the guard. A tracer gets the
- * result with the end of a span: the guard keeps the value to itself, and all but the name of an error whose message
- * holds a key or a value.
+ * Runs an effect in a span without showing its result to the tracer. `inSpan` makes the span, and must pass the effect
+ * through `guard`. A tracer gets the result when a span ends, so the guard holds back the value, and all but the name
+ * of an error whose message holds a key or a value.
  */
 export const spanned = <A, E, R>(
   inSpan: (guard: (effect: Effect.Effect<A, E, R>) => Effect.Effect<void, E, R>) => Effect.Effect<void, E, R>

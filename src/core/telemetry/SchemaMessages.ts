@@ -21,13 +21,16 @@ export const nodesOf = (ast: SchemaAST.AST, childrenOf = SchemaParts.childrenOf)
   return [...nodes]
 }
 
-/** Formats paths. A name that the schema does not declare, such as a key of a record, is part of the value. */
+/**
+ * Makes a function that formats paths into values of this schema. It hides a name that the schema does not declare,
+ * such as a key of a record, since that is part of the value.
+ */
 export const paths = (ast: SchemaAST.AST): ((path: ReadonlyArray<PropertyKey>) => string) => {
   const names = new Set(nodesOf(ast).flatMap(SchemaParts.namesOf))
   return (path) => showPath(path, (name) => names.has(name))
 }
 
-/** One line, such as `Expected number at $.items[2].price`. */
+/** Describes a parse error in one line, such as `Expected number at $.items[2].price`. */
 export const of = (error: ParseResult.ParseError, ast: SchemaAST.AST): string => {
   const show = paths(ast)
   const problems = SchemaParts.problemsOf(error.issue)

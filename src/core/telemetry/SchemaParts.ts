@@ -9,12 +9,15 @@ export interface Problem {
   readonly text: string
 }
 
-/** The description of a filter says more than its title, as "an integer" does beside "int". */
+/** Names what a schema expects. For a filter it prefers the description, such as "an integer", to the title, "int". */
 const expectedBy = (ast: SchemaAST.AST): string =>
   (ast._tag === "Refinement" ? Option.getOrUndefined(SchemaAST.getDescriptionAnnotation(ast)) : undefined) ??
   String(ast)
 
-/** The messages of issues are left out, because filters and transformations quote their input in them. */
+/**
+ * Lists the problems of a parse issue. The issues' own messages are left out, because filters and transformations quote
+ * their input in them.
+ */
 export const problemsOf = (
   issue: ParseResult.ParseIssue,
   path: ReadonlyArray<PropertyKey> = []

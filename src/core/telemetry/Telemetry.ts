@@ -28,7 +28,10 @@ const memoize = <A>(make: (label: string) => A) => {
   }
 }
 
-/** In seconds, from 0.05 ms to 10 s: those of the conventions, and lower ones for a cache. */
+/**
+ * The buckets of the duration histogram in seconds, from 0.05 ms to 10 s: those of OpenTelemetry's conventions, and
+ * lower ones for a cache.
+ */
 const ownDurations = boundaries([
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 10
 ])
@@ -133,7 +136,10 @@ const maxNodes = 2000
 
 const overflow: Labels = { "otel.metric.overflow": "true" }
 
-/** Effect keeps a metric for the life of the process: without a bound, nodes that come and go would leak series. */
+/**
+ * Makes one metric for each node, up to `maxNodes`, and a shared one for all further nodes. Effect keeps a metric for
+ * the life of the process, so without a bound, nodes that come and go would leak series.
+ */
 const memoizeNodes = <A>(make: (labels: Labels) => A) => {
   const made = new Map<string, A>()
   let others: A | undefined
@@ -210,7 +216,7 @@ export const nodesChanged = (registry: Registry, before: NodeCounts, after: Node
   }
 }
 
-/** Bytes were written to a socket. */
+/** Counts bytes that were written to a socket. */
 export const wrote = (registry: Registry, bytes: number): void => sent.unsafeUpdate(bytes, registry)
-/** Bytes were read from a socket. */
+/** Counts bytes that were read from a socket. */
 export const read = (registry: Registry, bytes: number): void => received.unsafeUpdate(bytes, registry)

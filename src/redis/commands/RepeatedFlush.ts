@@ -23,7 +23,10 @@ const repeated = "GhostDB: Redis may have lost a flush, so this server's entries
 const givenUp =
   "GhostDB: Redis may have lost a flush, which could not be repeated: old values may be back, so flush again"
 
-/** Makes the function that is told when `server` may have lost writes, and `heirs` have its keys. */
+/**
+ * Makes the handler for a server that may have lost writes. If a flush was among them, it repeats the flush on `heirs`,
+ * the servers that now hold that server's keys.
+ */
 export const make = Effect.fnUntraced(function* (
   env: CallEnvironment,
   context: ClientContext.ClientContext,

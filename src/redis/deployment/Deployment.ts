@@ -13,11 +13,11 @@ export interface Deployment {
   readonly isDbOptional?: boolean
   readonly isCluster: boolean
   readonly isUnderSentinel: boolean
-  /** The only server, or who knows the masters. */
+  /** The address of the only server, or the Cluster or Sentinels that are asked for the masters. */
   readonly source: Address | MakeSource
   /** Gives the options of a new connection. It asks for the password each time, because the tokens of clouds expire. */
   readonly dial: (address: Address) => ReturnType<Dial>
-  /** The login of the options. A program's client has its own. */
+  /** The credentials from the options. It is absent for a program's own `ioredis` client, which has its own. */
   readonly login?: Login
   /** Gives the address at which a node of a Cluster is reached, from the one that it announces. */
   readonly translate: (announced: Address) => Address

@@ -1,4 +1,6 @@
-/** The first nodes of a program's Cluster client, read and looked up as `ioredis` does that. */
+/**
+ * The first nodes (startup nodes) of a program's Cluster client, parsed and resolved in the same way as by `ioredis`.
+ */
 import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
@@ -14,7 +16,10 @@ interface FirstNode {
 
 const defaultHost = "127.0.0.1"
 
-/** The options that a text sets. In a first node, `rediss://` does not ask for TLS. */
+/**
+ * Parses a first node that is given as text, and returns the options that it sets. Here `rediss://` does not ask for
+ * TLS.
+ */
 const parsed = (text: string): ClientOptions => {
   const rest = { host: defaultHost, lazyConnect: true }
   const defaults = new Redis(rest).options
@@ -31,16 +36,22 @@ const read = (node: ClusterNode): FirstNode => {
   }
 }
 
-/** Unlike `promisify`, this gives the same for `dns.lookup` as for a program's own function. */
+/**
+ * Turns a call with a callback into a promise. Unlike `promisify`, it gives the same result for `dns.lookup` as for a
+ * program's own function.
+ */
 const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => void): Promise<A> =>
   new Promise((resolve, reject) =>
     ask((error, answer) => (error || answer === undefined ? reject(error) : resolve(answer)))
   )
 
-/** The default of `ioredis`, which it has read when it was loaded. */
+/** `dns.lookup` as it was at load time, when `ioredis` took it as the default of its option `dnsLookup`. */
 const systemLookup: unknown = dns.lookup
 
-/** The system's lookups take turns with those of all other connections. */
+/**
+ * Resolves a host name with the client's `dnsLookup`. If that is the system's, the lookup joins the queue that all
+ * other connections use.
+ */
 const addressOf = (
   name: string,
   dnsLookup: NonNullable<ClusterOptions["dnsLookup"]>,
@@ -53,7 +64,7 @@ const addressOf = (
       isWaiting = false
       onAnswer(error, first?.address)
     }
-    // The address serves one question, so it needs no correction.
+    // The address is used for only one query, so a later correction of it is ignored.
     Lookups.lookUp(name, {}, onFound, { attemptTimeout, isWaiting: () => isWaiting, onCorrection: () => {} })
   })
 
@@ -100,7 +111,8 @@ export class FirstNodes {
   async resolve(address: Address): Promise<Address> {
     const { all } = this
     if (!all.some((node) => nameOf(node.address) === nameOf(address))) return address
-    // The Cluster may announce the other first nodes by their addresses, where their options count too.
+    // The other first nodes with options of their own are resolved too, since the Cluster may announce them by IP
+    // address, where their options must also apply.
     for (const node of all) if (Object.keys(node.own).length > 0) this.lookUp(node.address).catch(() => {})
     return this.lookUp(address)
   }

@@ -1,6 +1,6 @@
 /**
  * The user and the password, where a function or an Effect gives them. Each new connection asks, since the tokens of
- * clouds expire. But a token outlasts most troubles of the service that issues it, so the last one stands in meanwhile.
+ * clouds expire. But a token outlasts most troubles of the service that issues it, so the last token is used meanwhile.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -21,13 +21,13 @@ type Given = Text | Renewed | undefined
 export interface Login {
   /** Gives the credentials for a new connection, or is rejected with a `LoginError`. */
   readonly credentials: () => Promise<Credentials>
-  /** Why there are no credentials that the servers take, while that is so. */
+  /** The reason why there are no credentials that the servers accept; undefined while there are some. */
   readonly fault: () => Fault | undefined
   /** Interrupts the Effects that still run, since one that retries would keep the process alive. */
   readonly interrupt: () => void
 }
 
-/** The last answer stands in after this many milliseconds at most. */
+/** A new connection waits at most this many milliseconds for fresh credentials, and then uses the last ones. */
 const maxPatience = 250
 
 /** The most milliseconds for which a call's outcome is reused. It is less than the longest pause between two connections. */
@@ -61,7 +61,7 @@ const describe = (error: unknown, depth = 0): string => {
   return error.cause instanceof Error && depth < 2 ? `${own}: ${describe(error.cause, depth + 1)}` : own
 }
 
-/** One call of the function, which all connections of that time share. */
+/** One call of the user's function for credentials. All connections that open meanwhile share it. */
 interface Call {
   readonly answer: Promise<Credentials>
   /** Gives the answer, or undefined as soon as the call has failed or is slow. */
@@ -78,9 +78,9 @@ class RenewedLogin implements Login {
   private readonly running = new Set<AbortController>()
   /** Until this time, a new connection takes the outcome of the latest call. */
   private restsUntil = -Infinity
-  /** Whether a connection has had to wait since the last answer. */
+  /** Whether a connection has had to wait for credentials since the function last answered. */
   private isNeeded = false
-  /** Ends the call that is under way. */
+  /** Resolves the call that is under way with credentials. */
   private answer: (credentials: Credentials) => void = () => {}
 
   constructor(
@@ -101,7 +101,7 @@ class RenewedLogin implements Login {
     this.isNeeded ? faultOf(this.error ?? new LoginError(unanswered)) : undefined
 
   readonly interrupt = (): void => {
-    // Without a last answer, the failure of the interrupted call is not logged.
+    // The last credentials are dropped first, so that the interrupted call's failure is not logged.
     this.last = undefined
     for (const interruption of this.running) interruption.abort()
   }
@@ -110,13 +110,13 @@ class RenewedLogin implements Login {
     return performance.now() < this.restsUntil
   }
 
-  /** Waits for a new answer, since there is no last one or a server has refused it. */
+  /** Waits for new credentials, since there are none yet or a server has refused the last ones. */
   private renewed(): Promise<Credentials> {
     this.isNeeded = true
     return this.error !== undefined && this.isResting ? Promise.reject(this.error) : this.ask().answer
   }
 
-  /** Calls the function, unless a call is under way. */
+  /** Calls the function for credentials, or returns the call that is under way. */
   private ask(): Call {
     if (this.call !== undefined) return this.call
     const after = (millis: number, f: () => void) => countdown(millis, () => this.call === call || undefined, f)()
@@ -124,7 +124,8 @@ class RenewedLogin implements Login {
       const fail = (message: string) => this.call === call && reject(this.failed(message))
       this.answer = resolve
       this.start(fail)
-      // Commands are failing by then, and often only one request to the token service is stuck.
+      // After `attemptTimeout` the function is called a second time, since commands are failing by then, and often only
+      // one request to the token service is stuck.
       after(this.timeouts.attemptTimeout, () => this.isNeeded && this.start(() => {}))
       after(this.timeouts.deadline, () => fail(unanswered))
     })
@@ -154,7 +155,10 @@ class RenewedLogin implements Login {
       })
   }
 
-  /** An answer also counts after its deadline, or a function that always takes longer would never be heard. */
+  /**
+   * Records the credentials that a call has returned. They count even after the call's deadline, or a function that
+   * always takes longer would never succeed.
+   */
   private answered(credentials: Credentials, askedAt: number): void {
     if (this.last !== undefined && askedAt < this.last.askedAt) return
     if (this.last !== undefined && this.error !== undefined) {
@@ -172,11 +176,13 @@ class RenewedLogin implements Login {
   }
 
   private failed(detail: string): LoginError {
-    // Without a last answer there is no connection, and the log of that outage has the cause.
+    // The failure is logged only if earlier credentials exist. Otherwise there is no connection, and the log of that
+    // outage has the cause.
     if (this.last !== undefined && this.error === undefined) {
       void this.run(Effect.annotateLogs(Effect.logWarning(failing), { detail }))
     }
-    // A single failure must not fail the commands that wait for a connection.
+    // After the first failure the next call may start at once, so that a single failure does not fail the commands that
+    // wait for a connection.
     this.restsUntil = performance.now() + (this.failures++ === 0 ? 0 : maxRest)
     this.call = undefined
     this.error = new LoginError(detail)

@@ -1,4 +1,4 @@
-/** The servers that the options describe. */
+/** Makes the `Deployment` that a Redis layer's options describe: one server, a group under Sentinel, or a Cluster. */
 import type { ConnectionOptions } from "node:tls"
 import * as Either from "effect/Either"
 import * as Redacted from "effect/Redacted"
@@ -23,7 +23,10 @@ const tlsOf = ({ tls: { ca, cert, key, rejectUnauthorized, servername } }: Setti
   ...(rejectUnauthorized === undefined ? {} : { rejectUnauthorized })
 })
 
-/** With an empty `ca`, Node.js would trust the system's authorities instead. */
+/**
+ * Describes the first TLS option whose PEM text is empty or cut off. With an empty `ca`, Node.js would silently trust
+ * the system's authorities instead.
+ */
 const certificateProblem = ({ tls: { ca = [], cert, key } }: Settings): string | undefined => {
   const problems = (option: string, texts: string | ReadonlyArray<string>, kind: Pem.Kind) =>
     [texts]
@@ -107,7 +110,10 @@ const ofUrls = (
   }
 }
 
-/** The servers, or what is wrong with the options in one line, which shows no URL: it may hold a password. */
+/**
+ * Checks the options, and gives a function that makes their deployment. A `Left` says in one line what is wrong, and
+ * shows no URL, since that may hold a password.
+ */
 export const resolve = (options: RedisOptions, settings: Settings): Either.Either<(run: Run) => Deployment, string> => {
   const { client, cluster = false, sentinel, url } = options
   if (client !== undefined) {

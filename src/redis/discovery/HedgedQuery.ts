@@ -1,4 +1,7 @@
-/** Puts one question to as many informants as it needs, and to others in place of those that fail or are late. */
+/**
+ * Asks as many informants (Cluster nodes or Sentinels) for the masters as a query needs, and asks others in place of
+ * those that fail or are late.
+ */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { Connection, type Timeouts } from "../connection/Connection.js"
 import { countdown, later } from "../connection/Timers.js"
@@ -8,7 +11,7 @@ export interface CanvassOptions {
   readonly inquiry: Inquiry
   readonly dial: Source["dial"]
   readonly timeouts: Timeouts
-  /** After this many milliseconds, answers that will do are not held back for further ones. */
+  /** After this many milliseconds, a query that has sufficient answers does not wait for further ones. */
   readonly limit: number
 }
 
@@ -20,7 +23,10 @@ export const fullPatience = 1.5 * headStart
 
 const garbled: Fault = { reason: "BadReply", detail: "the reply names no master" }
 
-/** Calls `onEnd` once, in a later turn. Returns a function that closes the connections, and cancels that call. */
+/**
+ * Runs a query for the masters, and calls `onEnd` once with its outcome, in a later turn of the event loop. Returns a
+ * function that closes the connections and cancels that call.
+ */
 export const canvass = (
   { dial, inquiry, limit, timeouts }: CanvassOptions,
   onEnd: (outcome: ReturnType<Inquiry["conclude"]>) => void
@@ -28,9 +34,9 @@ export const canvass = (
   const startedAt = performance.now()
   const asked = new Map<string, Address>()
   const faults: Array<Fault> = []
-  /** The connections that owe an answer, each with the function that cancels the timer of its head start. */
+  /** The connections that owe an answer, each with the function that cancels the timer which marks it as late. */
   const open = new Map<Connection, () => void>()
-  /** Those of them that are not late yet, with their informants. */
+  /** The open connections that are not late yet, with their informants. */
   const awaited = new Map<Connection, Address>()
   let answers = 0
   let isOver = false
@@ -51,7 +57,7 @@ export const canvass = (
     awaited.delete(connection)
     return open.delete(connection)
   }
-  /** Ends the question unless a further answer comes in time. */
+  /** Ends the query unless a further answer comes in time. */
   const settleSoon = (took: number) => {
     const count = ++answers
     const patience = inquiry.patience()

@@ -1,4 +1,7 @@
-/** Who knows the masters, and how they are asked. */
+/**
+ * The types by which the masters are discovered. An informant is a Cluster node or a Sentinel that is asked for the
+ * masters, and a seed is an address in the options.
+ */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { Connection, Dial, Timeouts } from "../connection/Connection.js"
 
@@ -9,7 +12,7 @@ export interface Address {
 
 export const nameOf = ({ host, port }: Address): string => `redis://${host}:${port}`
 
-/** Keeps one of each address, in the place of its first occurrence. */
+/** Removes duplicate addresses, keeping the first occurrence of each. */
 export const distinct = (addresses: ReadonlyArray<Address>): ReadonlyArray<Address> => [
   ...new Map(addresses.map((address) => [nameOf(address), address])).values()
 ]
@@ -24,7 +27,7 @@ export const shuffled = (addresses: ReadonlyArray<Address>): ReadonlyArray<Addre
 export interface Master {
   readonly name: string
   readonly address: Address
-  /** Changes when another server has the name. */
+  /** Identifies the server. It changes when another server takes over the same `name`. */
   readonly id: string
   /** Its ID in `CLUSTER NODES`, if the user may ask for that. */
   readonly listedAs?: string | undefined
@@ -34,29 +37,34 @@ export interface Master {
 
 /** One question for the masters, which may be put to several informants. */
 export interface Inquiry {
-  /** Those who can be asked, in the order in which they are. Answers may add to them. */
+  /** The nodes or Sentinels to ask, in order. Answers may add more. */
   readonly informants: () => ReadonlyArray<Address>
-  /** How many more answers it wants. */
+  /** How many more answers the query needs. */
   readonly missing: () => number
-  /** So many more are asked at once, so that a silent informant delays nothing. */
+  /** This many more informants than needed are asked at once, so that a silent one delays nothing. */
   readonly spare: number
   /** Notes an informant's answer, or is rejected with a `Fault`. */
   readonly ask: (connection: Connection, informant: Address) => Promise<void>
-  /** For how many milliseconds further answers are awaited, if the answers so far will do. */
+  /**
+   * For how many milliseconds to wait for further answers. It is undefined unless the answers so far are sufficient.
+   */
   readonly patience: () => number | undefined
-  /** Gives at least one master, or the reason for commands. `asked` has those who have answered, failed or been late. */
+  /**
+   * Gives at least one master, or the fault with which commands fail. `asked` has the informants that have answered,
+   * failed or been late.
+   */
   readonly conclude: (faults: ReadonlyArray<Fault>, asked: ReadonlyArray<Address>) => ReadonlyArray<Master> | Fault
 }
 
-/** What is known as a question begins. */
+/** The circumstances in which a query for the masters begins. */
 export interface Occasion {
-  /** The informant who has given the reason for it. */
+  /** The node or Sentinel whose report has caused the query, if any. */
   readonly from: Address | undefined
   /** Whether a master is away, or not at its address, so that the last informant may be behind the others. */
   readonly isSuspect: boolean
   /** Whether any master has its connection. */
   readonly isConnected: boolean
-  /** Whether only the time has given the reason, and a seed has just confirmed the masters, which counts as an answer. */
+  /** True if this is only a periodic query and a seed has just confirmed the masters, which counts as one answer. */
   readonly isConfirmed: boolean
 }
 
@@ -65,7 +73,10 @@ export type Sighting<A> =
   | { readonly _tag: "Confirmed" | "Unclear" }
   | { readonly _tag: "Elsewhere"; readonly servers: A }
 
-/** Servers that were found through the addresses in the options, the seeds. An `A` tells servers from other ones. */
+/**
+ * What the watch over the seeds needs from a Cluster or a group of Sentinels. The seeds are the addresses in the
+ * options, and an `A` identifies the servers that a seed leads to.
+ */
 export interface Seeded<A> {
   readonly seeds: () => ReadonlyArray<Address>
   readonly dial: (informant: Address) => ReturnType<Dial>
@@ -73,13 +84,13 @@ export interface Seeded<A> {
   readonly needsLook: () => boolean
   readonly look: (connection: Connection, seed: Address) => Promise<Sighting<A>>
   readonly areAlike: (one: A, other: A) => boolean
-  /** Most seeds lead to these servers. */
+  /** Switches to these servers, because most seeds lead to them. `moved` lists those seeds. */
   readonly follow: (servers: A, moved: ReadonlyArray<Address>) => void
-  /** This seed leads elsewhere, but most do not. */
+  /** Is called for a seed that leads to other servers while most seeds do not. */
   readonly ignore: (seed: Address) => void
 }
 
-/** What `Seeds.ts` offers to those who do not know the kind of the servers. */
+/** The part of `Seeds` that does not depend on whether the servers are a Cluster or under Sentinel. */
 export interface SeedWatch {
   readonly areConfirmed: boolean
   readonly survey: () => Promise<void>
@@ -100,15 +111,15 @@ export interface Source {
   readonly dial: (informant: Address) => ReturnType<Dial>
   /** The watch over its seeds. */
   readonly seeds: SeedWatch
-  /** Whether a change would go unnoticed until the next question. */
+  /** Whether a change of the masters would go unnoticed until the next query. */
   readonly isDeaf?: () => boolean
   readonly close?: () => void
 }
 
 export interface SourceEvents {
-  /** The masters may have changed, and this informant knows. */
+  /** Reports that the masters may have changed. `from` is a node or Sentinel that knows of the change. */
   readonly changed: (from?: Address) => void
-  /** The seeds have moved, so a question that is under way is about the wrong servers. */
+  /** Reports that the seeds lead to other servers, so that a query under way is about the wrong ones. */
   readonly moved: () => void
   readonly warn: (message: string) => void
 }

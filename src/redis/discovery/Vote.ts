@@ -7,16 +7,22 @@ const best = <A>(items: ReadonlyArray<A>, score: (item: A) => number): A | undef
   return items[scores.indexOf(Math.max(...scores))]
 }
 
-/** The share of a layout's masters that another informant knows. */
+/** The share, from 0 to 1, of the first layout's masters that the node behind the second layout knows. */
 const shareKnown = ({ masters }: Layout, { knows }: Layout): number => {
   const nodes = [...new Set(masters.map(({ node }) => node))]
   return nodes.filter((node) => knows.has(node)).length / nodes.length
 }
 
-/** Whether an answer is about the same Cluster. A node that was moved to another one knows only itself. */
+/**
+ * Whether an answer is about the same Cluster as `present`: its node knows most of the present masters. A node that was
+ * moved to another Cluster knows only itself of them.
+ */
 export const isKin = (present: Layout, answer: Layout): boolean => shareKnown(present, answer) > 1 / 2
 
-/** Whether it may be: most masters have been removed since, or replicas have taken the places of all. */
+/**
+ * Whether an answer may be about the same Cluster as `present`, even if most masters have been removed since, or
+ * replicas have replaced all of them.
+ */
 export const mayBeKin = (present: Layout, answer: Layout): boolean =>
   shareKnown(present, answer) > 0 || shareKnown(answer, present) === 1
 

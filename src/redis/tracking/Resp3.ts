@@ -1,6 +1,6 @@
 /** Parses RESP3, the version of Redis's protocol in which a server can push messages between its replies. */
 
-/** A refusal, with the name that `ioredis` gives it. */
+/** An error reply from the server. The class has the same name as that of `ioredis`. */
 export class ReplyError extends Error {
   override readonly name = "ReplyError"
 }
@@ -18,7 +18,7 @@ export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((by
   let bytes: Buffer = Buffer.alloc(0)
   let at = 0
 
-  /** Each `yield` waits for more bytes. */
+  /** Reads `length` bytes and the line end after them, and returns the text. Each `yield` waits for more bytes. */
   function* text(length: number): Generator<void, string> {
     while (bytes.length < at + length + lineEnd.length) yield
     const start = at

@@ -1,4 +1,4 @@
-/** Applies a batch of changed rows to the cache, and tells what became of each. */
+/** Applies a batch of changed rows to the cache, and tells what became of each row. */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Backend } from "../../../core/backend/Backend.js"

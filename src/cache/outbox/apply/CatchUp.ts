@@ -1,7 +1,8 @@
 /**
- * Applies notes for writers who wait for them. A run takes a few notes with its first query, and takes more as a poll
- * does. It waits for notes that other processes have leased. A process that has taken a note without a lease may still
- * apply it later (L20). Callers share a run if it has not begun yet.
+ * Applies notes for writers who wait for them. One such catch-up is called a run. Its first query takes the notes if
+ * they are few, and it takes any others in batches, as a poll does. It waits for notes that other processes have
+ * leased. A process that has taken a note without a lease may still apply it later (L20). Callers share a run if it has
+ * not begun yet.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -16,7 +17,7 @@ import * as WriteDetection from "../connection/WriteDetection.js"
 import { inOrder } from "./Apply.js"
 import type { Lanes } from "./Lanes.js"
 
-/** A run gives up when it has got no further for this many milliseconds. */
+/** A run gives up after this many milliseconds without progress. */
 const patience = 5000
 
 /**
@@ -32,7 +33,7 @@ export interface Settings {
   readonly lanes: Lanes
   readonly health: Health
   readonly watch: Watch
-  /** Tells the loop that drains the outbox that notes are left to it. */
+  /** Tells the loop that drains the outbox that it has notes to retry. */
   readonly leave: Effect.Effect<unknown>
   /** Deletes the notes that tracked transactions have applied. */
   readonly deleteApplied: Effect.Effect<void>
@@ -50,7 +51,8 @@ const catchUp = ({ deleteApplied, lanes, leave }: Settings, since: number, isTho
     let [sight, firstAt] = [first, RealTime.now()]
     let [progressAt, pause, places] = [firstAt, firstPause, ""]
     while (true) {
-      // After a move or a failover, the notes have other places.
+      // After a move of the outbox or a failover, the notes have other positions in their queues, so the run starts
+      // over.
       if (sight.stamp !== first.stamp || sight.next < since) {
         if (sight.next < since) since = 0
         first = yield* look()
@@ -61,13 +63,13 @@ const catchUp = ({ deleteApplied, lanes, leave }: Settings, since: number, isTho
       if (settled.hasPostponed) yield* leave
       else if (sight.found.length === 0 && !settled.isContested) return undefined
 
-      // A changed place shows that other processes make progress. Postponed notes are left out, since their places
-      // change with each attempt.
+      // If the position of a lane's first note changes, other processes are making progress. Postponed notes are left
+      // out, since their positions change with each attempt.
       const now = sight.found.map(({ lane, place }) => (lane.isPostponed ? "" : place)).join()
       let { hasProgressed } = settled
       let outage = settled.outage?.message
-      // A note may be postponed because only another process cannot reach the cache. It may also wait for a node that
-      // is down, which ends the run, so a transaction's new notes come first.
+      // Postponed notes are tried too, since perhaps only another process could not reach the cache. But they may wait
+      // for a node that is down, which ends the run, so a transaction's new notes come first.
       const fresh = sight.found.filter(({ lane }) => !lane.isPostponed)
       const wanted = isThorough || fresh.length === 0 ? sight.found : fresh
       yield* inOrder(sight.needsWork && outage === undefined ? wanted : [], (found) =>
@@ -95,7 +97,10 @@ const catchUp = ({ deleteApplied, lanes, leave }: Settings, since: number, isTho
     }
   })
 
-/** Makes the waits that writers use. The runs are fibers of the scope, so that no caller's interruption ends a run. */
+/**
+ * Makes the effects by which writers wait for their notes. The runs are fibers of the scope, so that no caller's
+ * interruption ends a run.
+ */
 export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "clients">, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { health, lanes, leave, watch } = settings

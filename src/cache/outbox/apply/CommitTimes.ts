@@ -22,8 +22,9 @@ export const add = (history: History, snapshot: Snapshot, at: number): History =
 const isOpen = ({ next, running }: Snapshot, xid: number) => xid >= next || running.includes(xid)
 
 /**
- * The last time at which the transaction of a note in `snapshot` was still open, or minus infinity if that is not
- * known. A note whose transaction seems to be open even now comes from another server's dump.
+ * Returns the last time at which transaction `xid`, whose note was seen in `snapshot`, was still open, or minus
+ * infinity if that is not known. A note whose transaction seems to be open even in `snapshot` comes from another
+ * server's dump.
  */
 export const notBefore = (history: History, snapshot: Snapshot, xid: number): number =>
   isOpen(snapshot, xid) ? -Infinity : Math.max(...history.filter((old) => isOpen(old, xid)).map(({ at }) => at))

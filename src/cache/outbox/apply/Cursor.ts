@@ -1,13 +1,17 @@
 /**
- * The places at which a queue may still have notes. PostgreSQL keeps deleted notes for as long as any snapshot is open,
- * and a poll that began at the start of the queue would read them all. A note's place is the id of a transaction, so
- * notes can only appear at the places of transactions that had not ended at the last poll.
+ * The positions at which a queue may still have notes. A note's position, called its place, is the id of a transaction,
+ * so notes can only appear at the ids of transactions that had not ended at the last poll. Polls need a cursor because
+ * PostgreSQL keeps deleted notes for as long as any snapshot is open, and a poll from the start of the queue would read
+ * them all.
  */
 
 export interface Cursor {
-  /** The cursor covers all places from this place on. */
+  /** The cursor covers all transaction ids from this one on. */
   readonly from: number
-  /** Single places before `from`, so that one long transaction does not hold the cursor back. */
+  /**
+   * Single transaction ids before `from` that are covered too, so that one long transaction does not hold the cursor
+   * back.
+   */
   readonly open: ReadonlyArray<number>
 }
 
@@ -17,12 +21,12 @@ export interface Snapshot {
   readonly running: ReadonlyArray<number>
 }
 
-/** The highest possible place. */
+/** The highest transaction id that a cursor can cover. */
 export const last = Number.MAX_SAFE_INTEGER
 
 export const start: Cursor = { from: 0, open: [] }
 
-/** The part of a cursor from `place` on. */
+/** The part of a cursor from the transaction id `place` on. */
 export const since = ({ from, open }: Cursor, place: number): Cursor => ({
   from: Math.max(from, place),
   open: open.filter((other) => other >= place)
@@ -36,19 +40,24 @@ export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: n
   [from, last]
 ]
 
-/** The cursor after a query that has seen all notes. `found` has the places of these notes. */
+/**
+ * The cursor after a query that has seen all notes. It covers the transactions that had not ended, and the ids in
+ * `found`, at which the query saw notes.
+ */
 export const only = ({ next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => ({
   from: next,
   open: [...new Set([...found, ...running])].filter((place) => place < next)
 })
 
-/** A cursor that covers the places of all the given cursors, which may be none, and all places after a snapshot. */
+/**
+ * A cursor that covers all the given cursors, of which there may be none, and all ids from the snapshot's `next` on.
+ */
 export const union = ({ next }: Snapshot, cursors: ReadonlyArray<Cursor>): Cursor =>
   only(
     { next: Math.min(next, ...cursors.map(({ from }) => from)), running: [] },
     cursors.flatMap(({ open }) => open)
   )
 
-/** The cursor after a poll. `found` has the first place of each range that had a note in the snapshot. */
+/** The cursor after a poll. For each of the cursor's ranges that had notes, `found` has the position of the first. */
 export const advance = (cursor: Cursor, { next, running }: Snapshot, found: ReadonlyArray<number>): Cursor =>
   only({ next: Math.min(next, ...found.filter((place) => place >= cursor.from)), running }, found)

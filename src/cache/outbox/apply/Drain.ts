@@ -1,6 +1,7 @@
 /**
- * The loop that empties the outbox. One query polls all lanes. A few notes in several lanes are taken at once, as by a
- * writer who waits. Otherwise each lane that has notes gets a fiber of its own, so that none holds up the others.
+ * The loop that empties the outbox. One query polls all lanes, which are the rules' queues. If several lanes have only
+ * a few notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of
+ * its own, so that none holds up the others.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -36,9 +37,9 @@ export interface Settings {
 export interface Drain {
   /** Runs until it is interrupted. */
   readonly run: Effect.Effect<never, never, Scope.Scope>
-  /** Tells that there may be new notes. */
+  /** Wakes the loop, because there may be new notes. */
   readonly wake: Effect.Effect<unknown>
-  /** Tells that notes are left to be tried again, which must not wait for a long `pollInterval`. */
+  /** Tells the loop that it has notes to retry, so that it does not wait for a long `pollInterval`. */
   readonly leave: Effect.Effect<unknown>
 }
 
@@ -52,7 +53,9 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     let hasMore = false
     let nextSweep = -Infinity
 
-    /** Ends when the lanes of earlier rules have settled their batches, or after `retryDelay` if such a lane hangs. */
+    /**
+     * Waits until the lanes of earlier rules have finished their batches, but at most `retryDelay`, in case one hangs.
+     */
     const afterEarlier = ({ earlier, isPostponed }: Lane) => {
       const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
       return Effect.timeoutOption(
@@ -62,8 +65,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     }
 
     /**
-     * Settles one batch, and a second batch if notes had to wait for earlier rules. After a full batch, the next poll
-     * comes at once.
+     * Takes and applies one batch of a lane, and a second batch if notes had to wait for earlier rules. After a full
+     * batch, the next poll comes at once.
      */
     const work = (found: Found) =>
       Effect.gen(function* () {
@@ -86,8 +89,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
       )
 
     /**
-     * Settles the few notes of all lanes. If a cache hangs meanwhile, the next poll gives each lane a fiber, which takes
-     * these notes when their leases have ended.
+     * Takes and applies the notes of all lanes at once, when they are few. If a cache hangs meanwhile, the next poll
+     * gives each lane a fiber, which takes these notes when their leases have ended.
      */
     const takeAll = lanes.look({ since: 0, before: Cursor.last, awaitsReplicas: true }).pipe(
       Effect.catchAllCause((cause) => health.failed("notes cannot be drained", cause)),
@@ -129,7 +132,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
           lanes.rewind()
         }
         yield* Effect.catchAllCause(poll, (cause) => {
-          // The next answer may come from another server, whose transactions have other ids.
+          // A sweep follows a failure, since the next answer may come from another server, whose transactions have
+          // other ids.
           nextSweep = isSweep ? Fibers.now(clock) + sweepRetry : Math.min(nextSweep, Fibers.now(clock) + sweepRetry)
           return Effect.all([health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay), isWaiting.open])
         })

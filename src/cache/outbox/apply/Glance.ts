@@ -1,6 +1,6 @@
 /**
- * Reads the notes of all rules at once, by the primary key. A note's id follows from its transaction's id, so the
- * transactions that a cursor has left are a few ranges of ids, whatever the number of rules.
+ * A glance is one query that reads the notes of all rules by the primary key. A note's id follows from its
+ * transaction's id, so the transactions that a cursor covers are a few ranges of ids, whatever the number of rules.
  */
 
 import * as Names from "../declare/Names.js"
@@ -25,10 +25,10 @@ export interface Seen {
 /**
  * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
  *
- * A bare query has no settings that forbid a scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged,
- * the planner expects each to fill half of the index, and prefers to scan the table and sort. The series has one row,
- * but the planner expects a thousand, of which the limit takes few. So it chooses the plan whose first row comes
- * soonest.
+ * The `generate_series` makes the planner use the index, since this query runs without the settings that forbid a scan.
+ * If `ANALYZE` meets two notes in a table that a backlog has enlarged, the planner expects each to fill half of the
+ * index, and prefers to scan the table and sort. The series has one row, but the planner expects a thousand, of which
+ * the limit takes few. So it chooses the plan whose first row comes soonest.
  */
 export const byId = (notes: string, low: string, high: string, condition: string): string =>
   `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
@@ -36,8 +36,8 @@ export const byId = (notes: string, low: string, high: string, condition: string
 const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /**
- * The parameter `$1` of {@link query}. Its second range covers the ids from the table's sequence, which the notes of a
- * migration have. Such ids say nothing of their transactions.
+ * The ranges of note ids that a cursor covers, as the parameter `$1` of {@link query}. The second range covers the ids
+ * from the table's sequence, which the notes of a migration have. Such ids say nothing of their transactions.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
@@ -47,8 +47,8 @@ export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   ])
 
 /**
- * Whether the ids of notes have not wrapped around since the cursor's place. If they have, a glance misses the latest
- * notes.
+ * Whether a glance from this cursor reaches the latest notes. It does not if the ids of notes have wrapped around since
+ * the cursor's `from`.
  */
 export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
   Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
@@ -71,14 +71,15 @@ export const json = (more: { readonly age?: string; readonly content?: string })
 export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
 
 /**
- * A query for some columns of the notes that a cursor has left, with one row too many if they are more than
- * {@link most}. A transaction that is still open costs no lookup. The notes of other programs are left out, except those
- * with ids from the sequence. No cursor moves past such ids, so they count towards the limit, or each glance would scan
- * them all.
+ * A query for some columns of the notes that a cursor covers, with one row too many if they are more than {@link most}.
+ * A transaction that is still open costs no lookup. The notes of other programs are left out, except those with ids
+ * from the sequence. No cursor moves past such ids, so they count towards the limit, or each glance would scan them
+ * all.
  */
 export const query = (notes: string, { open }: Cursor.Cursor, columns: string, condition: string): string => {
   const first = Names.firstId("place")
-  // A writer's cursor seldom has single places, and planning is most of this query's cost.
+  // A writer's cursor seldom has single transactions in `open`. Without them the query is simpler, which matters
+  // because planning is most of its cost.
   const [low, high, hasEnded] =
     open.length === 0
       ? ["low", "high", "true"]

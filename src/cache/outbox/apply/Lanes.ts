@@ -1,5 +1,6 @@
 /**
- * The queues of a layer's rules, and how far this process has got in each. Polls and waiting writers both work on them.
+ * A lane is a rule's queue of new or of postponed notes. This module keeps a layer's lanes, and how far this process
+ * has got in each. Polls and waiting writers both work on them.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -30,8 +31,8 @@ export interface Lane extends Notes.Queue {
 }
 
 /**
- * A lane that has notes. `place` is that of its first note, and `age` is the seconds since the commit of the oldest
- * note that was seen.
+ * A lane that has notes. `place` is the position of its first note, which is a transaction id. `age` is the seconds
+ * since the commit of the oldest note that was seen.
  */
 export interface Found {
   readonly lane: Lane
@@ -44,13 +45,16 @@ export interface Sight {
   readonly found: ReadonlyArray<Found>
   /** No transaction with this id or a higher id had ended at the time of the look. */
   readonly next: number
-  /** A text that changes when the notes may have moved to other places. */
+  /** A text that changes when the outbox may have been moved or replaced, which gives its notes other positions. */
   readonly stamp: string
   /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
   readonly hasPlaces: boolean
-  /** What became of the window's notes that the look has taken. These notes are not counted in `found`. */
+  /** What became of the notes that the look has taken for a waiting writer. They are not counted in `found`. */
   readonly settled: Settled
-  /** False if the notes in `found` are few and new, so that a look with a window takes the free ones by itself. */
+  /**
+   * False if the notes in `found` are few and new. A `look` with a window then takes those without a lease by itself,
+   * and no call of `work` is needed.
+   */
   readonly needsWork: boolean
 }
 
@@ -63,11 +67,11 @@ export interface Worked extends Settled {
 
 export interface Lanes {
   /**
-   * Finds the lanes that have notes. With a window, it also settles the window's notes if they are few, and finds the
-   * rest.
+   * Finds the lanes that have notes. A `window` names the transactions that a writer waits for. If their notes are few,
+   * the look also takes and applies them, and reports only the rest.
    */
   readonly look: (window?: Search.Window) => Query<Sight>
-  /** Settles one batch. */
+  /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
   readonly work: (found: Found, before?: number) => Query<Worked>
   /** Makes the next look begin at the start of the queues, where it finds notes that no cursor expects. */
   readonly rewind: () => void
@@ -88,7 +92,7 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
     const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
     return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
   })
-  /** The cursors hold for one installation and one choice of lanes, which `subject` names. */
+  /** The cursors are valid for one installation and one set of lanes, which `subject` identifies. */
   let state = { subject: "", cursors: Search.start }
   let { horizon } = watch.current()
   let history: CommitTimes.History = []
@@ -118,7 +122,8 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       const clock = yield* Effect.clock
       const askedAt = Fibers.now(clock)
       const search = layout.hasTransactions ? Search.search : Search.survey
-      // A window with an end is a writer's second look, or that of a poll which takes its notes at once. Both lease.
+      // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
+      // the notes that they take.
       const isLeased = askedAt < busyUntil || window?.before !== undefined
       const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: before.cursors, window, isLeased }))
 

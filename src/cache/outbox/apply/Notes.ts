@@ -15,7 +15,7 @@ export const batchSize = 1000
  */
 const lease = 500
 
-/** A glance that leases nothing fetches a note's rows only if the note has at most this many. */
+/** A query that takes notes without a lease fetches a note's rows only if the note has at most this many. */
 const mostRowsUnleased = 100
 
 export interface Key {
@@ -31,8 +31,8 @@ export interface Note extends Key {
 }
 
 /**
- * A note in the list of this process's own transaction. Its id alone does not tell it from another note: `RESET ALL`
- * empties the list, and the ids then begin again.
+ * A note as the triggers have listed it in a setting of this process's own transaction. Its id alone does not tell it
+ * from another note: `RESET ALL` empties that list, and the ids then begin again.
  */
 export interface Own {
   readonly id: string
@@ -61,7 +61,7 @@ export interface Head {
   readonly age: number
 }
 
-/** The part of a queue that a cursor has left. With `before`, only the notes of transactions with a lower id count. */
+/** The part of a queue that a cursor covers. With `before`, only the notes of transactions with a lower id count. */
 export interface Part extends Queue {
   readonly cursor: Cursor.Cursor
   readonly before?: number | undefined
@@ -75,7 +75,10 @@ export interface Span {
   readonly before: number | undefined
 }
 
-/** The notes that a writer wants to take. A lease adds about half to the time that the database needs for a glance. */
+/**
+ * The transactions whose notes a writer wants to take, and whether it leases them. A lease adds about half to the time
+ * that the database needs for the query.
+ */
 export interface Wanted extends Span {
   readonly isLeased: boolean
 }
@@ -94,7 +97,7 @@ export interface Glanced extends Moment {
 }
 
 export interface Heads extends Moment {
-  /** The heads of each part. */
+  /** For each given part of a queue, the first note in each of its cursor's ranges. */
   readonly heads: ReadonlyArray<ReadonlyArray<Head>>
 }
 
@@ -120,13 +123,16 @@ export interface Notes {
   /** Asks only which transactions have ended. */
   readonly snapshot: () => Query<Cursor.Snapshot>
   /**
-   * Reads the notes of these rules, if they are few. The cursor's places are the transactions that wrote them. It takes
-   * the `wanted` notes that are new and free, if they have no more rows than a batch.
+   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `Glance.most`. The same
+   * query takes the `wanted` notes that are neither postponed nor leased, unless together they exceed `batchSize` rows.
    */
   readonly glance: (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: Wanted | undefined) => Query<Glanced>
   /** Finds the first notes of each part, however many notes there are. */
   readonly heads: (parts: ReadonlyArray<Part>) => Query<Heads>
-  /** Leases the next batch, from the place `from` on. `earlier` names the rules that come before the queue's rule. */
+  /**
+   * Leases the next batch of a queue, from the transaction id `from` on. `earlier` names the rules that come before the
+   * queue's rule.
+   */
   readonly take: (
     queue: Queue & { readonly earlier: ReadonlyArray<string> },
     from: number,
@@ -163,8 +169,8 @@ const keysOf = (keys: ReadonlyArray<Key>) => JSON.stringify(keys.map(({ id, note
 const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
 
 /**
- * The condition that a note is among the given keys. Its second half would do, but the first makes the planner look
- * each id up in the index.
+ * The condition that a note is among the given keys. The comparison of both columns would be enough, but the test of
+ * the id alone makes the planner look each id up in the index.
  */
 const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
 
@@ -225,7 +231,7 @@ export const isIn = ({ before = Cursor.last, since }: Span, { xid }: Glance.Seen
 export const exceedBatch = (some: ReadonlyArray<Glance.Seen>): boolean =>
   some.reduce((rows, { size }) => rows + size, 0) > batchSize
 
-/** The notes that a writer takes without a lease. It chooses them as the glance that leases does. */
+/** Chooses the notes that a writer takes without a lease, by the same rules as the query of `leasing`. */
 const takeable = (seen: ReadonlyArray<Glance.Seen>, span: Span) => {
   const wanted = seen.filter((note) => isIn(span, note))
   const held = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
@@ -248,9 +254,10 @@ export const make = (
   const glanced = (columns: string) => `select (${hasLevel})::text as is_fit, ${moment}, ${columns}`
 
   /**
-   * A glance that leases. Here and in `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect
-   * one note, which it then finds by its address. For a list of addresses, it would scan a table of up to forty pages.
-   * A note that another process has changed since the snapshot is locked at a new address, and holds its transaction back.
+   * The query that reads the notes of all rules and leases the wanted ones. Here and in `remove`, a comparison that is
+   * always true (`x = x + 0`) makes the planner expect one note, which it then finds by its address. For a list of
+   * addresses, it would scan a table of up to forty pages. A note that another process has changed since the snapshot
+   * is locked at a new address, and holds its transaction back.
    */
   const leasing = (cursor: Cursor.Cursor, { before = Cursor.last, since }: Span) => {
     const columns = `${Glance.json({})} as fields, note.ctid as address, xid as writer, size as weight,
@@ -267,7 +274,7 @@ export const make = (
       ) ${glanced(`array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken`)}`
   }
 
-  /** A glance that only reads. */
+  /** The query that reads the notes of all rules and leases none. With `isWanted`, it also fetches their rows. */
   const reading = (cursor: Cursor.Cursor, isWanted: boolean) => {
     const isFree = `postponed is null and due <= now() and size <= ${mostRowsUnleased}`
     const fields = Glance.json(

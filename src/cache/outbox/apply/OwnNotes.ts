@@ -28,7 +28,7 @@ export interface Settings {
   readonly health: Health
   /** With replicas the notes stay, to be applied again when the replicas have them. */
   readonly hasReplicas: boolean
-  /** Tells the loop that drains the outbox that notes are left to it. */
+  /** Tells the loop that drains the outbox that it has notes to retry. */
   readonly leave: Effect.Effect<unknown>
 }
 
@@ -39,7 +39,7 @@ interface OwnNote {
   readonly rows: ReadonlyArray<string>
 }
 
-/** One layer, as the query before a commit sees it. */
+/** An outbox layer that takes part in the query which reads a transaction's list of notes before its commit. */
 interface Follower {
   /**
    * The schemas that the layer's outbox may be in. A migration may have moved the outbox since the layer last looked.
@@ -48,7 +48,7 @@ interface Follower {
   readonly apply: (lists: ReadonlyMap<string, string>, xid: string, isCommitted: boolean) => Effect.Effect<void>
 }
 
-/** The layers of each client, which share one query. */
+/** The outbox layers on each SQL client. They share one query before each commit. */
 const followers = /* @__PURE__ */ new WeakMap<SqlClient.SqlClient, Set<Follower>>()
 
 const follow = (sql: SqlClient.SqlClient, follower: Follower) =>

@@ -1,6 +1,7 @@
 /**
- * Finds the lanes that have notes. One glance does that while the notes are few. A backlog needs a survey, which asks
- * each lane for its first notes, and whose cost grows with the rules times the open transactions.
+ * Finds the lanes (the rules' queues) that have notes. While the notes are few, one query by the primary key, a glance,
+ * sees them all. A backlog needs a survey, which asks each lane for its first notes, and whose cost grows with the
+ * rules times the open transactions.
  */
 import * as Effect from "effect/Effect"
 import type { Query } from "../connection/Session.js"
@@ -16,7 +17,10 @@ export interface Window extends Notes.Span {
 
 /** Where notes may still be. */
 export interface Cursors {
-  /** The cursor of a glance. Its places are the transactions that wrote the notes, even for postponed notes. */
+  /**
+   * The cursor for the query over all rules. It covers the ids of the transactions that wrote the notes, even for
+   * postponed notes.
+   */
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
   /**
@@ -25,8 +29,9 @@ export interface Cursors {
    */
   readonly isBehind: boolean
   /**
-   * The last glance, if it saw no note and no transaction had ended since the search before. Until a transaction ends,
-   * neither the notes nor the catalog can change, so a poll first asks only for a snapshot.
+   * The snapshot of the last query over all rules, if it saw no note and no transaction had ended since the search
+   * before. Until a transaction ends, neither the notes nor the catalog can change, so a poll first asks only for a
+   * snapshot.
    */
   readonly still?: Notes.Moment | undefined
 }
@@ -37,7 +42,7 @@ export interface Settings {
   readonly notes: Notes.Notes
   readonly lanes: ReadonlyArray<Notes.Queue>
   readonly cursors: Cursors
-  /** Undefined for a look that only finds the lanes with notes. */
+  /** The notes that a writer waits for. It is undefined if the search only finds the lanes with notes. */
   readonly window: Window | undefined
   /** Whether the notes that a writer takes get a lease. */
   readonly isLeased: boolean
@@ -46,7 +51,9 @@ export interface Settings {
 export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   /** The first notes of a lane, among those that were not taken. */
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
-  /** False if the notes of `headsOf` are few and new, so that a glance can take the free ones by itself. */
+  /**
+   * False if the notes of `headsOf` are few and new, so that the query over all rules can take those without a lease.
+   */
   readonly needsWork: boolean
   /** Whether the search has met the notes of several transactions. A survey always counts as busy. */
   readonly isBusy: boolean
@@ -81,8 +88,8 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
     const advanced = (lane: Notes.Queue) =>
       Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
     const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
-    // `ofAll` cannot pass a postponed note, whose place is not its writer's id. Nor can it pass a restored note whose
-    // transaction id this server has not reached.
+    // `ofAll` cannot move past a postponed note, whose position in its queue is not the id of the transaction that
+    // wrote it. Nor can it move past a restored note whose transaction id this server has not reached.
     const isBehind = lanes.some((lane) =>
       headsOf(lane).some(({ xid }) => lane.isPostponed || xid >= moment.snapshot.next)
     )
@@ -91,7 +98,7 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
   })
 }
 
-/** Finds the notes by a glance, or by a survey if they are too many for a glance. */
+/** Finds the notes with one query over all rules, or lane by lane with `survey` if they are too many for that query. */
 export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
     const { cursors, isLeased, lanes, notes, window } = settings

@@ -17,12 +17,12 @@ const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
   (!isEarly && !now.includes("0")) ||
   [...now].some((digit, at) => digit === "1" && before[at] !== "1")
 
-/** The digits of the replicas that have the note, or had it when it was applied before. */
+/** A digit for each replica: 1 if the replica has the note now, or had it when the note was applied before. */
 const merged = ({ replicas: before }: Note, now: string) =>
   [...now].map((digit, at) => (before?.[at] === "1" ? "1" : digit)).join("")
 
 export interface Settled {
-  /** Whether any note has got further. */
+  /** Whether any note has been applied. */
   readonly hasProgressed: boolean
   /** Whether any note stays to be applied again. */
   readonly hasPostponed: boolean
@@ -37,7 +37,10 @@ export interface Share {
   readonly taken: ReadonlyArray<Taken>
 }
 
-/** Settles the notes of some rules, in the rules' order. One query removes all notes that are done. */
+/**
+ * Applies the taken notes in the rules' order, then deletes, postpones or sets aside each. One query deletes all that
+ * are done.
+ */
 export const settle = (
   { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
   shares: ReadonlyArray<Share>,

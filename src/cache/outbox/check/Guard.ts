@@ -22,7 +22,7 @@ import * as SharedQueues from "./SharedQueues.js"
 
 export interface Settings {
   readonly rules: ReadonlyArray<Rule>
-  /** The strict back end of the layer's client. */
+  /** The back end of the layer's client, which must not fail open. */
   readonly backend: Backend
   readonly health: Health
   /** What the layer has found at its start. */
@@ -51,9 +51,9 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
 const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
 /**
- * A table has two marks. The first covers the database's history, the last lost note and the partitions, and all
- * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
- * columns does not change it.
+ * Computes each declared table's tags and two marks, which are hashes whose change invalidates the table. The first
+ * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
+ * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it.
  */
 const findingsOf = (rules: ReadonlyArray<Rule>, installation: Installation): ReadonlyArray<Marks.Finding> => {
   const { declared, history, lastLoss } = installation

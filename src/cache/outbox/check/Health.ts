@@ -14,7 +14,7 @@ import type { Installation } from "./Installation.js"
 /** The shortest pause between two checks of the installation, in milliseconds. */
 export const checkInterval = 5000
 
-/** A rule with a greater lag is unhealthy, in milliseconds. */
+/** A rule whose lag exceeds this many milliseconds is unhealthy. */
 const longestLag = 5000
 
 /** For how many milliseconds a note that is lost or set aside keeps the alarm on, so that a scrape sees it. */
@@ -27,7 +27,7 @@ const alarmTime = 60_000
 const lossMemory = 86_400_000
 
 export interface Health {
-  /** A poll has ended, and found the oldest note of each rule to have this age in seconds. */
+  /** Records that a poll has ended. `ages` has the age of each rule's oldest note, in seconds. */
   readonly polled: (ages: ReadonlyMap<string, number>) => Effect.Effect<void>
   readonly checked: (installation: Installation) => Effect.Effect<void>
   readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
@@ -112,7 +112,8 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
           }
           if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossMemory) {
             reportedLoss = lastLoss.at
-            // With a long `pollInterval`, a running process may learn of a loss long after it.
+            // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
+            // loss long after it.
             for (const rule of rules) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
             const when = new Date(lastLoss.at).toISOString()
             yield* alarm("a write has left no note", `it was at ${when}. PostgreSQL's log says why. Flush the cache`)

@@ -48,7 +48,7 @@ export interface Inspection {
   readonly functions: ReadonlySet<string>
 }
 
-/** A rule as a row of `given`. */
+/** A rule as a row of the query `given`, which passes the rules to the inspection. */
 const rowOf = (rule: Rule) => ({
   name: rule.name,
   table_name: Names.table(rule),
@@ -80,10 +80,10 @@ interface State {
 
 /**
  * A query for the {@link State} of each rule. A rule works if its table has its columns, its function notes them, and
- * each write fires a trigger. `Triggers.ts` explains the letters.
+ * each write fires a trigger. `Triggers.ts` explains the letters of `tgenabled`.
  */
 const statesIn = (home: string) => {
-  // The source is copied, so that it is unpacked only once.
+  // `|| ''` copies the function's source, so that PostgreSQL unpacks it only once.
   const lookUp = (name: string) =>
     `left join lateral (select oid, prosrc || '' from pg_proc where proname = ${name} and pronamespace = ${home} and pronargs = 0 offset 0)`
   const notesColumns = (source: string) =>

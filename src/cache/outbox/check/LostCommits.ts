@@ -25,12 +25,12 @@ const isRefusal = (error: unknown): boolean =>
 
 export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, E>
 
-/** Runs a read that contains an expression whose text changes with the database's history. */
+/** Runs `read` with an SQL expression whose text changes when the database may have lost commits, or is another one. */
 export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>
 
 /**
- * Makes a {@link History}. A sign that the server refuses is left out from then on, since a hosted service may lack a
- * function, and a role may lack a right.
+ * Makes a {@link History}. Any expression in `signs` that the server refuses is left out from then on, since a hosted
+ * service may lack a function, and a role may lack a right.
  */
 export const make = (): History => {
   let allowed: ReadonlyArray<string> = signs

@@ -19,7 +19,7 @@ import * as TagVersions from "../../tags/TagVersions.js"
 import * as RealTime from "../connection/RealTime.js"
 import type { Health } from "./Health.js"
 
-/** For how many milliseconds a mark outlives the last process. */
+/** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
 const lifetime = 30 * 86_400_000
 
 /** The pause between renewals, in milliseconds. It is short because a server may also evict or lose a mark. */
@@ -54,15 +54,17 @@ export interface Settings {
 }
 
 export interface Marks {
-  /** Ends when the cache has no entry from before a change of the marks. `backlog` runs before reads may hit again. */
+  /**
+   * Waits until the cache has no entry from before a change of the marks. It runs `backlog` before reads may hit again.
+   */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
   /** Takes later findings of the same tables, and tries once to invalidate the tables that need it. */
   readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
 }
 
 /**
- * A declared table. While its entries may be old, its tags are listed in `Unsent`, so this process's reads of these
- * entries miss.
+ * A declared table. While its entries may be old, its tags are listed in `PendingRemovals`, so this process's reads of
+ * these entries miss.
  */
 interface Table extends PendingRemovals.Sender {
   finding: Finding
@@ -80,7 +82,7 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
       (finding): Table => ({
         finding,
         step: finding.isReliable ? "compare" : "invalidate",
-        // No write has this place, so no write takes the table's tags out of `Unsent`.
+        // No write has this `place`, so no write takes the table's tags out of `PendingRemovals`.
         place: "\0outbox",
         cancel: () => {}
       })
@@ -139,7 +141,8 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
 
     const compare = take(
       "compare",
-      // Another process may just have invalidated the table, and a near cache would hear of that too late.
+      // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
+      // and the near cache would hear of that too late.
       (some) =>
         read(marksOf(some)).pipe(
           Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
@@ -204,7 +207,8 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
         }),
       update: (later) =>
         Effect.suspend(() => {
-          // Other processes may still store values of a table that is not reliable, until their next check.
+          // An unreliable table is invalidated at each check, since other processes may store its values until their
+          // next check.
           const changed = [...Batch.zip(tables, later)].filter(
             ([{ finding }, next]) => !next.isReliable || !isSame(finding, next)
           )

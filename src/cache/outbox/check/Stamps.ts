@@ -1,6 +1,6 @@
 /**
- * Expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They need no
- * rights.
+ * SQL expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They
+ * need no rights.
  */
 import * as Names from "../declare/Names.js"
 import { array, identifier, literal } from "../declare/Quote.js"

@@ -33,9 +33,11 @@ export interface Watch {
   readonly check: Query<void>
   /** Reads the installation at once if its stamp has changed. */
   readonly follow: Query<void>
-  /** Tells that the database is awake, so that a check follows. */
+  /**
+   * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
+   */
   readonly used: Effect.Effect<unknown>
-  /** Checks until it is interrupted. */
+  /** Runs the periodic checks until it is interrupted. */
   readonly run: Effect.Effect<never>
 }
 

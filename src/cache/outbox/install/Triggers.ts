@@ -89,8 +89,8 @@ const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as member
       and tgfoid is distinct from to_regprocedure(${literal(Names.noter(schema, rule.name))})`
 
 /**
- * A query for the tables whose triggers must change, as `Attempts.Step` describes it. Dropping a trigger needs a lock
- * that stops readers too.
+ * A query for the tables whose triggers must change, as `LockRetries.Step` describes it. Dropping a trigger needs a
+ * lock that stops readers too.
  */
 export const locks = (schema: string, rule: Rule): string => `
   select member, is_exclusive from cast(${literal(Names.table(rule))} as regclass) as root,

@@ -1,6 +1,7 @@
 /**
- * Shared limits in the form of Effect's store. Replaced because that of Effect 4 has other errors, tells the time since
- * a bucket's refill, and learns limits from the replies of an `HttpClient`, which each process does by itself here.
+ * Wraps the shared rate limits as Effect's `RateLimiterStore`. Replaced because the store of Effect 4 has other errors,
+ * tells the time since a bucket's refill, and learns limits from the replies of an `HttpClient`, which each process
+ * does by itself here.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -14,8 +15,9 @@ const storeError = (cause: CountError) =>
   new RateLimiter.RateLimiterError({ reason: new RateLimiter.RateLimitStoreError({ message: cause.message, cause }) })
 
 /**
- * Since Effect 4.1.3, the first token opens a window of the full length; before, each token made it longer. Effect's own
- * store shows which of the two contracts the installed version has.
+ * Finds out which kind of fixed window Effect has. Since Effect 4.1.3, the first token opens a window of the full
+ * length; before, each token made it longer. Effect's own store shows which of the two contracts the installed version
+ * has.
  */
 const windowOf = (store: RateLimiter.RateLimiterStore["Service"]) =>
   store.fixedWindow({ key: "", tokens: 1, refillRate: Duration.seconds(1), limit: 2 }).pipe(

@@ -20,7 +20,7 @@ import * as ResolverBatch from "./ResolverBatch.js"
 /** What stores know of the caller that has made a request. */
 export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
-  /** See `ResolverBatch.roleOf`. */
+  /** The caller's namespace and its part in an audit, from `ResolverBatch.roleOf`. */
   readonly role: string
 }
 
@@ -88,7 +88,8 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
-    // A body may provide this context to itself, and must not be taken for an unwrapped resolver then.
+    // A resolver's body may provide this context to itself, and must not then be taken for a resolver without
+    // `forCallers`.
     context: EffectInternals.withoutResolverMark(entry.context),
     completeUnsafe: (exit) => {
       onComplete()
@@ -114,7 +115,10 @@ const asCallers = <Req extends Request.Any, E>(
   return withContext(inLoads, group[0].context)
 }
 
-/** Gives a part of a batch its context. Of the batch's own it keeps only the span, since the rest may be another tenant's. */
+/**
+ * Runs a part of a batch with the given context. Of the batch's own context it keeps only the span, since the rest may
+ * be another tenant's.
+ */
 export const withContext = <A, E, R>(
   part: Effect.Effect<A, E, R>,
   context: Context.Context<NoInfer<R>>

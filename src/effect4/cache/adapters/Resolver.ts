@@ -101,7 +101,8 @@ export const cached: {
       const resolveGroup = (entries: Arr.NonEmptyArray<Request.Entry<Req>>) => {
         const own = Context.merge(entries[0].context as Context.Context<never>, context)
         const isInLoad = entries.some((entry) => Requesters.of(entry).loads.length > 0)
-        // The requests of a transaction share no batch with others, and those of loads only with each other.
+        // The requests of a transaction share no batch with others. Requests from inside loads share one only with each
+        // other.
         const join = transactionOf(own) !== undefined ? batched(self, options, isInLoad) : isInLoad ? ofLoads : usual
         const { namespace } = Requesters.of(entries[0])
         const joined = join(
@@ -165,11 +166,14 @@ export const forCallers = <Req extends Request.Any>(
     const splitting = Requesters.splitting(self)
     wrapped.set(self, splitting).set(splitting, splitting)
   }
-  // The map gives a resolver one of its own type.
+  // The cast is safe because the map's value for a resolver has that resolver's type.
   return wrapped.get(self) as typeof self
 }
 
-/** A request whose tenant is unknown has a role of its own, since an equal key may then stand for another row. */
+/**
+ * Names the requests that may share a batch with this one. A request whose tenant is unknown shares with none, since an
+ * equal key may then stand for another row.
+ */
 const roleOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string =>
   Requesters.isAmbiguous(entry) ? Callers.nameOf(entry) : Requesters.of(entry).role
 

@@ -1,9 +1,9 @@
 /**
- * A schema as one that encodes JSON. Replaced because a schema of Effect 4 leaves dates, options, bigints and the like
- * as they are, and `Schema.toCodecJson` derives their JSON.
+ * Converts a schema into one whose encoded form is JSON. Replaced because a schema of Effect 4 leaves dates, options,
+ * bigints and the like as they are, and `Schema.toCodecJson` derives their JSON.
  *
- * That function is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for an
- * optional member that is undefined, and a string for `NaN`: other entries and keys than those that the edition for
+ * `Schema.toCodecJson` is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for
+ * an optional member that is undefined, and a string for `NaN`: other entries and keys than those that the edition for
  * Effect 3 writes and reads.
  *
  * COMPAT(0.3.0, data): stored entries and keys have that form too.
@@ -12,10 +12,16 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
 
-/** The encoded types that a store accepts. A type does not show whether its schema has a JSON form, so these are all. */
+/**
+ * The encoded types that a store accepts. All are accepted, since a type does not show whether its schema has a JSON
+ * form.
+ */
 export type Accepted<I> = I
 
-/** A node with other members. It is the node itself if none differs, so that a schema of JSON stays what it is. */
+/**
+ * Copies a schema node with some members replaced. If none differs it returns the node itself, so that a schema that
+ * already encodes JSON is unchanged.
+ */
 const changed = <Node extends object>(node: Node, members: Partial<Node>): Node =>
   Object.entries(members).every(([name, member]) => member === Reflect.get(node, name))
     ? node
@@ -38,11 +44,17 @@ const hasCodec = ({ annotations }: SchemaAST.AST): boolean =>
 
 const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
 
-/** JSON leaves out a member that is undefined, and then a schema that requires the member cannot read the value. */
+/**
+ * Makes `Unknown` and `Any` refuse `undefined`. JSON leaves out a member that is undefined, and a schema that requires
+ * the member could then not read the value.
+ */
 const present = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast._tag === "Unknown" || ast._tag === "Any" ? Schema.make<Schema.Top>(ast).check(isDefined).ast : ast
 
-/** `keepsUndefined`: whether `undefined` needs no encoding anywhere, and not only as an optional member. */
+/**
+ * Makes the function that converts schema nodes to their JSON form. With `keepsUndefined`, `undefined` stays unencoded
+ * everywhere, and not only as an optional member.
+ */
 const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
   // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
   const known = { required: new WeakMap<object, SchemaAST.AST>(), optional: new WeakMap<object, SchemaAST.AST>() }

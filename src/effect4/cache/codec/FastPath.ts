@@ -1,6 +1,7 @@
 /**
- * Replaced because Effect 4 needs no second parser: its own is made of closures already, and a program can have it
- * compiled further by importing `effect/schema/SchemaJITCompiler/enable`.
+ * Makes a schema's parser, which here is simply Effect's. Replaced because Effect 4 needs no second parser: its own is
+ * made of closures already, and a program can have it compiled further by importing
+ * `effect/schema/SchemaJITCompiler/enable`.
  */
 
 import type * as Effect from "effect/Effect"

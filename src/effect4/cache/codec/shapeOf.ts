@@ -1,4 +1,4 @@
-/** Replaced because the schemas of Effect 4 have other nodes. */
+/** Describes a schema's node as a `Shape`. Replaced because the schemas of Effect 4 have other nodes. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

@@ -1,7 +1,7 @@
 /**
- * Follows the fibers that are forked inside a namespace. Only Effect 4 needs this: a resolver inherits its first caller's
- * namespace there, as a fork does, and their contexts may look the same. But Effect reports the start of each fiber to
- * the service `FiberRuntimeMetrics`, and at that moment they differ.
+ * Follows the fibers that are forked inside a namespace. Only Effect 4 needs this: a resolver inherits its first
+ * caller's namespace there, as a fork does, and their contexts may look the same. But Effect reports the start of each
+ * fiber to the service `FiberRuntimeMetrics`, and at that moment a fork can be told from a resolver.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -26,7 +26,7 @@ class Family implements Metric.FiberRuntimeMetricsService {
   constructor(
     private readonly root: number,
     private readonly isOfTenant: boolean,
-    /** The program's own metrics of fibers, which are kept up. */
+    /** The program's own service for fiber metrics, to which all events are passed on. */
     readonly metrics: Metric.FiberRuntimeMetricsService | undefined
   ) {}
 

@@ -1,6 +1,7 @@
 /**
- * Replaced because Effect 4 parks no fiber for a batch: a resolver collects requests by itself, each with its context.
- * It runs in a new fiber with the context of its first caller, so nothing shows which other loads are waiting for it.
+ * Relates a batch of requests to the loads and tenants that wait for it. Replaced because Effect 4 parks no fiber for a
+ * batch: a resolver collects requests by itself, each with its context. It runs in a new fiber with the context of its
+ * first caller, so nothing shows which other loads are waiting for it.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -21,8 +22,9 @@ export interface Requester {
 export const loadsOf = (_request: object): Requester["loads"] | undefined => undefined
 
 /**
- * The outermost load leaves the mark of a resolver out of its context, so that only its own resolvers have it. It keeps
- * the mark if it may work for several tenants.
+ * Runs a load's effect. The outermost load removes the resolver mark (see `EffectInternals.hasResolverMark`) from its
+ * context, so that only the resolvers that it calls have the mark. It keeps the mark if it may work for several
+ * tenants.
  */
 export const asPartOf = <A, E, R>(_requester: Requester, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) =>
@@ -33,12 +35,15 @@ export const asPartOf = <A, E, R>(_requester: Requester, effect: Effect.Effect<A
       : effect
   )
 
-/** This stands in for the mark of a resolver inside a load, where {@link apart} has removed that. */
+/** True in a resolver inside a load, where {@link apart} has removed the mark by which a resolver is recognized. */
 const InResolver = /* @__PURE__ */ Context.Reference<boolean>("effect-ghostdb/InResolver", {
   defaultValue: () => false
 })
 
-/** Nothing keeps requests out of a batch here. So the mark of a resolver is removed, and shows if one begins later. */
+/**
+ * Runs an effect in the namespace that `enter` sets. Effect 4 cannot keep its requests out of other callers' batches.
+ * So the mark by which a resolver is recognized is removed, and if it appears again, a resolver has begun.
+ */
 export const apart = <A, E, R>(
   owner: Owners.Owner,
   enter: <B, F, S>(part: Effect.Effect<B, F, S>) => Effect.Effect<B, F, S>,
@@ -74,7 +79,10 @@ export const awaitBatch: Effect.Effect<void> = Effect.void
  */
 const patience = { sameStore: 100, otherStore: 2000 }
 
-/** Waits for loads that have begun. A resolver gives up, and answers false, since they may be in its own batch. */
+/**
+ * Waits for loads that have begun, and answers true. A resolver inside a load gives up after a while and answers false,
+ * since those loads may be waiting for its own batch.
+ */
 export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
   Effect.withFiber((fiber) => {
     const waited = Effect.as(wait, true)

@@ -1,6 +1,6 @@
 /**
- * Replaced because resolvers of Effect 4 group their requests by a key, complete entries, and take services from an
- * entry's context.
+ * Makes a store's lookups into requests, which Effect batches. Replaced because resolvers of Effect 4 group their
+ * requests by a key, complete entries, and take services from an entry's context.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -20,7 +20,10 @@ const units: ReadonlySet<string> = /* @__PURE__ */ new Set<keyof Duration.Durati
 
 const isAmount = (amount: unknown) => typeof amount === "number" && !Number.isNaN(amount)
 
-/** Whether a value is one of these forms. Effect takes `NaN` and a misspelt unit for no time, which would hide them. */
+/**
+ * Whether a value is a valid `OtherForm`. It refuses `NaN` and misspelt units, which Effect would silently read as
+ * zero.
+ */
 export const isOtherForm = (input: unknown): input is OtherForm => {
   if (Array.isArray(input)) return input.length === 2 && input.every(isAmount)
   if (!Predicate.isObject(input)) return typeof input === "bigint"

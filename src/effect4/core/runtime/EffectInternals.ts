@@ -18,9 +18,10 @@ import * as Probes from "./Probes.js"
 // Resolvers
 
 /**
- * Effect gives a resolver's fiber its caller's scheduler as a service, even the default one, which a context usually
- * leaves out. With a scheduler of the user's, every fiber has that service, and a resolver cannot be told. A
- * `ManagedRuntime` builds its layers with the same mark, so the fibers and contexts that a layer keeps have it too.
+ * Whether a context has the mark of a resolver, which is the default scheduler as an explicit service. Effect gives a
+ * resolver's fiber its caller's scheduler as a service, even the default one, which a context usually leaves out. With
+ * a scheduler of the user's, every fiber has that service, and a resolver cannot be told. A `ManagedRuntime` builds its
+ * layers with the same mark, so the fibers and contexts that a layer keeps have it too.
  */
 export const hasResolverMark = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) === Context.get(Context.empty(), Scheduler.Scheduler)
@@ -37,7 +38,10 @@ export const endsWithResolverMark = (context: Context.Context<never>): boolean =
   return !later.has(Scope.Scope.key) && [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
 }
 
-/** The scheduler is a reference, which is no requirement of an effect, so the context keeps its type. */
+/**
+ * Removes the scheduler service by which a resolver is recognized. The scheduler is a reference, which is no
+ * requirement of an effect, so the context keeps its type.
+ */
 export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
   hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
 
@@ -75,13 +79,13 @@ const showsForks = /* @__PURE__ */ Probes.once(() => {
     RequestResolver.setDelayEffect(resolver, Effect.void)
   )
   const exit = Effect.runForkWith(context)(Effect.forkDetach(request, { startImmediately: true })).pollUnsafe()
-  // Of the program, its fork and the batch, only the second may count.
+  // Three fibers start: the program, its fork and the batch. Only the fork may be recognized as one.
   return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
 })
 
 /** The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch. */
 export const startingId = (): number | undefined => {
-  // The probe starts fibers too, so it comes second.
+  // The id is read before the probe runs, since the probe starts fibers too.
   const id = newestId()
   return showsForks() ? id : undefined
 }
@@ -97,7 +101,10 @@ const takeByMembers = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
   return resumes
 }
 
-/** The fibers that wait are resumed, and wait again. That takes twice as long, and hits that share a lookup pay it. */
+/**
+ * Takes over a deferred's waiters without private members: they are resumed, and wait again on a callback. That takes
+ * twice as long, which slows the hits that share a lookup.
+ */
 const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.Effect<A, E>) => {
   const resumes: Array<Resume<A, E>> = []
   let isPast = false
@@ -140,8 +147,8 @@ let isKeyProven = false
 export const namesTransactions = (): boolean => isKeyProven
 
 /**
- * Runs a transaction without a database. The module is unstable, so it is not among the imports above: a program that
- * uses no SQL must start without it.
+ * Runs a transaction without a database, to check that `transactionKey` finds it. Effect's SQL module is unstable, so
+ * it is not among the imports above: a program that uses no SQL must start without it.
  */
 const probeTransaction = async (): Promise<boolean> => {
   try {

@@ -1,9 +1,10 @@
 /**
- * Replaced because a fiber of Effect 4 has references, and a tracer only if one was provided; does not show whether it
- * is interrupted, while a canceller costs almost nothing; and keeps its own `AsyncLocalStorage` context, whoever
- * resumes or interrupts it. A fork still starts in the context of its caller. References have no rule for forks, so
- * that forked fibers would inherit values. An `Exit`, not an `Either`, is an effect, and is what schemas return. The
- * time in nanoseconds is the wall clock's there, while the sources measure by the monotonic clock.
+ * Helpers for fibers, their services and their waits. Replaced because a fiber of Effect 4 has references, and a tracer
+ * only if one was provided; does not show whether it is interrupted, while a canceller costs almost nothing; and keeps
+ * its own `AsyncLocalStorage` context, whoever resumes or interrupts it. A fork still starts in the context of its
+ * caller. References have no rule for forks, so that forked fibers would inherit values. An `Exit`, not an `Either`, is
+ * an effect, and is what schemas return. The time in nanoseconds is the wall clock's there, while the sources measure
+ * by the monotonic clock.
  */
 import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -60,7 +61,7 @@ export const callerServices = (context: Context.Context<never>): Iterable<readon
   return [...context.mapUnsafe].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
 }
 
-/** References are part of the context. */
+/** Lists nothing, since in Effect 4 references are part of the context, which `callerServices` covers. */
 export const callerReferences = (_fiber: Fiber.Fiber<unknown, unknown>): Iterable<readonly [unknown, unknown]> => []
 
 /** The fiber's clock. */
@@ -119,8 +120,9 @@ export interface Local<A> {
 }
 
 /**
- * A reference is part of the context, so a context that was kept and is provided again replaces a fiber's own value.
- * With `merge`, each value is also under a key of its own. Both are then still there, and count together.
+ * Makes a fiber-local value that forks inherit. It is a reference in the context, so a context that was kept and is
+ * provided again would replace a fiber's own value. With `merge`, each value is also stored under a key of its own, so
+ * both are still there, and `merge` combines them.
  */
 export const inherited = <A>(
   name: string,
@@ -210,19 +212,25 @@ export const stayStream = <A, E, R>(self: Stream.Stream<A, E, R>): Stream.Stream
 
 export const interruptible = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => self
 
-/** The fibers of a timeout are always interruptible here, and an uninterruptible caller passes nothing on to them. */
+/**
+ * Plain `Effect.timeoutOption`. In Effect 4 the fibers of a timeout are always interruptible, even if the caller is
+ * not.
+ */
 export const timeoutOption = <A, E, R>(
   self: Effect.Effect<A, E, R>,
   millis: number
 ): Effect.Effect<Option.Option<A>, E, R> => Effect.timeoutOption(self, millis)
 
-/** Forks work of the client itself, in the context of no request. Otherwise it would keep that of the first caller. */
+/**
+ * Forks the client's own background work outside any request's asynchronous context. Otherwise the work would keep the
+ * context of its first caller.
+ */
 export const outside = <A, E, R, B, F, S>(
   work: Effect.Effect<A, E, R>,
   fork: (work: Effect.Effect<A, E, R>) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S> =>
   Effect.contextWith((context: Context.Context<S>) => {
-    // A fork ends at once.
+    // The effect that only forks ends synchronously, so its exit is there at once.
     const exit = AsyncContext.outside(() => Effect.runForkWith(context)(fork(work))).pollUnsafe()
     return exit ?? Effect.die("the fork has not ended")
   })

@@ -1,5 +1,6 @@
 /**
- * Replaced because Effect 4 has no metric keys: a metric has attributes, and each update looks it up in the registry.
+ * Makes the package's metrics. Replaced because Effect 4 has no metric keys: a metric has attributes, and each update
+ * looks it up in the registry.
  */
 import * as Metric from "effect/Metric"
 

@@ -1,7 +1,8 @@
 /**
- * Replaced because the test clock of Effect 4 moves two turns of the event loop after `adjust` is called, and after a
- * sleep it waits only for fibers that the sleeper resumes directly. A command takes a turn for each fiber that it
- * forks, so the clock would run past its deadline while the nodes are answering.
+ * Makes a test clock wait for the client's fibers. Replaced because the test clock of Effect 4 moves two turns of the
+ * event loop after `adjust` is called, and after a sleep it waits only for fibers that the sleeper resumes directly. A
+ * command takes a turn for each fiber that it forks, so the clock would run past its deadline while the nodes are
+ * answering.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -11,7 +12,10 @@ import type { TestClock } from "effect/testing/TestClock"
 const turns = (count: number): Effect.Effect<void> =>
   count === 0 ? Effect.void : Effect.flatMap(Effect.yieldNow, () => turns(count - 1))
 
-/** A command takes a few turns, and one more for each 2,048 operations of a fiber. */
+/**
+ * How many turns the clock lets pass before it moves, and after a sleep. A command takes a few turns, and one more for
+ * each 2,048 operations of a fiber.
+ */
 const patience = { beforeMoving: 200, afterSleep: 20 }
 
 const waiting = new WeakSet<Clock.Clock>()
@@ -20,7 +24,7 @@ const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in cloc
 
 /**
  * Makes a test clock wait for the client's fibers before it moves. The test's own clock is changed, because another
- * one that the layer provided would not reach a test that hides the layer behind its own, by `Layer.provide`.
+ * clock that the layer provided would not reach a test that hides the layer behind its own, by `Layer.provide`.
  */
 export const awaitFibers: Effect.Effect<void> = /* @__PURE__ */ Clock.clockWith((clock) =>
   Effect.sync(() => {

@@ -1,6 +1,7 @@
 /**
- * Replaced because each SQL client of Effect 4 has a key of its own for its transactions. A reference has the key of
- * the innermost one. A client also runs callbacks after a commit, and Reactivity's invalidations are among them.
+ * Finds the SQL transaction that a context is in. Replaced because each SQL client of Effect 4 has a key of its own for
+ * its transactions. A reference has the key of the innermost one. A client also runs callbacks after a commit, and
+ * Reactivity's invalidations are among them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -27,6 +28,6 @@ interface Client {
 export const afterCommit = (client: Client, effect: Effect.Effect<void>): Effect.Effect<void> =>
   client.afterCommit?.(effect) ?? Effect.void
 
-/** Whether the client has taken its transaction out of a context, as it does for those callbacks. */
+/** Whether the client has taken its transaction out of a context, as it does for the callbacks after a commit. */
 export const hasLeft = (context: Context.Context<never>, { transactionService }: Client): boolean =>
   transactionService !== undefined && Context.getOrUndefined(context, transactionService) === undefined

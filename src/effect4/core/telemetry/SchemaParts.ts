@@ -1,4 +1,7 @@
-/** Replaced because the schemas of Effect 4, and their issues, have other nodes. */
+/**
+ * Describes a value's mismatch with its schema in words from the schema alone. Replaced because the schemas of Effect
+ * 4, and their issues, have other nodes.
+ */
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
 
@@ -10,10 +13,13 @@ export interface Problem {
 
 const expecting = (expected: unknown): string => `Expected ${typeof expected === "string" ? expected : "a valid value"}`
 
-/** An issue that is made anew has no input, so Effect describes only the type. */
+/** Describes the type that a schema expects. It makes a new issue, which has no input that Effect could quote. */
 const expectingType = (ast: SchemaAST.AST): string => SchemaIssue.defaultLeafHook(new SchemaIssue.InvalidType(ast))
 
-/** The messages of issues are left out, because filters and transformations may quote their input in them. */
+/**
+ * Lists the problems of a parse issue. The issues' own messages are left out, because filters and transformations may
+ * quote their input in them.
+ */
 export const problemsOf = (issue: SchemaIssue.Issue, path: ReadonlyArray<PropertyKey> = []): ReadonlyArray<Problem> => {
   switch (issue._tag) {
     case "Pointer":

@@ -1,11 +1,11 @@
 /**
- * Sees the statements of an effect, by the hook that Effect's SQL clients have for changing them. Replaced because that
- * is a reference of the context here, which a batch takes from its first request.
+ * Sees the statements of an effect, by the hook that Effect's SQL clients have for changing them. Replaced because in
+ * Effect 4 the hook is a reference in the context, which a batch takes from its first request.
  */
 import * as Effect from "effect/Effect"
 import * as Statement from "effect/sql/Statement"
 
-/** A transformer of the user's runs first. */
+/** Runs an effect, and calls `onStatement` for each statement that it sends. A transformer of the user's runs first. */
 export const observe = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>

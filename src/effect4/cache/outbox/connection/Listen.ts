@@ -18,7 +18,7 @@ interface Listening {
 const hasListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Listening =>
   "listen" in sql && "config" in sql
 
-/** Whether the client can listen, and keeps a connection for its queries then. */
+/** Whether the client can listen and still have a connection left for its queries. */
 export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> =>
   Effect.gen(function* () {
     if (!hasListen(sql)) return false

@@ -6,8 +6,10 @@ import * as Effect from "effect/Effect"
 import type * as SqlClient from "effect/sql/SqlClient"
 import type * as SqlError from "effect/sql/SqlError"
 
-/** Tells what must become of the connection's query. */
+/**
+ * Says what to do with the query of a silent connection. Here it is always interrupted, and the driver does the rest.
+ */
 export const abandon = (_connection: unknown): "leave" | "interrupt" => "interrupt"
 
-/** There is nothing to warn of. */
+/** Does nothing, since this edition needs no private member of the driver whose absence it could warn of. */
 export const check = (_sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.SqlError> => Effect.void
