@@ -25,7 +25,7 @@ const place = (): string => {
   const [, own = "", ...frames] = stack()
     .split("\n")
     .filter((line) => /^\s+at /.test(line))
-  const [, folder] = /([^\s(]+[\\/])(?:model[\\/]misuse\.|node[\\/]shared-)/.exec(own) ?? []
+  const [, folder] = /([^\s(]+[\\/])(?:core[\\/]model[\\/]misuse\.|node[\\/]shared-)/.exec(own) ?? []
   const frame = folder === undefined ? undefined : frames.find((line) => !line.includes(folder))
   const [, file] = /^\s+at (?:.*\()?([^()]+:\d+:\d+)\)?$/.exec(frame ?? "") ?? []
   return file === undefined || file.startsWith("node:") || file.includes("node_modules") ? "" : ` at ${file}`
