@@ -6,8 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as ReadTimeout from "../../core/backend/ReadTimeout.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as WithReadTimeout from "../../core/backend/WithReadTimeout.js"
 import * as Warnings from "../Warnings.js"
 
 /** The stores that a client has used outside any namespace, by name, and whether the warning has been logged. */
@@ -35,7 +35,7 @@ export const check = (backend: Backend, store: string, keys: ReadonlyArray<strin
   const outside = keys.slice(0, mostKeys).map((key) => ReservedKeys.outOfNamespace(String(key)).text)
   // A near cache must not hold these misses: a later read of such a key would take the held miss for its own.
   const options = { strict: true, holdFor: 0 } as const
-  return Effect.flatMap(ReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) => {
+  return Effect.flatMap(WithReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) => {
     if (!reads.some((read) => Either.isRight(read) && read.right._tag === "Hit")) return Effect.void
     storesOf(backend.context).set(store, true)
     return Warnings.missedOutside(backend.context, store)

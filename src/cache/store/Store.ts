@@ -17,7 +17,7 @@ import * as Internals from "./Internals.js"
 import * as Operations from "./Operations.js"
 import { gets, loads } from "./ReadMethods.js"
 import type { StoreOf } from "./StoreOf.js"
-import { Views } from "./Views.js"
+import { Views } from "./TenantViews.js"
 import { ends, puts } from "./WriteMethods.js"
 
 /**
