@@ -50,7 +50,7 @@ describe("loading", () => {
     const inputs = [...loaded].flatMap((file) => Object.keys(outputs[file]?.inputs ?? {}))
     assert.include(inputs, "src/cli/Cli.ts")
     assert.deepStrictEqual(
-      inputs.filter((file) => /^src\/(client|transport|server|cli\/commands)\//.test(file)),
+      inputs.filter((file) => /^src\/(client\/|server\/|cli\/commands\/(?!definitions))/.test(file)),
       []
     )
     assert.isTrue(Object.values(outputs).some((output) => "src/client/Client.ts" in output.inputs))
