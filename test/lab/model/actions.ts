@@ -92,7 +92,8 @@ const produce = (
   const all = [
     ...fixedTagsOf(entry),
     options.tags === "function" ? tagOfKey(key) : undefined,
-    ...(options.expiry ? tags : [])
+    // In a transaction, a load gives its `dependsOn` straight to the loads around it, even if its store holds no tags.
+    ...(options.expiry || (isPostponed(scene, entry) && scene.loading !== undefined) ? tags : [])
   ]
   const value: H.Value = {
     ...made,
