@@ -70,7 +70,11 @@ const headsAmong =
       .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
       .map(({ age = 0, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
 
-/** Asks each lane for its first notes. This also works on the table of 0.2.0. */
+/**
+ * Asks each lane for its first notes.
+ *
+ * COMPAT(0.2.0, data): Its table has no transaction ids, so a layer that finds it always surveys.
+ */
 export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
   const { awaitsReplicas = true, before, since = 0 } = window ?? {}
   const parts = lanes.map((lane) => ({
