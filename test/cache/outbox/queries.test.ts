@@ -3,6 +3,10 @@ import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Cursor from "../../../src/cache/outbox/apply/Cursor.js"
+import * as Notes from "../../../src/cache/outbox/apply/Notes.js"
+import * as Installation from "../../../src/cache/outbox/check/Installation.js"
+import * as Pool from "../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../src/cache/outbox/connection/Session.js"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
@@ -11,8 +15,10 @@ import {
   count,
   drained,
   fill,
+  hasSessions,
   intercepted,
   isolated,
+  leaveOpen,
   noPolls,
   notes,
   ofUsers,
@@ -118,6 +124,26 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.race(looksAgain, Fiber.await(writer))
         assert.strictEqual(yield* count(), 1)
         yield* Effect.zipRight(run(`delete from ${notes}`), Fiber.join(writer))
+      }).pipe(isolated())
+    )
+
+    it.effect("leases no note of a transaction if another process postpones one of them during the query", () =>
+      Effect.gen(function* () {
+        const rules = [ofUsers("first"), ofUsers("second")]
+        yield* run(Outbox.migration(rules), "insert into users values (1)")
+        const pool = Pool.ofClient(yield* SqlClient.SqlClient)
+        const installation = yield* Installation.reader(undefined, rules)(Session.patient(pool))
+        // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
+        const { glance } = Notes.make(Session.make(pool), installation, "pg_advisory_xact_lock_shared(1)::text")
+        const commit = yield* leaveOpen(
+          "select pg_advisory_xact_lock(1)::text",
+          `update ${notes} set postponed = 1 where rule = 'first'`
+        )
+        const wanted = { since: 0, before: undefined, isLeased: true }
+        const glancing = yield* Effect.fork(glance(["first", "second"], Cursor.start, wanted))
+        yield* Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
+        const { seen, taken } = yield* Fiber.join(glancing)
+        assert.deepStrictEqual([seen?.map(({ postponed }) => postponed), taken], [[null, null], []])
       }).pipe(isolated())
     )
 
