@@ -19,21 +19,21 @@ import * as Effect from "effect/Effect"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
 import type { WatchFileOptions } from "./FileWatch.js"
 import type { Parsed } from "./Parse.js"
+import type { WatchUrlOptions } from "./UrlWatch.js"
 import type { Watched } from "./Watched.js"
-import type { WatchUrlOptions } from "./WatchUrl.js"
 
 export { type Endpoint, parseAddress } from "../../core/model/NodeAddress.js"
 export type { NodeList } from "../../core/model/NodeList.js"
 export type { WatchFileOptions } from "./FileWatch.js"
 export { type Parsed, parse, validate, type Warning } from "./Parse.js"
 export { isUrl, redact } from "./PathOrUrl.js"
+export type { WatchUrlOptions } from "./UrlWatch.js"
 export type { RemovalOptions, Watched } from "./Watched.js"
-export type { WatchUrlOptions } from "./WatchUrl.js"
 
 // These modules are loaded on demand, because they import @effect/platform, which takes as long to load as the whole
 // client.
-const files = /* @__PURE__ */ Effect.promise(() => import("./WatchFile.js"))
-const urls = /* @__PURE__ */ Effect.promise(() => import("./WatchUrl.js"))
+const files = /* @__PURE__ */ Effect.promise(() => import("./PlatformFile.js"))
+const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.js"))
 
 /**
  * Reads the nodes file at a path once. The parser's warnings are logged.

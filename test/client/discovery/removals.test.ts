@@ -3,7 +3,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Layer, Option, Queue, Stream, TestClock } from "effect"
-import * as WatchFile from "../../../src/client/discovery/WatchFile.js"
+import * as PlatformFile from "../../../src/client/discovery/PlatformFile.js"
 import { observe } from "./observe.js"
 
 const all = Arr.makeBy(5, (i) => `10.0.0.${i}`)
@@ -27,7 +27,7 @@ const scripted = Effect.gen(function* () {
       content = text
       return Queue.offer(events, { _tag: "Update", path: "gdb.conf" })
     })
-  const { seen } = yield* Effect.provide(observe(WatchFile.watchFile("/gdb.conf")), platform)
+  const { seen } = yield* Effect.provide(observe(PlatformFile.watchFile("/gdb.conf")), platform)
   yield* TestClock.adjust("1 second")
   /** The lists since the last call, each sorted. */
   const lists = Effect.map(Queue.takeAll(seen), (lists) => Arr.map(Arr.fromIterable(lists), (list) => [...list].sort()))

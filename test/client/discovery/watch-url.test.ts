@@ -7,7 +7,7 @@ import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Fiber, Option, Queue, TestClock } from "effect"
 import { isUrl, redact } from "../../../src/client/discovery/PathOrUrl.js"
-import * as WatchUrl from "../../../src/client/discovery/WatchUrl.js"
+import * as UrlWatch from "../../../src/client/discovery/UrlWatch.js"
 import { listen } from "./listen.js"
 import { observe, unconfirmed } from "./observe.js"
 
@@ -64,7 +64,7 @@ describe.concurrent("watchUrl", () => {
           const { requests, state, url } = yield* server
           const tag = Effect.map(Queue.take(requests), ({ headers }) => headers["if-none-match"])
           state.reply = text("10.0.0.1", '"1"')
-          const { lines, nodes, seen } = yield* observe(WatchUrl.watchUrl(url, patient))
+          const { lines, nodes, seen } = yield* observe(UrlWatch.watchUrl(url, patient))
           assert.deepStrictEqual(nodes, ["10.0.0.1"])
           assert.strictEqual(yield* tag, undefined)
           for (const _ of [1, 2, 3]) {
@@ -87,7 +87,7 @@ describe.concurrent("watchUrl", () => {
       it.scoped("polls every 30 seconds", () =>
         Effect.gen(function* () {
           const { requests, url } = yield* server
-          yield* observe(WatchUrl.watchUrl(url))
+          yield* observe(UrlWatch.watchUrl(url))
           yield* Queue.take(requests)
           yield* TestClock.adjust("29999 millis")
           assert.strictEqual(yield* Queue.size(requests), 0)
@@ -101,7 +101,7 @@ describe.concurrent("watchUrl", () => {
           const { closed, requests, seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
             all.state.reply = text("10.0.0.1\n10.0.0.2", '"1"')
-            return { ...all, ...(yield* observe(WatchUrl.watchUrl(all.url, { timeout: "1000 days" }))) }
+            return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, { timeout: "1000 days" }))) }
           })
           yield* Queue.take(closed)
           state.reply = text("10.0.0.1", '"2"')
@@ -142,7 +142,7 @@ describe.concurrent("watchUrl", () => {
           Effect.gen(function* () {
             const { closed, lines, requests, seen, state, url } = yield* Effect.gen(function* () {
               const all = yield* server
-              return { ...all, ...(yield* observe(WatchUrl.watchUrl(all.url, patient))) }
+              return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, patient))) }
             })
             yield* Queue.takeAll(requests)
             yield* Queue.take(closed)
@@ -157,7 +157,7 @@ describe.concurrent("watchUrl", () => {
             assert.deepStrictEqual(yield* polling(Queue.take(seen)), ["10.0.0.2"])
             assert.deepStrictEqual(Arr.fromIterable(yield* Queue.takeAll(lines)), [])
             state.reply = reply
-            const error = yield* Effect.flip(WatchUrl.watchUrl(url))
+            const error = yield* Effect.flip(UrlWatch.watchUrl(url))
             assert.match(error.message, reason)
             assert.strictEqual(error.file, url)
           }).pipe(Effect.provide(layer))
@@ -169,7 +169,7 @@ describe.concurrent("watchUrl", () => {
           const { closed, requests, state, url } = yield* server
           for (const reply of [() => {}, (response: ServerResponse) => response.write("10.0.0.1")]) {
             state.reply = reply
-            const watching = yield* Effect.fork(Effect.flip(WatchUrl.watchUrl(url)))
+            const watching = yield* Effect.fork(Effect.flip(UrlWatch.watchUrl(url)))
             yield* Queue.take(requests)
             yield* TestClock.adjust("9999 millis")
             assert.isTrue(Option.isNone(yield* Fiber.poll(watching)))
@@ -185,7 +185,7 @@ describe.concurrent("watchUrl", () => {
           const { host, lines, requests, seen, state, url } = yield* Effect.gen(function* () {
             const all = yield* server
             const source = `http://us%65r:s%C3%A9cret@${all.host}/nodes?token=s%2bcret&a=s+cret#s-cret`
-            const watching = observe(WatchUrl.watchUrl(source, patient)).pipe(Effect.withSpan("test"))
+            const watching = observe(UrlWatch.watchUrl(source, patient)).pipe(Effect.withSpan("test"))
             return { ...all, url: source, ...(yield* watching) }
           })
           const request = yield* Queue.take(requests)
@@ -204,7 +204,7 @@ describe.concurrent("watchUrl", () => {
           assert.deepStrictEqual(yield* Queue.take(seen), ["10.0.0.1", "10.0.0.2"])
           state.reply = (response) => response.destroy()
           assert.notMatch(yield* polling(Queue.take(lines)), secret)
-          const error = yield* Effect.flip(WatchUrl.watchUrl(url))
+          const error = yield* Effect.flip(UrlWatch.watchUrl(url))
           for (const shown of [error.message, String(error), JSON.stringify(error), inspect(error, { depth: 9 })]) {
             assert.include(shown, `http://${host}/nodes`)
             assert.notMatch(shown, secret)
@@ -228,7 +228,7 @@ describe.concurrent("watchUrl", () => {
             const { lines, seen, state } = yield* Effect.gen(function* () {
               const all = yield* server
               all.state.reply = text(present)
-              return { ...all, ...(yield* observe(WatchUrl.watchUrl(all.url, patient))) }
+              return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, patient))) }
             })
             state.reply = text(page)
             assert.match(yield* polling(Queue.take(lines)), /; the nodes stay as they are$/)
@@ -243,7 +243,7 @@ describe.concurrent("watchUrl", () => {
           const { lines, nodes, seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
             all.state.reply = (response) => response.setHeader("Content-Type", "text/html").end("maintenance")
-            return { ...all, ...(yield* observe(WatchUrl.watchUrl(all.url, patient))) }
+            return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, patient))) }
           })
           assert.deepStrictEqual(nodes, ["maintenance"])
           assert.match(yield* Queue.take(lines), /a web page names the nodes maintenance: if it is an error page/)
@@ -256,7 +256,7 @@ describe.concurrent("watchUrl", () => {
         Effect.gen(function* () {
           const { seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
-            return { ...all, ...(yield* observe(WatchUrl.watchUrl(all.url, patient))) }
+            return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, patient))) }
           })
           for (const nodes of [["10.0.0.9"], ["blue-1", "blue-2"], ["green-1"], ["green-1", "cache"], ["cache"]]) {
             state.reply = text(nodes.join("\n"))
@@ -276,7 +276,7 @@ describe.concurrent("watchUrl", () => {
           first.state.reply = (response, request) =>
             request.url === "/nodes" ? to("/moved")(response, request) : to(second.url)(response, request)
           second.state.reply = text("10.0.0.2")
-          const { nodes } = yield* WatchUrl.watchUrl(`http://user:s3cret@${first.host}/nodes`)
+          const { nodes } = yield* UrlWatch.watchUrl(`http://user:s3cret@${first.host}/nodes`)
           assert.deepStrictEqual(nodes, ["10.0.0.2"])
           const sent = yield* Effect.forEach([first, first, second], ({ requests }) => Queue.take(requests))
           assert.deepStrictEqual(
@@ -288,7 +288,7 @@ describe.concurrent("watchUrl", () => {
             ]
           )
           second.state.reply = to(second.url)
-          assert.match((yield* Effect.flip(WatchUrl.watchUrl(second.url))).message, /redirects again and again/)
+          assert.match((yield* Effect.flip(UrlWatch.watchUrl(second.url))).message, /redirects again and again/)
         }).pipe(Effect.provide(layer))
       )
 
@@ -298,7 +298,7 @@ describe.concurrent("watchUrl", () => {
           state.reply = (response) => response.end(Buffer.from("\ufeff10.0.0.1\r\n", "utf16le"))
           for (const source of [` ${url}`, `${url}\n`, `"${url}"`, `' ${url} ' `]) {
             assert.isTrue(isUrl(source))
-            assert.deepStrictEqual((yield* WatchUrl.watchUrl(source)).nodes, ["10.0.0.1"])
+            assert.deepStrictEqual((yield* UrlWatch.watchUrl(source)).nodes, ["10.0.0.1"])
           }
         }).pipe(Effect.provide(layer))
       )
@@ -307,7 +307,7 @@ describe.concurrent("watchUrl", () => {
         Effect.gen(function* () {
           const { url } = yield* Effect.scoped(server)
           assert.strictEqual(
-            (yield* Effect.flip(WatchUrl.watchUrl(url))).message,
+            (yield* Effect.flip(UrlWatch.watchUrl(url))).message,
             `${url}: cannot be fetched: ECONNREFUSED`
           )
         }).pipe(Effect.provide(layer))
@@ -329,7 +329,7 @@ describe.concurrent("watchUrl", () => {
           return HttpClientResponse.fromWeb(request, response)
         })
       )
-      const { message } = yield* WatchUrl.watchUrl("https://config.example/nodes").pipe(
+      const { message } = yield* UrlWatch.watchUrl("https://config.example/nodes").pipe(
         Effect.flip,
         Effect.provideService(HttpClient.HttpClient, client)
       )
@@ -352,7 +352,7 @@ describe.concurrent("watchUrl", () => {
         "ftp://secret.example/",
         "secret"
       ]) {
-        const { message } = yield* Effect.flip(WatchUrl.watchUrl(url))
+        const { message } = yield* Effect.flip(UrlWatch.watchUrl(url))
         assert.strictEqual(message, "nodes URL: not a valid http or https URL")
       }
     }).pipe(Effect.provide(FetchHttpClient.layer))
