@@ -6,7 +6,7 @@ import { shown } from "../../core/model/shown.js"
 
 /**
  * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is
- * stored.
+ * stored. Where the value cannot be stored, as in a transaction, the effect is interrupted instead.
  *
  * @category errors
  * @since 0.1.0

@@ -198,8 +198,8 @@ export class Transport extends Context.Tag("effect-ghostdb/Transport")<
     /**
      * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or
      * reset, before its requests fail: the node may have been restarted. It is called with `isIdle` when this side
-     * closed the last connection because it was idle: a later restart of the node goes unnoticed. A transport that
-     * cannot detect this never calls it.
+     * closed a connection because it was idle: a later restart of the node may go unnoticed. A transport that cannot
+     * detect this never calls it.
      */
     readonly connect: (
       settings: TransportSettings,

@@ -87,8 +87,8 @@ export const addressProblem = (address: string): string | undefined => {
 }
 
 /**
- * The host and the port of an address, `defaultPort` if the address has none. The address must be valid: {@link parse}
- * or {@link validate} has accepted it.
+ * The host and the port of an address, `defaultPort` if the address has none. The address must be valid, which means
+ * that `NodesFile.parse` or `NodesFile.validate` has accepted it.
  *
  * @category reading
  * @since 0.1.0
