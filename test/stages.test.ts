@@ -43,7 +43,7 @@ it("every stage runs for each change or at night, and CONTRIBUTING has a row for
   expect(scheduled.filter((stage) => !text(".github/CONTRIBUTING.md").includes(`\n| \`${stage}\``))).toEqual([])
 })
 
-it("the table of laboratories names the stages that start each, and only three have neither a stage nor a figure", () => {
+it("the table of laboratories names the stages that start each, and each has a stage or a figure", () => {
   const bodies = [...script.matchAll(/^stage_([\w-]+)\(\) [{(]$(.*?)^[})]$/gms)]
   const startersOf = (name: string) => {
     const command = new RegExp(`npm run (lab -- )?${name}( |$)`, "m")
@@ -60,8 +60,7 @@ it("the table of laboratories names the stages that start each, and only three h
     })
   )
   expect(rows).toMatchObject(laboratories.map(({ name }) => ({ name, started: startersOf(name) })))
-  const tools = rows.filter(({ hasFigure, hasTests, started }) => started === "" && !hasTests && !hasFigure)
-  expect(tools.map(({ name }) => name)).toEqual(["plants", "mutate", "real"])
+  expect(rows.filter(({ hasFigure, hasTests, started }) => started === "" && !hasTests && !hasFigure)).toEqual([])
 })
 
 it("a quick file that grows beyond its share is reported", () => {

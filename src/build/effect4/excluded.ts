@@ -30,7 +30,6 @@ export const files: Readonly<Record<string, string>> = {
   "test/lab/bench/": "compares the main line with other clients",
   "test/lab/real/": "runs the main line on real servers",
   "test/lab/package/": "packs the main line",
-  "test/lab/mutants/": "mutates the main line",
   "test/released/": "the main line's releases",
   "test/redis/adapters.test.ts":
     "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
