@@ -54,13 +54,16 @@ export interface Namespace {
   readonly getMany: (
     keys: ReadonlyArray<string>
   ) => Effect.Effect<Array<Option.Option<unknown>>, NoMoreServers | KeyError>
-  /** Stores a value, or says why it was not stored. The old value is then removed. */
+  /** Stores a value. If the value cannot be stored, it removes the old one, and returns the reason. */
   readonly set: (
     key: string,
     value: unknown,
     ttl: number
   ) => Effect.Effect<Unstored | undefined, NoMoreServers | KeyError>
-  /** A value that cannot be stored removes the old one, and the log says why. The last entry for a key counts. */
+  /**
+   * Stores several values. One that cannot be stored removes the old value, and the log says why. If a key is given
+   * twice, its last entry counts.
+   */
   readonly setMany: (entries: ReadonlyArray<Given>) => Effect.Effect<void, NoMoreServers | KeyError>
   readonly remove: (key: string) => Effect.Effect<void, NoMoreServers | KeyError>
   readonly clear: Effect.Effect<void, NoMoreServers | KeyError>
@@ -68,7 +71,10 @@ export interface Namespace {
 
 type Given = readonly [key: string, value: unknown, ttl: number]
 
-/** A value that JSON cannot represent exactly, or that the server has not taken. */
+/**
+ * A value that was not stored. `isJson` is false if JSON cannot represent it exactly, and true if the server refused
+ * it.
+ */
 export interface Unstored {
   readonly key: string
   readonly isJson: boolean
@@ -107,8 +113,8 @@ const entryOf = ({ key, ttl, value }: Write, generation: string, now: number): E
 const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => writes.map(({ key }) => key)
 
 /**
- * The generation of an entry that marks a refused value. No version has this id, so the entry is a miss for all
- * readers.
+ * The generation of the placeholder entry that `afterRefusal` leaves when a write is refused. No real generation has
+ * this id, so the entry is a miss for all readers.
  */
 const refusedMark = "refused"
 
@@ -143,17 +149,23 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
         )
       : self
 
-  /** Runs a command on keys by the rules of all invalidations. */
+  /**
+   * Runs a write or a removal of keys through `Invalidation.run`. With `isOwed`, the keys are removed later if an
+   * outage or an interruption cuts the command short.
+   */
   const invalidating = <A>(keys: ReadonlyArray<string>, isOwed: boolean, send: (via: Backend) => Results<A>) =>
     Invalidation.run({ ...source, backend: client, kind: "entries", keys }, { isOwed }, (via) =>
       send(FailOpen.strict(via))
     )
 
-  // A failed removal is retried only if values are refilled. Otherwise a value may have no other copy, and a retry
-  // could remove one that another process has set since.
+  // A failed removal is retried only with `isRefilled`, where values can be loaded again. Otherwise a value may have no
+  // other copy, and a retry could remove one that another process has set since.
   const remove = (key: string) => Effect.asVoid(Batch.only(invalidating([key], isRefilled, (via) => via.delete([key]))))
 
-  /** Sends a failed `clear` that waits for its retry. Sent later, it would invalidate the values that are set now. */
+  /**
+   * Runs before a write: if a failed `clear` is waiting for its retry, this sends it at once. Sent later, it would also
+   * invalidate the values that are about to be set.
+   */
   const catchUp = Fibers.withCaller((fiber) => {
     const keys = [space.generation]
     const waits = () =>
@@ -164,7 +176,10 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
       : Effect.void
   })
 
-  /** Takes fences for the keys that a fiber has missed, since it may load them now. */
+  /**
+   * Records a refill for each key that a fiber has missed, since it may load and set the key next. Each gets a fence,
+   * which makes that write fail if the key changes meanwhile. `found` is the generation that the read found, if any.
+   */
   const beginRefills = Effect.fnUntraced(function* (
     refills: Refills,
     fiber: Fiber.RuntimeFiber<unknown, unknown>,
@@ -216,7 +231,10 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
     return orElse(nothing, Fibers.withCaller(get))
   }
 
-  /** The server's entries that have the same values as these writes, by key. One that cannot be read is left out. */
+  /**
+   * Reads the keys of these writes, and returns the writes whose value the server already has. `isValid` says that the
+   * entry is current, and `outlives` that it also lasts longer than the write's TTL. Unreadable entries are left out.
+   */
   const sameEntries = Effect.fnUntraced(function* (writes: ReadonlyArray<Write>) {
     const [version, ...reads] = yield* backend.getMany([space.generation, ...keysOf(writes)], {
       fresh: true
@@ -233,10 +251,11 @@ export const make = (db: GhostDBService, space: ReservedKeys.Space, { isRefilled
   })
 
   /**
-   * Handles values whose fenced write was refused. It invalidates the entries that differ from them, and the loads in
-   * flight, which may have read what these values replace. Those loads are then refused in turn. If each refusal
-   * removed the key, overlapping loads would never store again. So the refused value is left as a mark, and a load with
-   * the same value finds nothing left to do.
+   * Handles writes that were refused because their key had been written since the miss. It invalidates the entries that
+   * have other values, and the loads in flight, which may have read what these values replace. Those loads are then
+   * refused in turn, so if each refusal removed the key, overlapping loads would never store again. Instead, the
+   * refused value is left in a placeholder entry (`refusedMark`), and a refused load with the same value changes
+   * nothing.
    */
   const afterRefusal = Effect.fnUntraced(function* (refused: ReadonlyArray<Write>, now: number) {
     const same = yield* sameEntries(refused)

@@ -1,6 +1,7 @@
 /**
- * The generation of an adapter's store: a version like a tag's, which every entry records. There is only one for each
- * store, so it has no TTL. No two generations are alike, so removing it invalidates all entries.
+ * The generation of an adapter's store is an id that every entry records, and an entry is valid only while that id is
+ * current. It is stored like a tag's version, but without a TTL, since each store has only one. No id is used twice, so
+ * removing the generation invalidates all entries.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -25,7 +26,8 @@ export const readOrMake = (backend: Backend, key: string): Effect.Effect<string,
     const version = TagState.expired(TagState.unknown, now, Infinity)
     const entry = TagVersions.entryOf(key, version, now)
     if ((yield* Batch.only(backend.add([entry]))) === "STORED") return version.id
-    // Another process has just made one, or the reply was lost. Otherwise the stored value is not a version.
+    // The `add` has not reported success: another process has just made a generation, or the reply was lost. If there
+    // is still none, the key holds some other value, which is overwritten.
     const other = of(yield* backend.get(key, { fresh: true }))
     return other ?? (yield* Effect.as(Batch.only(backend.put([entry])), version.id))
   })

@@ -35,8 +35,8 @@ export interface PersistenceOptions {
  * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during
  * a `clear` is lost with the other values.
  *
- * What a fiber sets after it found no value may have been loaded, as by `PersistedCache`, or be new. If
- * another process has written something else since, either may be the older one, and the key is left without a value.
+ * A value that a fiber sets after a miss may be a loaded one, as with `PersistedCache`, or a new one. If another
+ * process has written a different value since the miss, either value may be the older, so the key is left without one.
  *
  * @category constructors
  * @since 0.1.0

@@ -31,8 +31,8 @@ export class NotCounted extends Data.TaggedError("NotCounted")<{ readonly messag
 export type CountError = NoMoreServers | KeyError | NotCounted
 
 /**
- * A link stays for at least this many milliseconds, so that a process that has read the version before it still
- * collides with it.
+ * A link (the entry that holds a version's successor) stays for at least this many milliseconds, so that the `add` of a
+ * process that has just read the older version still fails.
  */
 const linksStay = 5000
 
@@ -43,7 +43,10 @@ const maxPause = 500
 /** The fewest attempts before a change is given up, even if the process was held up until its deadline. */
 const minTries = 5
 
-/** How many links are followed beyond the heads when a server takes a count over. Other clients may keep adding more. */
+/**
+ * The most links that `latest` follows from the newest head, when a server takes over the counting. There is a limit
+ * because other clients may keep adding links.
+ */
 const maxLag = 3
 
 export const headOf = (key: string, number: number) => `${key}:head${number % 2}`
@@ -53,7 +56,10 @@ const pauseOf = (key: string) => `${key}:pause`
 const later = (a: Version | undefined, b: unknown): Version | undefined =>
   isVersion(b) && b.number > (a?.number ?? 0) ? b : a
 
-/** Reads both heads of a key, and the `others`. Returns the newer head, followed by the values of the `others`. */
+/**
+ * Reads a count's two heads, the entries that hold its recent versions, together with the keys in `others`. Returns the
+ * newer version, followed by the values of the `others`.
+ */
 const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
   backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
     Effect.flatMap((results) => fromEither(Either.all(results))),
@@ -63,14 +69,16 @@ const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =
     })
   )
 
-/** A link that this process has added. */
+/** A link that this process has added: the count's `key`, the key of the link's `entry`, and its version's `number`. */
 interface Link {
   readonly key: string
   readonly entry: string
   readonly number: number
 }
 
-/** Removes the links whose versions the heads have reached. The other links expire by their TTL. */
+/**
+ * Deletes the links that readers do not need, since a head has the same or a later version. The others expire by TTL.
+ */
 const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
   Effect.forEach(
     Object.entries(Arr.groupBy(links, ({ key }) => key)),
@@ -110,12 +118,16 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
     return Effect.asVoid(Fibers.forkIn(scope)(sweeping))
   }
 
-  /** Tries to store the successor of a version that was read at `readAt`. Returns it, or the version to go on from. */
+  /**
+   * Tries to store `next` as the successor of the version `from`, which was read at `readAt`. Returns `next` if this
+   * process has won, and otherwise the later version from which to try again.
+   */
   const append = Effect.fnUntraced(function* (key: string, from: Version | undefined, next: Version, readAt: number) {
     const entry = linkOf(key, from)
     const ttl = ttlForServer(Math.max(0, next.count.until - (yield* Clock.currentTimeMillis)))
     const result = yield* write("add", entry, next, ttl)
-    // The entry tells who has won, not the result: a reply may be lost, and GhostDB's own servers may accept two adds.
+    // The link is read back to see who has won, since the result of `add` is not reliable: a reply may be lost, and
+    // GhostDB's own servers may accept two adds.
     const [head, link] = yield* read(backend, key, entry)
     const isOwn = isVersion(link) ? link.id === next.id : result === "STORED"
     if (!isOwn) {
@@ -154,7 +166,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
       if (version === next) return found
       readAt = triedAt
       const time = Fibers.now(clock)
-      // It asks the others to pause, since a process that is slower than they are would otherwise never win.
+      // A process that keeps losing asks the others to pause, since it would never win if it is slower than they are.
       if (tries > 0 && time - tryingSince > patience) {
         const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
         yield* write("put", pauseOf(key), until, 1)

@@ -7,8 +7,9 @@ import { type Counter, type CountRequest, onServer } from "../../core/model/Rate
 import { headOf, type RateCounts } from "./RateCounts.js"
 
 /**
- * Returns a function that counts calls on a key, and gives undefined if the key's server cannot. It must not be called
- * for a key while it runs for that key. `deadline` is how long a command takes at most, in milliseconds.
+ * Returns a function that has the server count calls on a key, and gives undefined if the key's server cannot count.
+ * Calls of that function for the same key must not overlap. `deadline` is how long a command takes at most, in
+ * milliseconds.
  */
 export const make = (counter: Counter, { latest }: RateCounts, deadline: number) => {
   const sender = crypto.randomUUID().slice(-12)
@@ -18,7 +19,7 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
   const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
     const lead = serverTime - (yield* Clock.currentTimeMillis)
     const version = yield* latest(key)
-    // A count that has never been the server's goes by the clients' clocks.
+    // A count that no server has ever kept has its times by the clients' clocks, so they are shifted to the server's.
     const inherited = version && {
       id: version.id,
       first: version.first,

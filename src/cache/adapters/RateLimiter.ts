@@ -20,7 +20,7 @@ export interface RateLimiterOptions {
  * memory.
  *
  * - Redis and this package's nodes count by their own clock, in one round trip. Calls of a process on one key at the
- *   same time share a request. The limit makes no difference.
+ *   same time share a request. The cost does not depend on the limit.
  * - On GhostDB's own servers, on earlier nodes, and where scripts are forbidden, each process counts by its own `Clock`.
  *   A call that takes tokens then needs four round trips, and two more whenever another process is first.
  * - The counts are entries of a cache: if servers lose them (a restart, a failover, full memory, `flush`), their tokens
@@ -53,5 +53,6 @@ export const layerStore = ({
  * @since 0.1.0
  */
 export const layer = (options?: RateLimiterOptions): Layer.Layer<RateLimiter.RateLimiter, never, GhostDB> =>
-  // Effect's own layer is a constant: two of these would be one limiter, with the first one's prefix.
+  // `Layer.fresh` is needed because Effect memoizes its layer: two calls would share one limiter, with the first
+  // prefix.
   Layer.provide(Layer.fresh(RateLimiter.layer), layerStore(options))

@@ -16,7 +16,7 @@ import * as RateCountsOnServer from "./RateCountsOnServer.js"
 interface Request {
   readonly key: string
   readonly tokens: number
-  /** The time that one token stands for. */
+  /** The time in which one token is refilled. */
   readonly refillRate: Duration.Duration
   readonly limit: number | undefined
   readonly allowOverflow?: boolean
@@ -42,7 +42,7 @@ const closed = Effect.suspend(() => new RateCounts.NotCounted({ message: "the ra
 
 export interface Options {
   readonly prefix: string
-  /** The forms of the two algorithms that the installed version of Effect has. */
+  /** `window` and `bucket` choose the variants of the two algorithms that match the installed version of Effect. */
   readonly window: "growingWindow" | "window"
   readonly bucket: "bucket" | "restingBucket"
 }
@@ -154,7 +154,7 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
       }
       const counted = run(space.entry(key), take)
       if (!backend.failsOpen) return counted
-      // In an outage, a call is answered as the first one on its key.
+      // In an outage, a client that fails open answers as if the key had no count yet.
       return Effect.catchIf(counted, Outage.isOutage, (error) =>
         Effect.as(Outage.record(backend.context, error), RateCount.take(take, undefined, 0)[0])
       )

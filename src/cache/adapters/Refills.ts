@@ -1,13 +1,19 @@
 /**
- * Values that a program loads by itself, as `PersistedCache` does: it finds nothing under a key, and the same fiber
- * sets the key a moment later. Another process may have written it meanwhile, and then the value may be an old one.
+ * Tracks refills. In a refill, a program loads a value by itself, as `PersistedCache` does: a fiber misses a key, and
+ * sets it a moment later. Another process may have written the key meanwhile, and then the fiber's value may be
+ * outdated.
  */
 import type * as Fiber from "effect/Fiber"
 import type { Target } from "../flight/Fill.js"
 
-/** The fence and the generation that a fiber got when it missed a key. */
+/**
+ * What a fiber got when it missed a key: a fence, which makes its later write fail if the key has changed since, and
+ * the store's generation.
+ */
 export interface Refill extends Target {
-  /** The value belongs to the namespace's generation at the time of the miss. */
+  /**
+   * The store's generation at the time of the miss. The value is stored under it, so a later `clear` invalidates it.
+   */
   readonly generation: string
 }
 

@@ -39,7 +39,7 @@ export interface CachedOptions<
   readonly store: Store<Request.Request.Success<Req>, E, R, X, G, Written, K>
   /** The key of a request in the store. Requests with the same key count as equal. */
   readonly key: (request: Req) => Types.NoInfer<K>
-  /** 0: do not store successes. Default: the store's. */
+  /** How long successes are stored; with 0, they are not. Default: the store's `ttl`. */
   readonly ttl?: Ttl | ShortText | undefined
 }
 
@@ -113,7 +113,8 @@ export const cached: {
     )
     return Effect.contextWith((context: Context.Context<GhostDB | R>) => {
       const group = ResolverBatch.groupOf(Context.get(context, GhostDB), store, () => Callers.ofContext(context))
-      // A resolver that was made earlier must still run in the transaction of its caller, and for that one's tenant.
+      // The caller's context is merged in, so that a resolver that was made earlier still runs in the caller's
+      // transaction and for the caller's tenant.
       return (
         RequestResolver.mapInputContext(resolver, (caller: Context.Context<never>) => Context.merge(caller, context))
           // This identity is equal for all requests of one traversal, so that they form a batch.
@@ -124,8 +125,8 @@ export const cached: {
 )
 
 /**
- * Marks a resolver that tenants or loads share. It gets one batch for each namespace, and all loads that have asked it get
- * the tags that it reads or names with `dependsOn`. On Effect 3 that holds for every resolver, so this returns its
+ * Marks a resolver that tenants or loads share. It gets one batch for each namespace, and all loads that have asked it
+ * get the tags that it reads or names with `dependsOn`. On Effect 3 that holds for every resolver, so this returns its
  * argument. A program needs it once it moves to Effect 4.
  *
  * @example
@@ -180,7 +181,10 @@ const complete = <Req extends Request.Request<unknown, unknown>>(
     { discard: true }
   )
 
-/** Answers the requests of one moment together, from the store or the resolver behind it. */
+/**
+ * Makes the function that collects concurrent requests into one batch, and answers them from the store or else from the
+ * resolver `self`. `isInLoad` says that the requesters run inside the loads of other entries.
+ */
 const batched = <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends Expiry, G, K>(
   self: RequestResolver.RequestResolver<Req>,
   { store, ttl }: CachedOptions<Req, E, R, X, G, K>,

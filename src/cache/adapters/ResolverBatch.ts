@@ -81,7 +81,8 @@ export const transactionOf = (context: Context.Context<never>, store: AnyStore):
   Internals.of(store)?.transactional === false ? undefined : Transaction.of(context)?.id
 
 /**
- * Names a caller's namespace and its part in an audit. A batch runs in one fiber, so its requesters must agree in both.
+ * A text that identifies a caller's namespace and the audit that it runs in, if any. A batch runs in one fiber, so only
+ * callers with the same text may share one.
  */
 export const roleOf = ({ auditing, namespace }: Caller.Caller): string =>
   `${namespace.owner}:${Callers.nameOf(auditing)}`

@@ -34,16 +34,17 @@ const start = Effect.fnUntraced(function* (options: StatsOptions) {
   }
   const report = Effect.ignore(yield* Reports.writer(yield* tag, Math.max(3 * millis, minute)))
   yield* Effect.addFinalizer(() => Effect.exit(Fibers.timeoutOption(report, 1000)))
-  // Processes that start together must not write the list together again and again.
+  // The delay is random, so that processes which start together do not keep writing the shared list of reports at the
+  // same moment.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
   yield* Fibers.forkScoped(Effect.forever(next))
 })
 
 /**
- * Leaves `GhostDB.storeStats` in the cache, by a `put` and a `get` in each interval, and when the layer ends, which
- * waits a second for that at most. The reports hold no keys or values. A process counts until a minute after its last
- * report, or three intervals. Several of these layers on one client leave one report. An outage fails nothing. An
- * invalid interval is a defect.
+ * Publishes this process's `GhostDB.storeStats` in the cache, with a `put` and a `get` in each interval. It reports
+ * once more when the layer ends, and waits at most a second for that. The reports hold no keys or values. A process is
+ * shown until a minute after its last report, or three intervals if that is longer. Several of these layers on one
+ * client leave one report. An outage fails nothing. An invalid interval is a defect.
  *
  * @example
  * import { Layer } from "effect"

@@ -21,7 +21,8 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
         for (const one of Audited.clientsOf(test)) yield* Leftovers.beforeTest(test, one)
         const exit = yield* Effect.exit(Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load })))
         test.isEnding = true
-        // A test that has failed may have stopped between a write and its invalidation.
+        // Entries are checked only after a success, since a failed test may have stopped between a write and its
+        // invalidation.
         if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* Leftovers.afterTest(test, one)
         findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {

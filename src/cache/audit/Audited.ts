@@ -24,7 +24,7 @@ export interface Test {
   isEnding: boolean
 }
 
-/** A call whose load can run again after its caller has gone. */
+/** A remembered call of a store, whose load the audit can run again after the caller has gone. */
 export interface Read {
   /** The test whose fiber made the call, if any. */
   readonly test: Test | undefined
@@ -64,7 +64,7 @@ export const end = (test: Test): void => void running.delete(test.findings)
 
 export const isRunning = (test: Test | undefined): boolean => test !== undefined && running.has(test.findings)
 
-/** Whether the process has a test or an audited client. Every read that loads asks this. */
+/** Whether the process has any running `auditAll` or any audited client. Every read that may load calls this. */
 export const areAbout = (): boolean => running.size > 0 || audited.size > 0
 
 /** The test that a fiber belongs to. A server that was started in one test has none once that has ended. */
@@ -106,7 +106,9 @@ export const concerned = (client: Audited, auditing: Auditing | undefined): Read
   return users.length > 0 ? users : innermost()
 }
 
-/** Gives findings to the tests that they concern. If none runs, they are logged, since a server may swallow the defect. */
+/**
+ * Gives findings to the tests that they concern. If none runs, they are logged, since a server may swallow the defect.
+ */
 export const report = (
   client: Audited,
   auditing: Auditing | undefined,

@@ -14,12 +14,15 @@ import * as Alarm from "./Alarm.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
-/** A client runs at most `loads` rounds at a time. `audits` also counts the audits that pause between two rounds. */
+/**
+ * A client's limits. At most `loads` audits reload their keys at a time, and at most `audits` exist, including those
+ * that pause between two reloads.
+ */
 const most = { loads: 4, audits: 256 }
 
-/** These times are in milliseconds. */
+/** How long audits pause, in milliseconds. */
 const pauses = {
-  /** The second round comes late enough for a time stamp in seconds to have changed. */
+  /** The pause before an audit's second reload. It is long enough for a time stamp in seconds to have changed. */
   beforeSecondRound: 1100,
   /**
    * After an audit's load has failed, the store's audits stop for this long. The failure of a caller's own load does
@@ -36,7 +39,7 @@ const pauses = {
 /** The audits of one client. Its times are those of the monotonic clock. */
 class Audits {
   count = 0
-  /** This counts the rounds that run, or wait for their turn. */
+  /** How many audits are reloading their keys, or waiting for their turn to do so. */
   rounds = 0
   readonly inTurn = Effect.unsafeMakeSemaphore(most.loads).withPermits(1)
   /** The entries that are being audited, so that a popular one has a single audit at a time. */
@@ -55,7 +58,10 @@ const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Roun
   return Fibers.now(clock) < (auditsOf(context).storesStoppedUntil.get(store) ?? -Infinity)
 }
 
-/** Starts an audit of these hits, unless the client already runs as many audits or rounds as it may. */
+/**
+ * Starts an audit of these hits, unless the client is at one of its limits in `most`. `visited` has the keys that are
+ * already audited for the same call, so that a recursive load does not audit them again.
+ */
 export const start = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   hits: ReadonlyArray<Suspect>,
@@ -75,7 +81,10 @@ export const start = <A, E, R>(
     return suspects.length === 0 ? Effect.void : new Audit(subject, audits, suspects, visited).start()
   }).pipe(Effect.uninterruptible)
 
-/** One audit of some hits. The client's `awaitIdle` waits for its rounds, but not for the pauses between them. */
+/**
+ * One audit of some hits, in up to three rounds that each load the keys again. The client's `awaitIdle` waits for the
+ * rounds, but not for the pauses between them.
+ */
 class Audit<A, E, R> {
   /**
    * The times at which the remaining rounds are due. They are set when the first round ends, and each later round
@@ -106,7 +115,10 @@ class Audit<A, E, R> {
     })
   }
 
-  /** Waits for the rounds that run, pauses until the next is due, and starts it, for as long as suspects are left. */
+  /**
+   * Waits for `task`, which runs the current rounds, then sleeps until the next round is due and starts it. This
+   * repeats for as long as some entries still differ from their loads.
+   */
   #goOnAfter(task: Fiber.RuntimeFiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fibers.stay(Fiber.await(task)), (exit) => {
       const due = this.#due?.[0]

@@ -40,7 +40,8 @@ export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): Rea
     else if (Array.isArray(cached) && Array.isArray(first)) {
       const lists = loads.filter(Array.isArray)
       if (lists.some(({ length }) => length !== first.length)) return
-      // A query without an order may give the same rows in another one each time.
+      // A query without `ORDER BY` may return the same rows in a different order each time, so the order is then
+      // ignored.
       const isShuffled = !isSteady && lists.every((list) => asBag(list) === asBag(first))
       if (isShuffled ? asBag(cached) !== asBag(first) : cached.length !== first.length) paths.push(path)
       else if (!isShuffled) visitAll(cached.keys())

@@ -13,21 +13,25 @@ import type { Suspect } from "./Suspect.js"
 const briefSleep = 100
 
 /**
- * The rounds that follow a difference. Before each, `pause` milliseconds of real time pass, which changes a time stamp
- * from outside Effect. In the last round the load's sleeps are shortened less (`fullSleep`), since the difference may
- * come from a timeout that has cut a real query short.
+ * The second and third reload, which run if the first has shown a difference. Before each, `pause` milliseconds of real
+ * time pass, so that a time stamp from outside Effect changes. The load's sleeps of up to `fullSleep` milliseconds are
+ * not shortened. That limit is higher in the last round, since the difference may come from a shortened timeout that
+ * has cut a real query short.
  */
 const laterRounds = [
   { pause: 2, fullSleep: briefSleep },
   { pause: 1100, fullSleep: 5000 }
 ]
 
-/** An entry that does not record its time counts as this many milliseconds old, which changes a time stamp in seconds. */
+/**
+ * The age in milliseconds that is assumed for an entry without a recorded time. It is just over a second, so that a
+ * load on a clock that is set back by it gives another time stamp in seconds.
+ */
 const defaultAge = 1001
 
 export interface Options extends Pick<Round.Options, "onFailure" | "visited"> {
   readonly findings: Array<Error>
-  /** False if no caller has asked for the entries. */
+  /** True if a caller got the entries as hits, and false if they are checked at the end of a test. */
   readonly isServed: boolean
 }
 
@@ -71,7 +75,8 @@ export const check = <A, E, R>(
     for (const { fullSleep, pause } of laterRounds) {
       if (suspects.length === 0) return
       yield* Clocks.real().sleep(Duration.millis(pause))
-      // A test's clock stands still, so only a load at the time of the entry shows which parts are time stamps.
+      // The load's clock is set back to when the entry was made. A test's clock stands still, so only this shows which
+      // parts of the value are time stamps.
       const past = forLoads(subject.clock, ageOfOldest(subject, suspects), fullSleep)
       suspects = yield* round(suspects, past, true)
     }
@@ -88,7 +93,10 @@ const ageOfOldest = <A, E, R>(
   return Number.isFinite(earliest) ? clock.unsafeCurrentTimeMillis() - earliest : defaultAge
 }
 
-/** The clock of an audit's loads. Its wall time is `shift` milliseconds behind. */
+/**
+ * Makes the clock for an audit's loads. Its wall time is `shift` milliseconds behind `clock`. On a test clock, sleeps
+ * take real time, and those longer than `fullSleep` milliseconds are shortened.
+ */
 const forLoads = (clock: Clock.Clock, shift: number, fullSleep: number): Clock.Clock =>
   Clocks.derive(
     clock,

@@ -23,8 +23,8 @@ import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
 
 /**
- * Of the entries that earlier tests left, a test also checks at most this many: the latest ones that the program, and
- * not only a declared table, must invalidate. Checking all would make a suite's time quadratic.
+ * How many entries from earlier tests a test also checks. They are the latest ones that the program must invalidate by
+ * hand, and not only through a declared table. Checking all would make a suite's time quadratic.
  */
 const inherited = 50
 
@@ -67,8 +67,9 @@ export const remember = <A, E, R>(
   })
 
 /**
- * Whether only declared tables invalidate an entry, so that no writer can forget to. Any other tag, a written key of its
- * store, or a store that need not declare all its tables shows that the program also invalidates by hand.
+ * Whether an entry is invalidated only through declared tables, so that no writer can forget to invalidate it. That is
+ * not so if it has any other tag, if the program has written a key of its store, or if the store need not declare all
+ * its tables.
  */
 const isLeftToTables = <A, E, R>(
   { written }: Audited.Audited,
@@ -149,8 +150,8 @@ export const beforeTest = (test: Audited.Test, client: Audited.Audited): Effect.
   })
 
 /**
- * Adds the outdated entries that a test has read to its findings. Of the tests that use a client at the same time, the
- * last to end also checks the entries of no running test.
+ * Checks the entries that a test has read, and adds the outdated ones to its findings. If several tests use a client at
+ * the same time, the last to end also checks the entries that belong to no running test.
  */
 export const afterTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
   Effect.gen(function* () {

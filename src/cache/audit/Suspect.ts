@@ -11,7 +11,10 @@ import * as KeyOrder from "../keys/KeyOrder.js"
 import type { Call } from "../lookup/Call.js"
 import * as Compare from "./Compare.js"
 
-/** What a load has given for a key. A `"Failure"` is one that the store would cache, and any other is an `"Error"`. */
+/**
+ * The result of an audit's load for one key. `"Failure"` is an error that the store would cache, and `"Error"` any
+ * other.
+ */
 export interface Content {
   readonly _tag: StoredEntry["_tag"] | "Error"
   readonly json: unknown
@@ -36,7 +39,10 @@ export const suspectOf = (found: Found, entry: StoredEntry): Suspect => ({
 
 type Store<A, E, R> = Pick<Call<A, E, R>, "entries" | "settings">
 
-/** Adds the result of a load, which is undefined for a key that was left out. It says whether the entry still differs. */
+/**
+ * Records a load's result in the suspect, and returns whether its entry still differs from all loads. `exit` is
+ * undefined if the load left the key out.
+ */
 export const differsAfter = <A, E, R>(
   store: Store<A, E, R>,
   suspect: Suspect,
@@ -80,7 +86,7 @@ const pathsOf = <A, E, R>(
   const { entry, loads } = suspect
   const kind = loads[0]?._tag
   if (loads.some(({ _tag }) => _tag !== kind)) return Effect.succeed([])
-  // A failure and an absence both say that there is no value.
+  // Different kinds of result count only if one is a value, since a failure and an absence both mean "no value".
   if (kind !== entry._tag) return Effect.succeed(kind === "Value" || entry._tag === "Value" ? whole : [])
   const paths = Compare.differences(
     entry.json,
@@ -90,7 +96,7 @@ const pathsOf = <A, E, R>(
   return kind === "Value" && mayDiffer ? pathsOfDecoded(store, suspect) : Effect.succeed(paths)
 }
 
-/** Compares the values that callers get, which may be equal although their JSON is not. */
+/** Like `pathsOf`, but compares the decoded values that callers get, which may be equal although their JSON is not. */
 const pathsOfDecoded = <A, E, R>(
   { entries, settings }: Store<A, E, R>,
   { entry, key, loads }: Suspect
@@ -104,12 +110,15 @@ const pathsOfDecoded = <A, E, R>(
     const [own, ...others] = yield* Effect.forEach([cached, ...fresh], (value) =>
       Effect.map(entries.encode(key, value), JsonValue.copy)
     )
-    // The order of a Set or a Map does not count. In JSON they are lists, which only their lengths tell from others.
+    // The order within a Set or a Map is ignored. In JSON they are plain lists, so every list that has the size of one
+    // of the value's Sets or Maps is sorted.
     const { sizes } = KeyContents.of(cached)
     const sorted = (json: unknown) => KeyOrder.sorted(json, sizes, () => true)
     const paths = Compare.differences(own, others)
     if (paths.length > 0 && Compare.differences(sorted(own), others.map(sorted)).length > 0) return paths
-    // The equivalence may see a difference that the JSON hides, as when encryption changes all of it each time.
+    // The JSON shows no difference, but it can hide one, as when encryption gives different JSON for every load. If the
+    // user's `equivalence` finds the fresh values equal to each other, and none equal to the cached value (checked
+    // above), the whole entry is reported.
     const loadsAgree =
       equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
     return loadsAgree ? whole : []

@@ -26,7 +26,7 @@ export interface Answer {
   readonly unknown: ReadonlyMap<string, string>
 }
 
-/** The database of an outbox. The cache layer knows no SQL client, so the outbox brings this. */
+/** What an audit needs from a database. The cache layer knows no SQL client, so an outbox provides this. */
 export interface Database {
   /** Runs an effect, and `onStatement` in the fiber of each statement that it sends. */
   readonly observe: <A, E, R>(
@@ -66,7 +66,10 @@ export const note = (loads: EnclosingLoads.Loads, text: string, parameters: Read
 const noteOfFiber = (text: string, parameters: ReadonlyArray<unknown>) =>
   Effect.map(EnclosingLoads.current, (loads) => note(loads, text, parameters))
 
-/** Runs the user's effect of a load, and then checks its statements. If no test is there to fail, the load dies. */
+/**
+ * Runs `effect`, the user's load function, and then checks that it has declared all tables that its statements read. A
+ * finding fails the tests concerned, or makes the load die if no test is running.
+ */
 export const check = <A, E, R, B>(
   client: Audited.Audited,
   call: LoadCall<A, E, R>,
@@ -82,7 +85,8 @@ export const check = <A, E, R, B>(
   const judge = (exit: Exit.Exit<B, E>) =>
     Effect.gen(function* () {
       const declared = [...(load.tables ?? [])]
-      // A load that declares no table has either forgotten to, or its store is invalidated in another way.
+      // A load that declares no table is excused if the program writes or deletes the store's keys itself, since the
+      // store is then invalidated by hand.
       const isExcused = () => declared.length === 0 && client.written.has(store)
       if (isExcused()) return
       if (declared.length === 0 && (!hasTables || hasOtherMeans(call, keys, load, databases))) return

@@ -1,4 +1,4 @@
-/** What a near cache and its channel say to each other. */
+/** The messages by which near caches learn of other processes' writes, and the channel that carries them. */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 
@@ -13,7 +13,8 @@ export type Invalidation =
   /** The entries with these tags were invalidated. */
   | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined }
   /**
-   * All entries. If it is `silent`, nothing is told from then on until the next `All`, and a near cache holds nothing.
+   * Drop all entries. `silent` means that the channel reports no writes until the next `All`, so a near cache holds
+   * nothing meanwhile.
    */
   | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined }
 
@@ -36,7 +37,8 @@ export interface Invalidations {
 }
 
 /**
- * A message that also says how long a near cache may answer without another message, in milliseconds of the monotonic
- * clock. After a process has stood still, its reads may come before its timers and sockets.
+ * An invalidation with a deadline. `until` is the time, in milliseconds of the monotonic clock, after which a near
+ * cache must not answer unless another message has come. The channel cannot rely on a timer for that: after a process
+ * has been paused, its reads may run before its timers and sockets.
  */
 export type Timed = Invalidation & { readonly until?: number | undefined }

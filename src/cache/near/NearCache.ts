@@ -97,7 +97,7 @@ export interface NearCacheStats {
  * @since 0.1.0
  */
 export interface NearCacheService {
-  /** Since the layer was built. */
+  /** The hits and misses since the layer was built, and the current number of entries. */
   readonly stats: Effect.Effect<NearCacheStats>
   /** The estimated size of all entries, in bytes: see `maxBytes`. */
   readonly bytes: Effect.Effect<number>
@@ -126,7 +126,7 @@ export interface NearCacheService {
  * @since 0.1.0
  */
 export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache, NearCacheService>() {
-  /** Invalid options are a defect. */
+  /** Makes the layer that puts a near cache in front of the provided `GhostDB`. Invalid options are a defect. */
   static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
     return Layer.scopedContext(
       Effect.gen(function* () {
@@ -185,8 +185,8 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     if (!isNotified) return
     if (read._tag === "Miss") {
       if (read.isOutage === true || read.isUnread === true) return
-      // A miss is held without its fence, which would be too old for a later load. The miss of a tag's version keeps
-      // its fence, which names the node's epoch.
+      // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
+      // load. The miss of a tag's version keeps its fence, which names the node's epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
       else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)
       return
@@ -232,16 +232,18 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
         ClientMetrics.nearCacheHits.unsafeUpdate(1, registry)
       }
       if (!withTimeLeft || found?._tag !== "Hit") return found
-      // A near cache above this one would otherwise hold the entry beyond its end.
+      // The hit carries its remaining time, so that a near cache above this one does not hold it any longer.
       return new Hit(found.value, entries.timeLeft(key))
     },
     missed: (count: number) => {
-      // The reply to an earlier request may be from before a write.
+      // While writes go unreported, a read must not join an earlier request, whose reply may be from before a write.
       if (!isNotified) requests.writeAll()
       misses += count
       ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
     },
-    /** Notes that a write has ended. Without a result, a node may still carry it out. */
+    /**
+     * Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out.
+     */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key)
       if (result === undefined) entries.distrust(key, 2 * deadline)
@@ -267,7 +269,8 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     ...NearCommands.make(backend, { ...tier, publish: invalidations.keys }),
     admin: { ...admin, flush },
     isNear: true,
-    // The near cache may answer differently from the client that a wrapper beneath it spreads.
+    // `spreads` is cleared, so that nobody takes the client beneath the wrapper for this back end: the near cache may
+    // answer differently.
     wrapper: backend.wrapper && { spreads: undefined }
   })
   return { near, nearCache: tier.nearCache }

@@ -10,7 +10,7 @@ import type { Ttl } from "../../core/model/Ttl.js"
 import * as NearReads from "./NearReads.js"
 
 export interface Tier extends NearReads.Tier {
-  /** Notes that a write has ended. Without a result, a node may still carry it out. */
+  /** Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out. */
   readonly written: (key: string, result: string | undefined, ttl: Ttl | undefined) => void
   /** Tells other processes of written keys. */
   readonly publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
@@ -52,7 +52,7 @@ const drop = (
     if (typeof key !== "string") continue
     const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
     tier.written(key, result && Either.getOrUndefined(result), ttl)
-    // A version that a load has made invalidates nothing.
+    // A tag's version that a load has created invalidates nothing, so other processes are not told of it.
     if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
   }
   return tier.publish(keys)
@@ -70,8 +70,8 @@ const drop = (
  */
 const onWrapper = (backend: Backend, tier: Tier): Commands => {
   /**
-   * The only client whose entries are held, since entries are held by key alone. It is the client that the wrapper
-   * spreads, or else the first client that the wrapper calls.
+   * The context of the only client whose entries are held, since entries are held by key alone. If the wrapper was made
+   * as `{ ...client, get }`, it is that client, and otherwise the first client that the wrapper calls.
    */
   let home = backend.wrapper?.spreads?.context
   const nears = new WeakMap<Backend, Backend>()
@@ -85,8 +85,8 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     return near
   }
   /**
-   * Adds the option `beneathWrapper`, which another near cache above this one may have set already. `onReach` runs when
-   * a client is reached.
+   * Adds the option `beneathWrapper`, and chains it to one that a near cache above this one may have set. `onReach`
+   * runs when the command arrives at a real client, rather than at a further wrapper.
    */
   const beneath = <O extends WriteOptions>(options: O | undefined, onReach: () => void) => ({
     ...options,
@@ -120,7 +120,8 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
           isDropped = true
         })
       )
-      // A wrapper may write outside the caller's fiber, where the option does not reach.
+      // If the write did not pass through the near cache beneath the wrapper, its keys are dropped here. That happens
+      // when a wrapper writes in another fiber, which the option `beneathWrapper` does not reach.
       return Effect.onExit(sent, (exit) => (isDropped ? Effect.void : drop(tier, targets, options, exit)))
     })
   )

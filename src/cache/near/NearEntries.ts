@@ -18,7 +18,9 @@ export interface NearEntries {
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
   readonly distrust: (key: string, lifetime: number) => void
-  /** Sets the lifetime of an entry that has just been written: it is not held longer than that. */
+  /**
+   * Records the TTL of an entry that has just been written, so that later reads of it are not held beyond its expiry.
+   */
   readonly willLive: (key: string, lifetime: number) => void
   /** Makes `find` give nothing from this time of the monotonic clock on. */
   readonly answerUntil: (time: number) => void
@@ -53,7 +55,7 @@ export const sizeOf = (json: Json): number => {
   return bytes
 }
 
-/** A near cache without entries. */
+/** Makes an empty set of entries. `lifetime` is the longest time that any entry is held. */
 export const make = (
   { capacity, lifetime, maxBytes }: { readonly capacity: number; readonly maxBytes: number; readonly lifetime: number },
   now: () => number
@@ -77,7 +79,8 @@ export const make = (
       const time = now()
       if ((distrusted.get(key) ?? time) > time) return
       const end = ends.get(key) ?? Infinity
-      // Real servers expire late. If they still have the entry, this read has restarted its TTL.
+      // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
+      // the entry, this read has restarted its TTL.
       if (end <= time) ends.delete(key)
       const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
       // A decoded value takes about as much memory as its JSON.

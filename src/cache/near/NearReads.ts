@@ -23,7 +23,7 @@ import type { NearRequests } from "./NearRequests.js"
 /** The near cache's entries and the operations on them. */
 export interface Tier {
   readonly requests: NearRequests
-  /** The held value of a key; counts a hit if there is one. */
+  /** The held value of a key, which counts as a hit. With `withTimeLeft`, it also says how much longer it is held. */
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
   /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
@@ -36,8 +36,8 @@ export interface Tier {
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
 /**
- * The options of a read, which is fresh inside a load. The load would otherwise store an outdated value from the near
- * cache for all processes and for its whole TTL.
+ * Adds `fresh: true` to the options of a read inside a load, so that it bypasses the near cache. The load would
+ * otherwise store an outdated value from the near cache for all processes and for its whole TTL.
  */
 const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
   caller !== undefined && EnclosingLoads.of(caller).length > 0 ? { ...options, fresh: true } : options
@@ -50,14 +50,14 @@ export const make = (backend: Backend, tier: Tier): Reads => {
 
   const fetch = (keys: ReadonlyArray<string>, options: ReadManyOptions = {}): Results<Read> => {
     const { fresh, isGuess, readTimeout, strict } = options
-    // Guesses only go along with a request that is needed.
+    // Keys that the caller only might need (`isGuess`) get no request of their own, and are left unread.
     if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
     const hasGuesses = isGuess !== undefined
     const sentAt = tier.now()
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
-      // A fresh read must not share an older request. Other reads share only a request that fails as theirs would, and
-      // only a read with guesses can do with a tag that is left unread.
+      // A fresh read shares no request, since that may be older than the read. Other reads share one only if they
+      // handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be left unread.
       variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt),
       ask: (asked, onFound) => {
@@ -108,7 +108,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   }
 }
 
-/** An expected error of the command is the key's result. */
+/** Turns a request's exit into a key's result: a typed error becomes a `Left`, and any other failure is passed on. */
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
     onSuccess: (value) => Effect.succeed(Either.right(value)),

@@ -25,12 +25,12 @@ interface RequestBatch {
 /** A request for one key. */
 interface NearRequest {
   readonly key: string
-  /** Distinguishes requests for a key that must not be shared. A request without a variant is never shared. */
+  /** Only reads of a key with the same variant share a request. A request without a variant is never shared. */
   readonly variant: string | undefined
   readonly batch: RequestBatch
   /** Called with the request when it has its result. */
   readonly listeners: Set<(request: NearRequest) => void>
-  /** The key was written meanwhile. */
+  /** True if the key was written while this request was in flight, so that its result is not held. */
   detached: boolean
   found: GetResult | undefined
 }
@@ -38,7 +38,7 @@ interface NearRequest {
 /** How to read keys from nodes. */
 export interface NearQuery {
   readonly variant: string | undefined
-  /** Holds what a request has found, unless its key was written meanwhile. */
+  /** Stores a request's result in the near cache. It is not called if the key was written meanwhile. */
   readonly hold: (key: string, read: Read) => void
   /** Reads keys from nodes and reports each result, possibly more than once. */
   readonly ask: (keys: ReadonlyArray<string>, onFound: (index: number, found: GetResult) => void) => Effect.Effect<void>
@@ -55,7 +55,8 @@ export class NearRequests {
   /** The results for the keys, in their order. Joins requests in flight; all other keys are read together. */
   get(keys: ReadonlyArray<string>, { ask, hold, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
     const { context } = this
-    // Where work can vanish with the request that started it, nothing is shared. Such a read needs no fiber of its own.
+    // Requests are not shared if the platform may drop work when the HTTP request that started it ends
+    // (`isolatesCallers`), or if they have no variant. Such a read runs in the caller's fiber.
     const isAlone = context.isolatesCallers || variant === undefined
     return Effect.uninterruptibleMask((restore) => {
       const batch: RequestBatch = { requests: [], callers: 0, fiber: undefined }
@@ -115,7 +116,10 @@ export class NearRequests {
     return request
   }
 
-  /** Called when a caller has its results or stops waiting. */
+  /**
+   * Counts a caller out of its batches when it has its results or stops waiting. A batch without callers is
+   * interrupted.
+   */
   #leave(batches: ReadonlySet<RequestBatch>): Effect.Effect<void> {
     return Effect.forEach(
       batches,

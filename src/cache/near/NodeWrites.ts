@@ -1,4 +1,4 @@
-/** Hears from one node which keys anybody writes there. `server/node/RecentWrites.ts` is the node's side. */
+/** Polls one node for the keys that any client writes there. `server/node/RecentWrites.ts` is the node's side. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -9,19 +9,23 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 /** For how long a reply is trusted, in milliseconds from when its request was sent. */
 export const trustTime = 950
 
-/** The least time between two requests: the writes to a busy node are told together. */
+/** The least time between two requests, in milliseconds, so that a busy node reports many writes in one reply. */
 const gap = 25
 
 /** The pause, in milliseconds, before a node is asked again that is silent or cannot report its writes. */
 const retryTime = 500
 
-/** What a source of writes says. */
+/**
+ * The outcome of asking a node, or the notice board, for recent writes. `"Silent"` means that it gave no usable answer.
+ */
 export type Report =
   | {
       readonly _tag: "Told"
       /** The written keys, or `null` for all keys. */
       readonly keys: ReadonlyArray<string> | null
-      /** How long near caches may answer without more news, in milliseconds of the monotonic clock. */
+      /**
+       * The time, in milliseconds of the monotonic clock, until which near caches may answer without a further report.
+       */
       readonly until: number
       /** The nodes that do not know yet what a fallback node has written in their place. */
       readonly owed: ReadonlyArray<string>
@@ -30,7 +34,10 @@ export type Report =
   /** The node answers, but has no command that reports its writes. */
   | { readonly _tag: "Unable" }
 
-/** Reports each reply of a node, and each failure. `check` lets the client find out whether the node is dead. */
+/**
+ * Asks a node for its writes in an endless loop, and passes each reply and each failure to `report`. `check` runs after
+ * a failure, and lets the client find out whether the node is dead.
+ */
 export const listen = (
   line: Line,
   node: string,

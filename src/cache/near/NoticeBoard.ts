@@ -1,7 +1,8 @@
 /**
- * Where nodes cannot tell of writes, near caches tell each other: in one entry, which lists the keys of the last
- * seconds. Each process reads it again and again, and writes it while a notice of its own is missing there. So it needs
- * no atomic command and no common clock, and the entry may be lost at any time.
+ * Lets near caches tell each other of their writes where the nodes cannot report them. The board is one cache entry
+ * with a list of notices, each naming the keys that a process wrote in the last few seconds. Each process polls the
+ * entry, and rewrites it whenever one of its own notices is missing. So the board needs no atomic command and no common
+ * clock, and the entry may be lost at any time.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -38,7 +39,7 @@ interface Notice {
 const sizeOf = (keys: Keys): number => keys?.reduce((size, key) => size + key.length + 3, 0) ?? 0
 
 export class NoticeBoard {
-  /** The writes of this process that are in no notice yet. */
+  /** The keys that this process has written and not yet put into a notice, or `null` for all keys. */
   #waiting: Set<string> | null = new Set()
   #characters = 0
   /** The notice that was written last, until it is seen on the board. */
@@ -69,7 +70,7 @@ export class NoticeBoard {
     return Effect.forever(Effect.zipRight(this.#visit(), pause))
   }
 
-  /** Tells of the last writes of a process that ends, unless the board is out of reach. */
+  /** Posts the last writes of a process that is ending, in at most `tries` visits, unless the board is out of reach. */
   leave(tries = 5): Effect.Effect<void> {
     return Effect.suspend(() => {
       const isDone = this.#waiting?.size === 0 && this.#posted === undefined
@@ -100,7 +101,10 @@ export class NoticeBoard {
     return Effect.catchAll(visit, () => silent)
   }
 
-  /** Returns the keys of others' notices that are new. */
+  /**
+   * Records the notices on the board as seen, and returns the keys of the new ones from other processes. If this
+   * process's last notice is missing, its keys are queued again.
+   */
   #read(board: ReadonlyMap<string, Keys>, now: number): ReadonlyArray<Keys> {
     const news: Array<Keys> = []
     for (const [id, keys] of board) {
@@ -115,7 +119,7 @@ export class NoticeBoard {
     return news
   }
 
-  /** What this process has to write in place of the board, if anything. */
+  /** The list of notices that this process should write as the new board, or undefined if no write is needed. */
   #next(board: ReadonlyMap<string, Keys>, now: number) {
     const current = [...this.#seen].filter(([, { until }]) => until > now)
     const notices = current.map(([id, { keys }]) => ({ id, keys }))

@@ -1,6 +1,6 @@
 /**
- * A channel for near caches that is made of the live nodes, and of a notice board while a node cannot report its
- * writes.
+ * An invalidation channel for near caches that asks each live node which keys were written there. While a node cannot
+ * report its writes, the near caches tell each other through a shared entry (`NoticeBoard.ts`).
  */
 import * as DateTime from "effect/DateTime"
 import * as Deferred from "effect/Deferred"
@@ -17,30 +17,34 @@ import type { Invalidation, Invalidations, Timed } from "./Channel.js"
 import { listen, type Report, trustTime } from "./NodeWrites.js"
 import { NoticeBoard } from "./NoticeBoard.js"
 
-/** The last reports of the nodes and of the board, and what follows from them for near caches. */
+/** Keeps the last report of writes from each node and from the notice board, and turns them into invalidations. */
 class Sources {
   /** The last report of each live node; undefined before its first. */
   readonly nodes = new Map<string, Report | undefined>()
   board: Report | undefined
   readonly listeners = new Set<(invalidation: Invalidation) => void>()
-  /** Whether anything had to be dropped since this flag was last reset. */
+  /**
+   * Whether a message has told near caches to drop entries since `make` finished setting the channel up. A near cache
+   * that subscribes later has missed that message, so it is first told to drop everything.
+   */
   hasDropped = false
-  /** How long near caches may answer; undefined while they must hold nothing. */
+  /** The time of the monotonic clock until which near caches may answer; undefined while they must hold nothing. */
   until: number | undefined
 
   get needsBoard(): boolean {
     return [...this.nodes.values()].some((report) => report?._tag === "Unable")
   }
 
-  /** The report that counts for each node. */
+  /** The last report of each node, with the notice board's report in place of a node that cannot report its writes. */
   get reports(): ReadonlyArray<Report | undefined> {
     return Array.from(this.nodes.values(), (report) => (report?._tag === "Unable" ? this.board : report))
   }
 
-  /** Tells near caches of written keys, `null` for all, and of what the reports say now. */
+  /** Recomputes `until` from the reports, and sends it to the near caches with the written `keys` (`null` for all). */
   update(keys: ReadonlyArray<string> | null): void {
     const wasTold = this.until !== undefined
-    // A live node that a fallback node still owes a handoff has old values. Only reads make a client bring it up to
+    // A live node has old values while a fallback node has not yet handed over the writes that it took in that node's
+    // place. Near caches hold nothing meanwhile, because only reads that reach the nodes make a client bring it up to
     // date.
     const isBehind = (node: string) => this.nodes.get(node)?._tag === "Told"
     const ends = this.reports.flatMap((report) =>
@@ -75,7 +79,8 @@ const streamOf = (sources: Sources): Stream.Stream<Invalidation> =>
       const offer = (invalidation: Invalidation) => void Queue.unsafeOffer(queue, invalidation)
       yield* Effect.addFinalizer(() => Effect.sync(() => sources.listeners.delete(offer)))
       sources.listeners.add(offer)
-      // A near cache may hold values a moment before it listens.
+      // A near cache may hold values a moment before it subscribes, so it drops everything if it may have missed a
+      // message.
       offer(sources.message(sources.hasDropped ? null : []))
       return Stream.fromQueue(queue)
     })
@@ -122,7 +127,8 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     let routes: string | undefined
     const follow = Effect.fnUntraced(function* (topology: Topology) {
       if (routes === routesOf(topology)) return
-      // Notices may have gone to a node that others did not read.
+      // The board's entry may have moved to another node, where others have not read this process's notices. So it
+      // posts a notice for all keys.
       if (usesBoard) board.add(null)
       routes = routesOf(topology)
       const live = new Set(topology.live.map(({ node }) => node))

@@ -84,7 +84,8 @@ export interface LayerOptions extends OutboxOptions {
   /** How often the layer looks for notes when nothing wakes it. Default 200 milliseconds. */
   readonly pollInterval?: DurationLike | ShortText | undefined
   /**
-   * A client of each replica that values are loaded from. A note stays until it was applied after all of them had it.
+   * An SQL client for each replica that values are loaded from. A note is kept until all replicas have received it, and
+   * is then applied once more.
    */
   readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined
 }
@@ -161,9 +162,10 @@ export const rule = <C extends Columns = Record<never, never>, K = never>(option
   misuse.named("Outbox.rule", options.name, () => Rules.make(options))
 
 /**
- * Declares a table that loads depend on, with the columns by which they can narrow that. It is also the table's rule,
- * for {@link migration} and {@link layer}. Name the table and its columns as PostgreSQL does, without quotes. The
- * columns' values appear in the cache's keys, so give a token the kind `"secret"`. Throws if the arguments are invalid.
+ * Declares a table that loads depend on, with the columns by which a load can depend on only some rows. The result is
+ * also the table's rule, for {@link migration} and {@link layer}. Name the table and its columns as PostgreSQL does,
+ * without quotes. The columns' values appear in the cache's keys, so give a token the kind `"secret"`. Throws if the
+ * arguments are invalid.
  *
  * @example
  * import * as Outbox from "effect-ghostdb/Outbox"
@@ -181,9 +183,9 @@ export const table = <const C extends TableColumns = Record<never, never>>(
 ): Table<C> => misuse.named("Outbox.table", name, () => DeclaredTable.make(name, columns ?? ({} as C), options))
 
 /**
- * Says which rows the enclosing load is about to read, so that a change of one of them invalidates its entry, and the
- * entries that are made of that. Call it before the query. Outside a load it does nothing. If no {@link layer} of this
- * process watches one of the tables, the value is not stored, and the log says so.
+ * Says which rows the enclosing load is about to read, so that a change of one of them invalidates the load's entry,
+ * and all entries that were computed from that entry. Call it before the query. Outside a load it does nothing. If no
+ * {@link layer} of this process watches one of the tables, the value is not stored, and the log says so.
  *
  * @example
  * import { SqlClient } from "@effect/sql"
@@ -235,7 +237,9 @@ const schemaOf = ({ schema }: OutboxOptions): string | undefined => {
 const firstOfEach = (rules: ReadonlyArray<Rule>) =>
   rules.filter(({ name }, at) => rules.findIndex((other) => other.name === name) === at)
 
-/** Checks the rules. A table may be there twice, as when two modules list it. */
+/**
+ * Checks the rules and drops duplicates. A declared table may be listed twice, as by two modules, but no other rule.
+ */
 const checkRules = (rules: ReadonlyArray<Rule>): ReadonlyArray<Rule> => {
   if (!Array.isArray(rules) || !rules.every((rule) => typeof rule?.entriesOf === "function")) {
     throw illegal("it takes an array of what Outbox.rule returns, or Outbox.table")
@@ -361,14 +365,15 @@ export const layer: {
       const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation })
       const query = Session.make(pool)
       const watch = yield* Watch.make({ query, option: schema, rules, read, health, installation, onChecked })
-      // A migration may move or upgrade the table while this process runs.
+      // The queries are made anew for each use, since a migration may move or upgrade the table while this process
+      // runs.
       const notesOf = (session: Session.Session) => () => Notes.make(session, watch.current(), watch.roughStamp)
       const shared = { targets, health, watch, notes: notesOf(query) }
       const replicas = databases.replicas.map((replica) => notesOf(Session.make(replica.pool)))
       const lanes = Lanes.make({ ...shared, ask: Replicas.make(replicas, health, yield* Effect.scope) })
       const drain = yield* Drain.make({ lanes, health, pollInterval })
       for (const loop of [drain.run, watch.run, health.watch]) {
-        // Each poll would otherwise be a trace of its own.
+        // The loops are not traced, since each poll would be a trace of its own.
         yield* Fibers.forkScoped(Effect.withTracerEnabled(loop, false))
       }
       const { leave, wake } = drain
@@ -384,8 +389,8 @@ export const layer: {
       const silent = () => watch.current().silent
       yield* Waking.start({ sql, listen: options.listen, pollInterval, rules: names, silent, wake })
       if (installation.declared.size === 0) return
-      // Changes that were made while no process ran would otherwise reach the first reads too late, and a short program
-      // not at all.
+      // The start waits for the changes that were made while no process ran. Otherwise the first reads would get old
+      // values, and a short program would end before it had applied those changes.
       const started = yield* Fibers.forkScoped(start(waits.all))
       yield* RealTime.timeoutOption(Fiber.await(started), longestStart)
     })
@@ -395,10 +400,10 @@ export const layer: {
 }
 
 /**
- * Ends when everything that was committed before it is applied, whoever wrote it, so that the next read sees it. With
- * `replicas`, it also waits for those. It fails if the cache or the database cannot be reached, if it gets no further
- * for five seconds, or if no {@link layer} runs in this process. In a tracked transaction it takes effect after the
- * end.
+ * Waits until the cache is invalidated for everything that was committed before this call, whoever wrote it, so that
+ * the next read sees it. With `replicas`, it also waits until they have the changes. It fails if the cache or the
+ * database cannot be reached, if it makes no progress for five seconds, or if no {@link layer} runs in this process. In
+ * a tracked transaction it returns at once, and the wait happens when the transaction has ended.
  *
  * @example
  * import { SqlClient } from "@effect/sql"

@@ -16,7 +16,7 @@ export const run = <Tx, A, E, R>(
   const transaction = (onSuccess: () => void) =>
     Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
-        // These services are how a store in the body learns of the transaction.
+        // The body runs with this fiber's services, through which its stores learn of the transaction.
         const runPromiseExit = Runtime.runPromiseExit(yield* Effect.runtime<R>())
         const interruption = new AbortController()
         const { signal } = interruption
@@ -46,7 +46,8 @@ export const run = <Tx, A, E, R>(
         }
         const finished = finish()
         const end = Effect.promise(() => finished)
-        // An interrupted caller waits for the end too: the promise would go on, and might commit after the removals.
+        // An interrupted caller still waits for the library's promise, since the transaction would otherwise go on, and
+        // might commit after the cache removals were sent.
         const stop = Effect.zipRight(
           Effect.sync(() => interruption.abort()),
           end
@@ -54,7 +55,8 @@ export const run = <Tx, A, E, R>(
         return yield* Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
       })
     )
-  // Nothing tells a savepoint from a second transaction, so each call counts as a transaction of another database.
+  // A nested call may be a savepoint or a separate transaction, and nothing tells which. So each call passes a new
+  // object as its database, and counts as a separate transaction.
   return Effect.suspend(() => {
     let hasSucceeded = false
     const onSuccess = () => {

@@ -73,10 +73,13 @@ const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<un
     })
   )
 
-/** A statement is an effect, a fragment of other statements, and has further effects and a stream as its members. */
+/**
+ * Wraps a statement in a proxy that calls the hook however it is run: as an effect, through one of its `ways`, or as a
+ * stream. The proxy still works as a fragment of other statements. Any other value is returned as it is.
+ */
 const withHook = (hook: Hook, made: unknown): unknown => {
   if (!Effect.isEffect(made) || bare in made) return made
-  // Whatever a client makes that is an effect is a statement.
+  // Every effect that an SQL client returns from a template or from `unsafe` is a statement.
   const statement = made as unknown as Statement & { readonly stream: Stream.Stream<unknown, unknown> }
   return new Proxy(followed(hook, [statement], made), {
     has: (effect, key) => key === bare || key in effect || key in statement,

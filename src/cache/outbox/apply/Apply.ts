@@ -32,9 +32,10 @@ export interface Outcome {
 }
 
 /**
- * Runs a step for each rule in turn, because a rule's values may be made of the values of earlier rules. A step tells
- * whether the cache could be reached. After an outage the remaining steps run together, since each might wait for the
- * deadline. Their order is restored when their notes are applied again.
+ * Runs `step` for each item in the order of the rules, because a rule's values may be computed from those of earlier
+ * rules. A step returns whether it could reach the cache, and the result says whether all could. After an outage the
+ * remaining steps run concurrently, with `isInOrder` false, since each might wait for the deadline. Their order is
+ * restored when their notes are applied again.
  */
 export const inOrder = <A, E>(
   items: ReadonlyArray<A>,

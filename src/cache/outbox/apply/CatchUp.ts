@@ -1,8 +1,8 @@
 /**
- * Applies notes for writers who wait for them. One such catch-up is called a run. Its first query takes the notes if
- * they are few, and it takes any others in batches, as a poll does. It waits for notes that other processes have
- * leased. A process that has taken a note without a lease may still apply it later (L20). Callers share a run if it has
- * not begun yet.
+ * Applies notes for writers who wait for them. One such catch-up is called a run. A run's first query takes the notes
+ * if they are few; otherwise it takes them in batches, as a poll does. It waits for notes that other processes have
+ * leased. A process that has taken a note without a lease may still apply it a second time later (L20 in the
+ * specification). Callers share a run if it has not begun yet.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -26,7 +26,10 @@ const patience = 5000
  */
 const [firstPause, longestPause] = [2, 50]
 
-/** For how many milliseconds a transaction's run waits for the previous run, which may have a large change to apply. */
+/**
+ * For how many milliseconds a catch-up for transactions waits for the previous one before it starts anyway. The
+ * previous one may have a large change to apply.
+ */
 const longestTurn = 100
 
 export interface Settings {
@@ -68,8 +71,9 @@ const catchUp = ({ deleteApplied, lanes, leave }: Settings, since: number, isTho
       const now = sight.found.map(({ lane, place }) => (lane.isPostponed ? "" : place)).join()
       let { hasProgressed } = settled
       let outage = settled.outage?.message
-      // Postponed notes are tried too, since perhaps only another process could not reach the cache. But they may wait
-      // for a node that is down, which ends the run, so a transaction's new notes come first.
+      // Postponed notes are tried too, since the process that postponed them may be the only one that cannot reach the
+      // cache. But they may wait for a node that is down, which ends this catch-up. So unless `isThorough`, they are
+      // tried only when no new notes are left.
       const fresh = sight.found.filter(({ lane }) => !lane.isPostponed)
       const wanted = isThorough || fresh.length === 0 ? sight.found : fresh
       yield* inOrder(sight.needsWork && outage === undefined ? wanted : [], (found) =>
@@ -106,7 +110,10 @@ export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "c
     const { health, lanes, leave, watch } = settings
     const message = "a writer has not waited for its notes, which are left to the next poll"
 
-    /** Starts a fiber that begins runs one after the other, and gives a function that joins the next run. */
+    /**
+     * Starts a fiber that runs one `catchUp` after the other. It returns a function by which a writer joins the next
+     * one, for the transactions from the id `since` on.
+     */
     const runner = (isThorough: boolean) =>
       Effect.gen(function* () {
         const isWanted = yield* Effect.makeLatch(false)

@@ -15,7 +15,9 @@ export interface Cursor {
   readonly open: ReadonlyArray<number>
 }
 
-/** The transactions that had not ended: the ids in `running`, and all ids from `next` on. */
+/**
+ * A PostgreSQL snapshot, which tells the transactions that had not ended: the ids in `running`, and all from `next` on.
+ */
 export interface Snapshot {
   readonly next: number
   readonly running: ReadonlyArray<number>

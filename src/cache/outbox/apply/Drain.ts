@@ -54,7 +54,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     let nextSweep = -Infinity
 
     /**
-     * Waits until the lanes of earlier rules have finished their batches, but at most `retryDelay`, in case one hangs.
+     * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
+     * hangs.
      */
     const afterEarlier = ({ earlier, isPostponed }: Lane) => {
       const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
@@ -132,8 +133,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
           lanes.rewind()
         }
         yield* Effect.catchAllCause(poll, (cause) => {
-          // A sweep follows a failure, since the next answer may come from another server, whose transactions have
-          // other ids.
+          // A failure brings the next poll from the start of the queues forward, since the next answer may come from
+          // another server, whose transactions have other ids.
           nextSweep = isSweep ? Fibers.now(clock) + sweepRetry : Math.min(nextSweep, Fibers.now(clock) + sweepRetry)
           return Effect.all([health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay), isWaiting.open])
         })

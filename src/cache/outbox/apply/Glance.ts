@@ -6,7 +6,9 @@
 import * as Names from "../declare/Names.js"
 import type * as Cursor from "./Cursor.js"
 
-/** A glance sees this many notes at most. If there are more, it tells nothing about them. */
+/**
+ * The most notes that one glance reports. If it finds more, the caller discards the list and searches queue by queue.
+ */
 export const most = 200
 
 /** A note that a glance has seen. `NotesTable.ts` explains the columns. */
@@ -36,8 +38,9 @@ export const byId = (notes: string, low: string, high: string, condition: string
 const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /**
- * The ranges of note ids that a cursor covers, as the parameter `$1` of {@link query}. The second range covers the ids
- * from the table's sequence, which the notes of a migration have. Such ids say nothing of their transactions.
+ * The ranges of note ids that a cursor covers, as the parameter `$1` of {@link query}. The second range has the
+ * positive ids, which come from the table's sequence and belong to notes that a migration has written. Such ids say
+ * nothing about a note's transaction.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
@@ -71,10 +74,10 @@ export const json = (more: { readonly age?: string; readonly content?: string })
 export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
 
 /**
- * A query for some columns of the notes that a cursor covers, with one row too many if they are more than {@link most}.
- * A transaction that is still open costs no lookup. The notes of other programs are left out, except those with ids
- * from the sequence. No cursor moves past such ids, so they count towards the limit, or each glance would scan them
- * all.
+ * A query for some `columns` of the notes that a cursor covers. It returns one extra row if there are more than
+ * {@link most}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out, unless
+ * their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the limit;
+ * otherwise each glance would scan them all.
  */
 export const query = (notes: string, { open }: Cursor.Cursor, columns: string, condition: string): string => {
   const first = Names.firstId("place")

@@ -43,17 +43,19 @@ export interface Found {
 export interface Sight {
   /** The lanes that have notes, in the order of the rules. */
   readonly found: ReadonlyArray<Found>
-  /** No transaction with this id or a higher id had ended at the time of the look. */
+  /** No transaction with this id or a higher id had ended when `look` ran its query. */
   readonly next: number
   /** A text that changes when the outbox may have been moved or replaced, which gives its notes other positions. */
   readonly stamp: string
   /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
   readonly hasPlaces: boolean
-  /** What became of the notes that the look has taken for a waiting writer. They are not counted in `found`. */
+  /**
+   * The outcome for the notes that `look` has itself taken and applied for a writer. They are not counted in `found`.
+   */
   readonly settled: Settled
   /**
-   * False if the notes in `found` are few and new. A `look` with a window then takes those without a lease by itself,
-   * and no call of `work` is needed.
+   * Whether the caller must call `work` to apply the notes in `found`. It is false if they are few and none is
+   * postponed, since a `look` with a window then takes them by itself, unless another process has leased them.
    */
   readonly needsWork: boolean
 }
@@ -73,9 +75,11 @@ export interface Lanes {
   readonly look: (window?: Search.Window) => Query<Sight>
   /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
   readonly work: (found: Found, before?: number) => Query<Worked>
-  /** Makes the next look begin at the start of the queues, where it finds notes that no cursor expects. */
+  /**
+   * Resets the cursors, so that the next `look` reads the queues from their start and finds notes behind the cursors.
+   */
   readonly rewind: () => void
-  /** Every transaction that begins from now on gets at least this id. */
+  /** A lower bound for the ids of all transactions that begin after this call. */
   readonly horizon: () => number
 }
 
@@ -92,7 +96,9 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
     const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
     return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
   })
-  /** The cursors are valid for one installation and one set of lanes, which `subject` identifies. */
+  /**
+   * The cursors, and a text (`subject`) that identifies the installation and the set of lanes for which they are valid.
+   */
   let state = { subject: "", cursors: Search.start }
   let { horizon } = watch.current()
   let history: CommitTimes.History = []
@@ -112,8 +118,8 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
     Effect.gen(function* () {
       yield* watch.used
       const { broken, layout, roughStamp, shared, stamp } = watch.current()
-      // If a table's triggers are broken and its queue is shared, the notes there are another program's, and are left
-      // to it.
+      // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
+      // notes there belong to another program.
       const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
       const lanes = all.filter(({ rule }) => !foreign.includes(rule))
       const subject = [stamp, ...foreign].join()
@@ -127,7 +133,7 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       const isLeased = askedAt < busyUntil || window?.before !== undefined
       const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: before.cursors, window, isLeased }))
 
-      // A migration has moved or replaced the outbox, and its old table may be gone.
+      // A changed stamp or a failed query may mean that a migration has moved or replaced the outbox.
       if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : result.left._tag !== "NoAnswer") {
         yield* watch.follow
         if (watch.current().stamp !== stamp) {
@@ -138,7 +144,7 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       }
       if (Either.isLeft(result)) return yield* Effect.fail(result.left)
       const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
-      // After a failover, transactions may have lower ids than before.
+      // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
       if (snapshot.next < least) {
         yield* watch.check
         rewind()
@@ -149,7 +155,8 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
 
       if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
       horizon = Math.max(horizon, snapshot.next)
-      // A look that began earlier must not undo a rewind.
+      // The new cursors are kept only if `state` is unchanged since this call began, so that they cannot undo a
+      // `rewind`.
       if (state === before && cursors !== before.cursors) state = { subject, cursors }
       const ageOf = ({ age, xid }: Notes.Head) =>
         Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)

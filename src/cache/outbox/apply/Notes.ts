@@ -6,7 +6,7 @@ import * as Names from "../declare/Names.js"
 import * as Cursor from "./Cursor.js"
 import * as Glance from "./Glance.js"
 
-/** A batch ends with the note that brings it to this many rows. */
+/** How many changed rows are applied in one batch. Notes are not split, so a batch's last note may exceed this. */
 export const batchSize = 1000
 
 /**
@@ -31,8 +31,8 @@ export interface Note extends Key {
 }
 
 /**
- * A note as the triggers have listed it in a setting of this process's own transaction. Its id alone does not tell it
- * from another note: `RESET ALL` empties that list, and the ids then begin again.
+ * A note of this process's own transaction, as read from the setting in which the triggers list them. `rule` and `data`
+ * are needed to identify it, since `RESET ALL` empties that list, and the ids then repeat.
  */
 export interface Own {
   readonly id: string
@@ -40,7 +40,9 @@ export interface Own {
   readonly data: unknown
 }
 
-/** A rule's queue of new or of postponed notes. There are two, so that neither kind can starve the other. */
+/**
+ * A rule's queue of new notes, or its queue of postponed notes. They are separate so that neither starves the other.
+ */
 export interface Queue {
   readonly rule: string
   readonly isPostponed: boolean
@@ -54,7 +56,9 @@ export interface Kept extends Key {
   readonly error: string | undefined
 }
 
-/** The first note in one of a cursor's ranges, with its transaction and the seconds since it was written. */
+/**
+ * The first note in one of a cursor's ranges: its position in the queue, its transaction's id, and its age in seconds.
+ */
 export interface Head {
   readonly place: number
   readonly xid: number
@@ -85,12 +89,12 @@ export interface Wanted extends Span {
 
 export interface Moment {
   readonly snapshot: Cursor.Snapshot
-  /** The value of `Stamps.rough` in that snapshot. */
+  /** The value of `Stamps.rough` in that snapshot, which changes when a migration alters the outbox. */
   readonly roughStamp: string
 }
 
 export interface Glanced extends Moment {
-  /** The notes, or undefined if the glance has not seen them all. */
+  /** The notes that the query has found, or undefined if they were too many or it may have missed some. */
   readonly seen: ReadonlyArray<Glance.Seen> | undefined
   /** The notes that the glance has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
   readonly taken: ReadonlyArray<Taken & { readonly rule: string }>
@@ -130,8 +134,8 @@ export interface Notes {
   /** Finds the first notes of each part, however many notes there are. */
   readonly heads: (parts: ReadonlyArray<Part>) => Query<Heads>
   /**
-   * Leases the next batch of a queue, from the transaction id `from` on. `earlier` names the rules that come before the
-   * queue's rule.
+   * Leases the next batch of a queue's notes, from the position `from` on. With `before`, only the notes of
+   * transactions with a lower id count. `earlier` names the rules that come before the queue's rule.
    */
   readonly take: (
     queue: Queue & { readonly earlier: ReadonlyArray<string> },
@@ -184,10 +188,10 @@ const noteOf = ({ data, id, noted, replicas }: Stored): Note => ({
 })
 
 /**
- * Two parts of a query, for the transactions of the notes in `next` and the rules in the parameter `$2`: `held` has the
- * transactions with a new note of one of the rules, and `early` has the transactions with a postponed note. Each first
- * asks whether a rule has any such note at all. No index leads from a transaction to its postponed notes, but their ids
- * do.
+ * Two `WITH` queries that keep the order of the rules. They look at the transactions of the notes in `next`, and at the
+ * earlier rules in the parameter `$2`. `held` has the transactions with a new note of such a rule, and `early` those
+ * with a postponed note. Each first asks whether a rule has any such note at all. No index leads from a transaction to
+ * its postponed notes, so `early` finds them by the range of note ids that belongs to the transaction.
  */
 const earlierNotes = (notes: string) => `
   earlier as materialized (
@@ -255,9 +259,9 @@ export const make = (
 
   /**
    * The query that reads the notes of all rules and leases the wanted ones. Here and in `remove`, a comparison that is
-   * always true (`x = x + 0`) makes the planner expect one note, which it then finds by its address. For a list of
-   * addresses, it would scan a table of up to forty pages. A note that another process has changed since the snapshot
-   * is locked at a new address, and holds its transaction back.
+   * always true (`x = x + 0`) makes the planner expect one note, which it then finds by its `ctid`. For a list of
+   * `ctid`s, it would scan a table of up to forty pages. If another process has changed a note since the snapshot, the
+   * note has a new `ctid`, and no note of its transaction is taken.
    */
   const leasing = (cursor: Cursor.Cursor, { before = Cursor.last, since }: Span) => {
     const columns = `${Glance.json({})} as fields, note.ctid as address, xid as writer, size as weight,
@@ -274,7 +278,10 @@ export const make = (
       ) ${glanced(`array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken`)}`
   }
 
-  /** The query that reads the notes of all rules and leases none. With `isWanted`, it also fetches their rows. */
+  /**
+   * The query that reads the notes of all rules and leases none. `isWanted` is true for a waiting writer, who also gets
+   * the content of the notes that it may take. A poll gets their ages instead.
+   */
   const reading = (cursor: Cursor.Cursor, isWanted: boolean) => {
     const isFree = `postponed is null and due <= now() and size <= ${mostRowsUnleased}`
     const fields = Glance.json(
@@ -354,7 +361,7 @@ export const make = (
     },
     take: ({ earlier, isPostponed, rule }, from, before = Cursor.last) => {
       const { filter, order } = queue(isPostponed, { low: `${from}`, high: `${Cursor.last}`, before: `${before}` })
-      // The answer has one row without a note if none is taken.
+      // If no note is taken, the query still returns one row, with a null `id`, to report `is_held`.
       return query<(Stored | { readonly id: null }) & Record<"xid" | "is_early" | "is_held", string>>(
         `with next as (
            select ctid as address, ${size} as size, ${xid} as xid from ${notes}

@@ -26,7 +26,7 @@ export interface Settings {
   readonly watch: Watch
   readonly notes: () => Notes.Notes
   readonly health: Health
-  /** With replicas the notes stay, to be applied again when the replicas have them. */
+  /** If this is true, applied notes are not deleted, so that they are applied again when the replicas have them. */
   readonly hasReplicas: boolean
   /** Tells the loop that drains the outbox that it has notes to retry. */
   readonly leave: Effect.Effect<unknown>

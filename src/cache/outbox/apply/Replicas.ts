@@ -18,8 +18,8 @@ import type { Key, Notes } from "./Notes.js"
 const patience = 100
 
 /**
- * Asks the replicas about some notes. The result gives each note a digit for each replica: 1 if the replica has the
- * note.
+ * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1
+ * if the replica has it. With `isUrgent`, a replica that does not answer within `patience` counts as lacking them all.
  */
 export type Ask = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
 
@@ -28,8 +28,8 @@ const textOf = ({ id, noted }: Key) => `${id} ${noted}`
 const nothing: ReadonlySet<string> = new Set()
 
 /**
- * Makes the function that asks one replica. Nobody waits for a replica whose last answer is overdue or has failed, and
- * such a replica gets one query at a time.
+ * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
+ * one query at a time, and callers wait for it no longer than `patience`.
  */
 const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false

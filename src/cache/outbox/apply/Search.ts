@@ -15,7 +15,7 @@ export interface Window extends Notes.Span {
   readonly awaitsReplicas: boolean
 }
 
-/** Where notes may still be. */
+/** The cursors that tell a search at which transaction ids there may still be notes. */
 export interface Cursors {
   /**
    * The cursor for the query over all rules. It covers the ids of the transactions that wrote the notes, even for
@@ -24,14 +24,14 @@ export interface Cursors {
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
   /**
-   * True if `ofAll` may be far behind. A poll then begins with a survey, because a glance from there would step over all
-   * the notes of other programs.
+   * True if `ofAll` may be far behind. A poll then asks lane by lane (`survey`), because the query over all rules would
+   * have to step over all the notes of other programs.
    */
   readonly isBehind: boolean
   /**
-   * The snapshot of the last query over all rules, if it saw no note and no transaction had ended since the search
-   * before. Until a transaction ends, neither the notes nor the catalog can change, so a poll first asks only for a
-   * snapshot.
+   * Set while the database is idle: the snapshot of the last query over all rules, if that saw no note and no
+   * transaction had ended since the search before it. Until a transaction ends, neither the notes nor the catalog can
+   * change, so a poll first asks only for a snapshot.
    */
   readonly still?: Notes.Moment | undefined
 }
@@ -52,7 +52,8 @@ export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   /** The first notes of a lane, among those that were not taken. */
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
   /**
-   * False if the notes of `headsOf` are few and new, so that the query over all rules can take those without a lease.
+   * Whether the notes of `headsOf` must be taken lane by lane. It is false if they are few and none is postponed, since
+   * the query over all rules can then take those that nobody has leased.
    */
   readonly needsWork: boolean
   /** Whether the search has met the notes of several transactions. A survey always counts as busy. */

@@ -9,8 +9,9 @@ import type { Kept, Note, Notes, Taken } from "./Notes.js"
 import type * as Replicas from "./Replicas.js"
 
 /**
- * Whether to apply a note now. A note that has been applied is applied again only when a further replica has got it,
- * and when it waits for nothing any more. Applying it more often would only cost loads.
+ * Whether to apply a note in this pass. `before` and `now` have a digit for each replica, 1 if it has the note;
+ * `before` is null if the note has never been applied. A note is applied again only when a further replica has got it,
+ * or when it waits for neither a replica nor an earlier rule any more. Applying it more often would only cost loads.
  */
 const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
   before === null ||
@@ -39,7 +40,7 @@ export interface Share {
 
 /**
  * Applies the taken notes in the rules' order, then deletes, postpones or sets aside each. One query deletes all that
- * are done.
+ * are done. With `isUrgent`, it waits only briefly for the replicas to say which notes they have.
  */
 export const settle = (
   { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
@@ -54,7 +55,7 @@ export const settle = (
     const done: Array<Taken> = []
     const kept: Array<Kept> = []
     const reports: Array<Effect.Effect<void>> = []
-    /** The transactions that have a note which is postponed now. */
+    /** The ids of the transactions of which this call has postponed a note. */
     const unfinished = new Set<string>()
     let hasProgressed = false
     let firstOutage: NoMoreServers | undefined

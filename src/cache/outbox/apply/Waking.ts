@@ -73,9 +73,9 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
   })
 
 /**
- * Listens until the connection is silent. Commits from before its `LISTEN` are not announced, and not every driver
- * tells when the `LISTEN` has taken effect. So the layer notifies itself until it hears something, unless the next poll
- * comes just as soon.
+ * Runs `LISTEN` until no notification has come for `silentPolls` poll intervals. Commits from before the `LISTEN` are
+ * not announced, and not every driver tells when it has taken effect. So the layer sends itself a `NOTIFY`, at growing
+ * intervals, until it hears one or the interval reaches `pollInterval`.
  */
 const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {

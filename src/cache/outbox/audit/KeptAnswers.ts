@@ -1,6 +1,7 @@
 /**
- * Keeps what `TablesRead.ts` has found out. A suite repeats few queries very often, and each question takes at least
- * six statements. With a kept answer it takes one statement, which shows that the answer still holds.
+ * Caches which tables `TablesRead.ts` has found for a list of statements. A test suite repeats a few queries very
+ * often, and finding their tables takes at least six statements. A cached answer takes only one, which checks that the
+ * schema is unchanged.
  */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../../core/runtime/Lru.js"
@@ -13,10 +14,10 @@ const mostAnswers = 1000
 const isUserObject = "oid >= 16384"
 
 /**
- * A query for a text that changes with all that decides which tables a statement locks: relations, views, policies,
- * roles and the `search_path`. It has no row if the statements `$1`, a view or a policy may call a function that reads
- * a table, since rows and parameters then decide too. Only the source of a function in SQL or PL/pgSQL can show that it
- * reads none.
+ * A query for a hash of everything that decides which tables a statement locks: relations, views, policies, roles and
+ * the `search_path`. It returns no row if the statements in `$1`, a view or a policy may call a function that reads a
+ * table, since the locks then also depend on rows and parameters. A function counts as reading unless its source, in
+ * SQL or PL/pgSQL, shows that it does not.
  */
 const fingerprintQuery = `with recursive
   functions as (select oid, lower(proname) as name, lower(prosrc) as source, prolang from pg_proc

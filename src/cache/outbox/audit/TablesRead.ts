@@ -11,20 +11,27 @@ import type { Connection, Failure, Pool } from "../connection/Pool.js"
 import * as RealTime from "../connection/RealTime.js"
 import * as KeptAnswers from "./KeptAnswers.js"
 
-/** The time limits of one statement and of all, in milliseconds. A statement that takes longer is only planned. */
+/**
+ * The time limits in milliseconds, for one statement and for all statements of a load together. A statement that
+ * exceeds its limit is only planned instead.
+ */
 const limits = { statement: 2000, all: 15_000 }
 
 const oidsOf = (names: string) =>
   `array(select to_regclass(name)::oid from json_array_elements_text(${names}::text::json) as name)::text`
 
-/** Finds the named tables before a statement can change the `search_path`. */
+/**
+ * The transaction's first query. It sets the timeout, and resolves the table names in `$1` and `$2` to oids before a
+ * load's statement can change the `search_path`.
+ */
 const prepare = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
   set_config('statement_timeout', '${limits.statement}', true), set_config('jit', 'off', true)`
 
 /**
- * The tables that are locked for reading, except PostgreSQL's own. A table's triggers cover its partitions and
- * children, so a partition or child counts as its ancestors do. Before PGlite 0.4, the only backend has the id 0, and
- * its locks have no `pid`.
+ * A query for the tables that this transaction has locked for reading, except PostgreSQL's own and those that the load
+ * has declared (`$1`). `listed` says whether a table is one of the outbox's (`$2`). A table's triggers cover its
+ * partitions and children, so a partition or child counts as its ancestors do. Before PGlite 0.4, the only backend has
+ * the id 0, and its locks have no `pid`.
  */
 const locked = `with recursive read(member) as (
     select relation from pg_locks where coalesce(pid, 0) = pg_backend_pid() and locktype = 'relation' and relation >= 16384
@@ -36,7 +43,10 @@ select member::regclass::text as name, coalesce(bool_or(ancestor = any($2::text:
   group by member having not bool_or(
     coalesce(ancestor = any($1::text::oid[]), false) or ancestor <> member and ancestor in (select member from read))`
 
-/** The ways to have a statement take its locks, the best first. Planning alone does not look into functions. */
+/**
+ * The texts to try, in order, to make a statement take its locks: `explain analyze`, then plain `explain`, which does
+ * not look into functions. The list is empty if the statement is not safe to repeat.
+ */
 const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyArray<string> => {
   // A text without parameters may have several statements, and the later statements would run without `explain`.
   if (parameters.length === 0 && /;.*(\b(commit|end|rollback|abort|prepare)\b|advisory)/is.test(text)) return []
@@ -50,7 +60,10 @@ const attemptsOf = (text: string, parameters: ReadonlyArray<unknown>): ReadonlyA
  */
 const quotesValues = /^(?:22|P0|42601)/
 
-/** The message of the driver's own error. */
+/**
+ * Describes the innermost cause of an error, which is the driver's own. If its message may quote a value, only the code
+ * is given.
+ */
 const reasonOf = (error: unknown): string => {
   if (Predicate.hasProperty(error, "cause") && error.cause !== undefined) return reasonOf(error.cause)
   const code = Predicate.hasProperty(error, "code") ? String(error.code) : ""

@@ -11,8 +11,9 @@ import * as PartitionMoves from "../install/PartitionMoves.js"
 const isOfUser = (column: string) => `${column} >= 16384`
 
 /**
- * A sum over some rows of a catalog. A row's `xmin` is the transaction that last wrote it, so the sum also shows a
- * change that was undone, and an `UPDATE` of the catalog itself.
+ * An expression for a checksum of some rows of a catalog: the sum of the hashes of `text`. By default that is a row's
+ * `xmin`, the transaction that last wrote it, so the sum also shows a change that was undone, and an `UPDATE` of the
+ * catalog itself.
  */
 const sum = (rows: string, text = "xmin::text") => `(select sum(hashtextextended(${text}, 0)) from ${rows})`
 

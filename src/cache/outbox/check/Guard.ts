@@ -1,7 +1,7 @@
 /**
- * Protects the readers of declared tables, by what the catalog says. Readers rely only on triggers that work, on notes
- * that no other program takes, and on columns of the declared kinds. Their entries are invalidated when a change may
- * have left no note.
+ * Keeps the cached values of declared tables from going stale when the catalog shows a problem. A load may depend on a
+ * table only if its triggers work and no other program takes its notes, and on a column only if its type is of the
+ * declared kind. A table's entries are invalidated whenever a change may have left no note.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -116,7 +116,7 @@ const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
     }
   })
 
-/** Warns of the rules that share their queues, unless they already did at the previous check. */
+/** Warns of each rule whose queue of notes another table also writes to, unless that was so at the check `before`. */
 const warnOfShared = (rules: ReadonlyArray<Rule>, { shared }: Installation, before?: Installation) =>
   Effect.forEach(rules, (rule) => {
     const others = shared.get(rule.name)

@@ -21,8 +21,8 @@ const longestLag = 5000
 const alarmTime = 60_000
 
 /**
- * A process that starts within this many milliseconds of a loss reports it: no process may have been running at the
- * time.
+ * A process still reports a lost note from up to this many milliseconds ago, since no process may have been running
+ * when the note was lost.
  */
 const lossMemory = 86_400_000
 

@@ -36,7 +36,9 @@ export interface Inspection {
   readonly fingerprint: string
   /** The names of the rules for which a change may leave no note. */
   readonly broken: ReadonlyArray<string>
-  /** The other tables whose programs may take a rule's notes, by the names of the rules that have any. */
+  /**
+   * For each rule that shares its queue of notes, the other tables that write to it. Their programs may take its notes.
+   */
   readonly shared: ReadonlyMap<string, ReadonlyArray<SharedQueues.Installed>>
   /** The names of the rules whose triggers are out of date, by the release that has installed them. */
   readonly outdated: Readonly<Record<string, ReadonlyArray<string>>>
@@ -44,7 +46,7 @@ export interface Inspection {
   readonly silent: ReadonlyArray<string>
   /** The declared tables, by the names of their rules. */
   readonly declared: ReadonlyMap<string, Declared>
-  /** The functions that may write, as `WriteDetection.ts` knows them. */
+  /** The names of the database's functions that may write, in the form that `WriteDetection.mayWrite` takes. */
   readonly functions: ReadonlySet<string>
 }
 

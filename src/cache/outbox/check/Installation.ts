@@ -32,7 +32,8 @@ type OfDatabase = "stamp" | "rough" | "fingerprint" | "history" | "horizon" | "n
 type Row = Readonly<Record<OfDatabase | "schema" | "file" | "is_upgraded" | "lost", string | null>>
 
 /**
- * A query for everything in an {@link Installation} but the inspection. `history` is the expression of `LostCommits.ts`.
+ * A query for everything in an {@link Installation} but the inspection. `history` is the expression of
+ * `LostCommits.ts`.
  */
 const summary = (option: string | undefined, rules: ReadonlyArray<Rule>, history: string) => {
   const names = rules.map(({ name }) => name)

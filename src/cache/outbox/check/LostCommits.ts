@@ -9,11 +9,12 @@ import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 
 const signs = [
-  // Another server, as after a failover, and any restore of the data directory.
+  // The server's start time, which changes with a failover and with any restore of the data directory.
   "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint",
   // The end of the last recovery. After a backend's crash, PostgreSQL recovers without a new start.
   "pg_last_wal_replay_lsn()",
-  // A database that is made from a template has the template's triggers, with their oids.
+  // The database's oid. The triggers' oids would not do, since a database that is made from a template has the same
+  // ones.
   "(select oid from pg_database where datname = current_database())"
 ]
 
@@ -38,8 +39,8 @@ export const make = (): History => {
     const attempt = (some: ReadonlyArray<string>) => read(`concat_ws(' ', ${["''", ...some].join(", ")})`)
     const isAllowed = (sign: string) =>
       Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
-    // A pooler in trouble may refuse every query for a while. So a sign counts as refused only if the other signs then
-    // work.
+    // A pooler in trouble may refuse every query for a while. So an expression of `signs` is dropped only if the query
+    // then succeeds with the remaining ones.
     const withFewer = Effect.gen(function* () {
       const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
       const result = yield* attempt(left)

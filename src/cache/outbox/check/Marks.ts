@@ -36,7 +36,7 @@ export interface Mark {
   readonly value: string
 }
 
-/** What a check has found of a table. */
+/** What a check of the catalog has found out about one declared table. */
 export interface Finding {
   /** The keys of the table's tags. Each reader of the table has one of these tags. */
   readonly tags: ReadonlyArray<string>
@@ -55,10 +55,14 @@ export interface Settings {
 
 export interface Marks {
   /**
-   * Waits until the cache has no entry from before a change of the marks. It runs `backlog` before reads may hit again.
+   * Waits until the stored marks have been compared, and the tables whose marks differ are invalidated. It then runs
+   * `backlog`, which applies the waiting notes. Until that ends, this process's reads of the tables' entries miss.
    */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
-  /** Takes later findings of the same tables, and tries once to invalidate the tables that need it. */
+  /**
+   * Takes the findings of a later check, in the same order. It makes one attempt to invalidate the tables that are
+   * unreliable or whose marks have changed; a failure is retried in the background.
+   */
   readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
 }
 
@@ -68,13 +72,13 @@ export interface Marks {
  */
 interface Table extends PendingRemovals.Sender {
   finding: Finding
-  /** What is to be done next. */
+  /** The next step: compare the marks with those in the cache, expire the table's tags, or store the marks. */
   step: "compare" | "invalidate" | "record" | "done"
 }
 
 const isSame = (one: Finding, other: Finding) => one.marks.every(({ value }, at) => value === other.marks[at]?.value)
 
-/** Makes the keeper of the marks, which works until the scope closes. */
+/** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
 export const make = ({ backend, findings, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
   Effect.gen(function* () {
     const unsent = PendingRemovals.of(backend.context)
@@ -123,8 +127,8 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     const tagsOf = (some: ReadonlyArray<Finding>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
     /**
-     * Runs `work` for the tables that are at `step`. A table whose finding `update` has replaced meanwhile keeps its
-     * new step.
+     * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
+     * finding `update` has replaced meanwhile keeps the step that `update` has set.
      */
     const take = <A, E>(
       step: Table["step"],

@@ -1,7 +1,7 @@
 /**
- * Finds the other tables whose notes go to a rule's queue. A queue's name does not say which table a `search_path` has
- * found, and each note is applied once. So a program that has such a table and another cache discards this program's
- * notes.
+ * Finds the other tables whose notes go to the same queue as a rule's. This happens when tables of the same name are in
+ * different schemas, because a queue's name does not say which one the `search_path` has found. Each note is applied
+ * only once, so a program with the other table and another cache would discard this program's notes.
  */
 import { quoted } from "../../../core/model/shown.js"
 import * as Names from "../declare/Names.js"
@@ -34,9 +34,9 @@ export const installed = (home: string, rules: ReadonlyArray<string>): string =>
 }
 
 /**
- * Whether another program may find this table by the name of a rule's queue. A declared table's queue is made of the
- * table's name, and of its schema unless that is `public`. So no program takes the notes for a table that was renamed,
- * whose triggers only cause needless invalidations.
+ * Whether a program that uses this other table may take the notes in `rule`'s queue. For a plain rule that is always
+ * so. A declared table's queue is named after the table, and after its schema unless that is `public`. So no program
+ * takes notes on behalf of a table that was renamed, whose triggers only cause needless invalidations.
  */
 export const mayBeTaken = (rule: Rule, { table }: Installed): boolean =>
   rule.kinds === undefined ||

@@ -20,8 +20,8 @@ export const exact = (option: string | undefined, rules: ReadonlyArray<string>):
 
 /**
  * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
- * It names no rule and has one subquery, so it is cheap enough for each look at the notes. The names of the rules'
- * functions and of the outbox's own lie in one range of the index on `pg_proc`.
+ * It names no rule and has one subquery, so it is cheap enough for each search for notes. That subquery reads one range
+ * of the index on `pg_proc`, which holds the names of the rules' functions and of the outbox's own.
  */
 export const rough = (option: string | undefined): string => {
   const namespace = (home: string) => `to_regnamespace(${literal(identifier(home))})`

@@ -27,11 +27,11 @@ export interface Watch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly homes: ReadonlyArray<string>
-  /** The expression of `Stamps.rough`. */
+  /** The SQL expression of `Stamps.rough`, by which a query on the notes notices that a migration has run. */
   readonly roughStamp: string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /** Reads the installation at once if its stamp has changed. */
+  /** Reads the installation at once if a migration has moved or replaced the outbox, as `Stamps.exact` shows. */
   readonly follow: Query<void>
   /**
    * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.

@@ -20,7 +20,7 @@ export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb
 }) {
   override get message(): string {
     const { cause } = this
-    // A connection that each address of a name has refused fails with an error that has only a code.
+    // If all addresses of a host refuse the connection, the error has a code but no message.
     const reason = cause instanceof Error ? cause.message || Reflect.get(cause, "code") : cause
     return `a query of the outbox has failed: ${String(reason)}`
   }

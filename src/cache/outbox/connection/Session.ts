@@ -24,9 +24,10 @@ type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<Re
 
 export interface Session extends Run {
   /**
-   * Runs a query that needs no settings for its plan. It must touch the notes only where {@link hasLevel} holds, and
-   * give that as the text column `is_fit` of its first row. If it writes, it must also evaluate {@link isFit}, which
-   * makes the settings for its commit.
+   * Runs a query in one round trip, without `begin` and the planner settings, and falls back to a transaction if that
+   * does not work. The query must touch the notes only where {@link hasLevel} holds, and return that condition as the
+   * text column `is_fit` of its first row. If it writes, it must also evaluate {@link isFit}, which applies the
+   * settings for its commit.
    */
   readonly bare: Run
 }
@@ -45,14 +46,15 @@ const level = "isolation level read committed"
 const readsPacks = { "ghostdb.reads_packs": "on" }
 
 /**
- * The settings that a query can also make for itself. `synchronous_commit` is off, since a note that comes back after a
- * crash is only applied once more.
+ * The settings that still take effect if a query applies them while it runs, as one without `begin` does.
+ * `synchronous_commit` is off, since a deleted note that comes back after a crash is only applied once more.
  */
 const lateSettings = { ...readsPacks, synchronous_commit: "off" }
 
 const settings = {
   ...lateSettings,
-  // The statistics of a queue say nothing of its next moment, and only an index scan steps over its dead rows.
+  // These force index scans. The table of notes changes too fast for its statistics to be useful, and only an index
+  // scan skips its dead rows.
   enable_seqscan: "off",
   enable_bitmapscan: "off",
   jit: "off"
@@ -69,7 +71,7 @@ const calls = (all: object) =>
     .map(([name, value]) => `set_config('${name}', '${value}', true)`)
     .join(", ")
 
-/** Settings in two forms: as one query, and as statements without rows for the start of a text. */
+/** Writes settings as SQL in two forms: one `select`, and `set` statements to put in front of a query's text. */
 const configure = (all: object) => ({
   query: `select ${calls(all)}`,
   statements: Object.entries(all).reduce(
@@ -80,7 +82,7 @@ const configure = (all: object) => ({
 
 type Configuration = ReturnType<typeof configure>
 
-/** The condition that a query runs at that {@link level}. */
+/** The SQL condition that the query runs at the isolation {@link level} `READ COMMITTED`. */
 export const hasLevel = "current_setting('transaction_isolation') = 'read committed'"
 
 /** The condition {@link hasLevel}, in a form that also applies `lateSettings`. */
@@ -91,7 +93,10 @@ const [unlimited, limited] = [configure(settings), configure({ ...settings, ...l
 /** The failure of a transaction that could not even be rolled back, because its connection is gone. */
 class Broken extends Data.TaggedError("Broken")<{ readonly error: Failure }> {}
 
-/** Runs the query, and tells which connection it has got. Without a configuration, it is sent bare. */
+/**
+ * Runs a query on a connection of the pool, which it reports to `onConnected`. With a `configuration`, the query gets a
+ * transaction with those settings. Without one, it is sent alone.
+ */
 const transaction = <Row>(
   pool: Pool,
   configuration: Configuration | undefined,
@@ -100,7 +105,7 @@ const transaction = <Row>(
   onConnected: (connection: Connection) => void
 ) =>
   Effect.gen(function* () {
-    // An interrupted wait for the pool would lose its connection.
+    // This wait is uninterruptible, since an interrupted wait for the pool would leak the connection.
     const connection = yield* pool
     onConnected(connection)
     const { atOnce, run } = connection
@@ -138,11 +143,11 @@ export const patient =
  * once more, within the same time. The first attempt may have committed, so each query must be safe to repeat.
  */
 export const make = (pool: Pool): Session => {
-  /** Whether the user's sessions have another isolation level, so that no query is sent bare. */
+  /** True once the user's sessions prove to have another isolation level. Every query then gets a transaction. */
   let isUnfit = false
   /**
-   * Whether a query has got no answer, and no query that may be bare has got an answer since. No query is then sent
-   * bare: the server has no timeout for bare queries, so their backends would pile up while the table of notes is
+   * True from when a query gets no answer until a call of `bare` gets one. Meanwhile every query gets a transaction,
+   * which sets a timeout on the server. Without that timeout, backends would pile up while the table of notes is
    * locked.
    */
   let isStalled = false
@@ -168,7 +173,8 @@ export const make = (pool: Pool): Session => {
         : attempt(limited)
       const fiber = yield* Effect.forkDaemon(
         first.pipe(
-          // A bare query may also have failed by a timeout of the user's.
+          // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
+          // case the cause may be a timeout in the user's session settings.
           Effect.catchAll((failure) =>
             (isBare || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
           ),

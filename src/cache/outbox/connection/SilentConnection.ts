@@ -20,8 +20,8 @@ const clientOf = (connection: unknown): Closable | undefined =>
   Predicate.hasProperty(connection, "pg") && isClosable(connection.pg) ? connection.pg : undefined
 
 /**
- * Closes the connection if that is possible, and tells what must become of its query. The query is left to end by
- * itself, so a connection that cannot be closed stays out of the pool until it answers or breaks.
+ * Closes the connection if that is possible. It always returns `"leave"`, which tells the caller not to interrupt the
+ * running query. So a connection that cannot be closed stays out of the pool until it answers or breaks.
  */
 export const abandon = (connection: unknown): "leave" | "interrupt" => {
   clientOf(connection)?.end(() => {})
@@ -31,7 +31,7 @@ export const abandon = (connection: unknown): "leave" | "interrupt" => {
 /** Warns if the client's connections cannot be closed. */
 export const check = (sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.SqlError> =>
   Effect.gen(function* () {
-    // An interrupted wait for the pool would lose its connection.
+    // The reservation is uninterruptible, since an interrupted wait for the pool would leak the connection.
     const connection = yield* Effect.uninterruptible(Effect.scoped(sql.reserve))
     if (clientOf(connection) !== undefined) return
     yield* Effect.logWarning(

@@ -3,7 +3,7 @@
  * write, which costs one query.
  */
 
-/** The first word, after any parentheses and comments. It does not match behind a nested comment. */
+/** Matches a statement's first word, after any parentheses and comments. It fails to match after a nested comment. */
 const firstWord = /^(?:[\s(]|--[^\n\r]*[\n\r]|\/\*(?:(?!\*\/|\/\*).)*\*\/)*([a-z]+)/is
 
 /**

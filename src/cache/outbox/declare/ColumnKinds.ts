@@ -47,8 +47,8 @@ export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" 
 export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
 
 /**
- * The text that a trigger gives for a value, or undefined if that text is uncertain. PostgreSQL also finds the row 7 by
- * `"007"`, and a uuid without its dashes.
+ * The text that a trigger writes for a value, or undefined if the value is not in its canonical spelling. PostgreSQL
+ * also finds the row 7 by `"007"`, and a uuid without its dashes, but the trigger would write another text.
  */
 const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefined => {
   if (kind === "integer" && (typeof value === "bigint" || Number.isSafeInteger(value))) return String(value)

@@ -53,7 +53,10 @@ export interface Rows {
   readonly _tag: "Rows"
   /** The table's name, quoted as in SQL. */
   readonly table: string
-  /** The tags of the rows, if the triggers tell the values of these columns, each named with its kind. */
+  /**
+   * The tags that a reader of these rows depends on. `columns` are the columns whose values the triggers record, each
+   * as its name and kind. If a needed column is missing, the result is the tag of the whole table.
+   */
   readonly tagsFor: (columns: ReadonlySet<string>) => ReadonlyArray<string>
 }
 
@@ -89,7 +92,10 @@ export interface Table<C extends TableColumns = TableColumns> extends Rule {
   where(values: Where<C>): Rows
 }
 
-/** A longer list stands for the whole table, because each hit would read the version of each value. */
+/**
+ * The most values of a column in `where`. With more, the reader depends on the whole table, because each hit would have
+ * to read a tag's version for each value.
+ */
 const longestList = 1000
 
 const known: { readonly [Name in keyof TableOptions]-?: true } = { schema: true, cache: true }
@@ -127,7 +133,8 @@ const entriesOf = (tag: string, declarations: ReadonlyArray<Rule["kinds"]>): Rul
 }
 
 /**
- * The rule by which a layer applies the notes in a rule's queue. It knows the secrets of all declarations of a table.
+ * Returns the rule with which a layer applies the notes in `rule`'s queue. For a declared table, that is a copy which
+ * is named after the queue, and knows the secret columns of every declaration of the table in `all`.
  */
 export const ofQueue = (rule: Rule, all: ReadonlyArray<Rule>): Rule => {
   if (rule.kinds === undefined) return rule

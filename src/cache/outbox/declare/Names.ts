@@ -9,7 +9,10 @@ export const ownSchema = "ghostdb"
 /** The channel of `NOTIFY`. */
 export const channel = "ghostdb_outbox"
 
-/** Stands for `ghostdb` or `public` while only the database knows which. No name has this character. */
+/**
+ * A placeholder for the schema, `ghostdb` or `public`, which the migration's SQL fills in when it runs. No real name
+ * contains this character.
+ */
 export const unknownSchema = "\0"
 
 const hex = (text: string) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16)).join("")
@@ -21,7 +24,7 @@ const hex = (text: string) => Array.from(new TextEncoder().encode(text), (byte) 
 export const ownNotes = (schema: string): string =>
   `ghostdb.notes_${[unknownSchema, ownSchema, "public"].includes(schema) ? schema : hex(schema)}`
 
-/** The schemas that an outbox may be in, for this option. */
+/** The schemas that an outbox may be in. `option` is the user's option `schema`. */
 export const homes = (option: string | undefined): ReadonlyArray<string> =>
   option === undefined ? [ownSchema, "public"] : [option]
 
@@ -49,8 +52,9 @@ export const newNotes = (schema: string): string => qualified(schema, "ghostdb_o
 export const lastLoss = (schema: string): string => qualified(schema, "ghostdb_outbox_last_loss")
 
 /**
- * The name of a declared table's rule, as `todos@QUEUE.COLUMNS` with two hashes. Each set of columns has its own
- * triggers, so that a deploy leaves the triggers of the running processes alone.
+ * The name of a declared table's rule, as `todos@QUEUE.COLUMNS`. `QUEUE` is a hash of the texts that identify the table
+ * and its cache, and `COLUMNS` a hash of those that identify its columns. So each set of columns has its own triggers,
+ * and a deploy leaves the triggers of the running processes alone.
  */
 export const ofTable = (table: string, queue: ReadonlyArray<string>, columns: ReadonlyArray<string>): string => {
   const hash = (texts: ReadonlyArray<string>) => Sha256.hex(JSON.stringify(texts)).slice(0, 8)
@@ -58,8 +62,9 @@ export const ofTable = (table: string, queue: ReadonlyArray<string>, columns: Re
 }
 
 /**
- * The name that a rule's notes carry. All triggers of a declared table share one name, so each process applies the
- * notes of all of them.
+ * The name of a rule's queue, which its notes have in the column `rule`. For a declared table, it is the rule's name
+ * without the hash of the columns. So all declarations of a table share one queue, and each process applies the notes
+ * of all of them.
  */
 export const queue = (rule: string): string => rule.replace(/(?<=@[\da-f]{8})\.[\da-f]{8}$/, "")
 

@@ -40,7 +40,8 @@ export type Target<K> =
   | ({ readonly bound: unknown } & ((...args: K & ReadonlyArray<unknown>) => unknown))
 
 /**
- * A key of the type `K`. The tuple has no values: it makes the compiler read a list of arguments as a tuple.
+ * A key of the type `K`. No value has the type `[never]`: it only makes the compiler infer a list of arguments as a
+ * tuple.
  *
  * @category models
  * @since 0.2.0
@@ -106,7 +107,7 @@ export interface Rule {
   readonly columns: ReadonlyArray<string>
   /** The client of a bound store, which may not be the layer's. */
   readonly client: GhostDBService | undefined
-  /** The entries for the JSON text of a note, or the reason why it has none. */
+  /** The keys and tags that one changed row invalidates, given its JSON text, or an error message if that fails. */
   readonly entriesOf: (note: string) => Either.Either<Entries, string>
   /**
    * The name of the store whose keys the rule removes.

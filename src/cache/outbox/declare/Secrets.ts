@@ -5,7 +5,8 @@
  */
 
 /**
- * A column's name in notes and tags. Hashes have a name of their own, since other triggers may note the plain values.
+ * A column's name in notes and tags. A secret column is named `sha256(column)`, since the triggers of another
+ * declaration may note its plain values under the plain name.
  */
 export const notedName = (column: string, kind: string | undefined): string =>
   kind === "secret" ? `sha256(${column})` : column
@@ -17,8 +18,8 @@ export const hashed = (text: string): string => `encode(sha256(convert_to(${text
 const aboutSecret = /^(?:id|uuid|type|kind|name|label|status|state|scope|version|count|at)$/
 
 /**
- * Whether a column seems to hold secrets without having the kind `"secret"`. An integer is a count or a reference, as
- * `token_count` is.
+ * Whether a column's name suggests secrets although its kind is not `"secret"`. Integer columns never count, since they
+ * hold counts or references, as `token_count` does.
  */
 export const isExposed = (column: string, kind: string): boolean => {
   const words = (column.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())

@@ -40,9 +40,9 @@ export const recorded = (table: string, name: string, values: ReadonlyArray<stri
 }
 
 /**
- * The tags that one row of a note expires. The triggers of another deploy may have noted the plain value of one of the
- * columns `secrets`. Such a value counts as unknown, which reaches that deploy's readers and keeps the value out of the
- * cache.
+ * The tags that one row of a note expires. `secrets` names the table's secret columns, whose plain values the triggers
+ * of another deploy may have noted. Such a value expires the tag of its whole column, which invalidates that deploy's
+ * readers and keeps the value out of the cache.
  */
 export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>): ReadonlyArray<string> => {
   if (!isRecord(row)) return ofAllReaders(table)
@@ -53,7 +53,10 @@ export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>
   return [table, ...tags]
 }
 
-/** Replaces the tags of a column's values by the column's tag, if they are many. It also works on the tags' keys. */
+/**
+ * Replaces the tags of a column's values by the tag of the whole column, if there are more than `mostValues` or that
+ * tag is in the list anyway. It also works on the tags' keys.
+ */
 export const fewer = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
   const byColumn = new Map<string, Array<string>>()
   for (const tag of tags) {

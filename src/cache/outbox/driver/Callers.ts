@@ -72,7 +72,10 @@ export const observe = <A, E, R>(
     )
   })
 
-/** Gives the function that reports statements of the caller, unless the caller works for no audited load. */
+/**
+ * Returns a function that records statements for the audited loads that the calling code runs in, or undefined if it
+ * runs in none.
+ */
 export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>) => void) | undefined => {
   const loads = runningLoads === 0 ? EnclosingLoads.none : current()
   if (loads.length === 0) return undefined

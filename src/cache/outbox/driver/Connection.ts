@@ -23,11 +23,14 @@ export interface Statement {
 export interface Sender {
   /** Gives the driver's result or error, once the notes of what the statement has committed are applied. */
   readonly send: <A>(statement: Statement, run: () => Promise<A>) => Promise<A>
-  /** Takes a statement whose end the hook cannot see, such as a cursor or `COPY`. */
+  /**
+   * Like `send`, but waits for no notes. It is for a statement whose end the hook cannot see, such as a cursor or
+   * `COPY`.
+   */
   readonly pass: (statement: Statement, run: () => void) => void
 }
 
-/** How a connection is lent. `lease` checks that it is in no transaction. */
+/** What a connection needs to lend itself to the outbox. `lease` takes it, and checks that it is in no transaction. */
 export interface Lending {
   readonly lender: Lender
   readonly lease: () => Promise<Lease>
@@ -45,8 +48,8 @@ export class Connection implements Sender, Lendable {
   readonly #lending: Lending | undefined
   #transaction: Writes | undefined
   /**
-   * While the outbox has the connection, the user's statements are held here. `ended` is set once the outbox has got
-   * its lease.
+   * Set while the outbox has borrowed the connection. `held` queues the user's statements meanwhile. `ended` is set
+   * once the outbox has got its lease, and resolves when the outbox returns or abandons the connection.
    */
   #loan: { readonly held: Array<() => void>; ended?: Promise<void> } | undefined
   /**
@@ -151,7 +154,8 @@ export class Connection implements Sender, Lendable {
     let result = run()
     if (before !== undefined && this.#transaction === undefined) this.#lending?.lender.serve()
     if (begun !== undefined) {
-      // If this query fails, no transaction counts as open. If that is wrong, later writes only wait needlessly.
+      // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
+      // its writes only wait for their notes needlessly.
       result = result.catch((error: unknown) => {
         if (this.#transaction === begun) this.#transaction = undefined
         this.#lending?.lender.serve()
@@ -164,8 +168,8 @@ export class Connection implements Sender, Lendable {
   }
 
   /**
-   * Updates the transaction's state, and gives the writes that the steps commit. The first commit's wait covers the
-   * later commits.
+   * Updates `#transaction` for the steps of one query, and returns the writes that they commit, if any. If they commit
+   * several times, it returns the first `Writes`, whose wait also covers the later commits.
    */
   #follow(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
     let committed: Writes | undefined

@@ -39,9 +39,7 @@ const make = (given: unknown): Hooked => {
   throw illegal(`${drivers}, not ${Predicate.isPromiseLike(given) ? "a promise: await it" : kindOf(given)}`)
 }
 
-/**
- * The drivers that have a hook. Both a driver and its proxy are keys for the hook, also in another copy of the package.
- */
+/** The hook of each wrapped driver, under both the driver and its proxy. All copies of the package share this map. */
 const known = /* @__PURE__ */ perProcess(
   "Outbox/1/drivers",
   () => new WeakMap<object, Hooked & { readonly driver: object }>()

@@ -3,8 +3,9 @@
 export type Members = Record<PropertyKey, unknown>
 
 /**
- * Makes the proxy, in which `members` take the place of the object's own members. A spy that replaces one of them
- * changes only the proxy. If it changed the driver, the spy and the hook would call each other for ever.
+ * Makes the proxy, in which `members` take the place of the target's own members. `apply` handles calls if the target
+ * is a function. A test's spy that replaces one of the `members` changes only the proxy. If it changed the driver, the
+ * spy and the hook would call each other for ever.
  */
 export const make = <A extends object>(
   target: A,
@@ -18,10 +19,10 @@ export const make = <A extends object>(
       if (isReplaced(key)) return members[key]
       const member: unknown = Reflect.get(target, key)
       const isMethod = typeof member === "function" && key !== "constructor" && !Object.hasOwn(target, key)
-      // A function's own `call` and `apply` must call the proxy.
+      // If the target is a function, its methods stay unbound, so that `call` and `apply` go through the proxy.
       if (!isMethod || apply !== undefined) return member
-      // A method may use private fields, which a proxy lacks. A method that returns its object returns the proxy
-      // instead.
+      // A method runs on the target, since it may use private fields, which a proxy lacks. If it returns the target,
+      // the caller gets the proxy instead.
       return (...parts: Array<unknown>) => {
         const result: unknown = Reflect.apply(member, target, parts)
         return result === target ? proxy : result

@@ -7,7 +7,7 @@
 /** A connection that the outbox has to itself. */
 export interface Lease {
   readonly query: (text: string, parameters: ReadonlyArray<unknown>) => Promise<ReadonlyArray<unknown>>
-  /** Runs several statements as one transaction, if the lease keeps no connection between two queries. */
+  /** Runs several statements as one transaction. Only a lease that keeps no connection between its queries has this. */
   readonly atOnce?: (text: string, parameters: ReadonlyArray<string>) => Promise<ReadonlyArray<unknown>>
   /** Ends a query that gets no answer, if the driver has a way. */
   readonly abandon?: (() => void) | undefined
@@ -29,7 +29,7 @@ export class Lender {
   readonly #offers = new Set<Lendable>()
   readonly #borrowers = new Set<(lease: Promise<Lease>) => void>()
 
-  /** Without a pool, the driver is one connection, whose offer stands for ever. */
+  /** `pool` is absent if the driver is a single connection. That connection then stays on offer for ever. */
   constructor(pool?: DriversPool) {
     this.#pool = pool
   }
@@ -69,7 +69,7 @@ export class Lender {
   }
 }
 
-/** A wrapped driver: what the user gets, and where the outbox gets its connections. */
+/** A wrapped driver. The user gets the `proxy`, and the outbox gets its connections from the `lender`. */
 export interface Hooked {
   readonly proxy: object
   readonly lender: Lender
@@ -85,8 +85,9 @@ export const unseenTransaction = (): Error =>
 const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
 
 /**
- * Makes a lease refuse all queries if its connection is in a transaction, which the outbox would commit. The check may
- * wait behind a slow statement of the user's, so until it has passed, the connection is not closed for its silence.
+ * Wraps a lease so that it refuses all queries if its connection is in a transaction, which the outbox's `commit` would
+ * end. The check may queue behind a slow statement of the user's, so `abandon` does not close the connection until the
+ * check has passed.
  */
 export const ifIdle = (lease: Lease): Lease => {
   let checked: Promise<void> | undefined

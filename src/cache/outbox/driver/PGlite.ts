@@ -23,8 +23,8 @@ export interface PGlite extends Queryable {
  * that transaction, and begins its own.
  */
 const leaseOf = async (pglite: PGlite): Promise<Lease> => {
-  // This finds an open transaction, since a local setting outlasts its statement only there. `ifIdle` would not do,
-  // since a test may have stopped the clock that it needs.
+  // These two statements detect an open transaction, since only there does a local setting outlast its statement.
+  // `ifIdle` would not do: it compares timestamps, and a test may have stopped the clock.
   await pglite.exec("select set_config('ghostdb.probe', 'on', true)")
   const [probe] = await pglite.exec("select 1 where current_setting('ghostdb.probe', true) = 'on'")
   if (probe?.rows.length !== 0) throw unseenTransaction()

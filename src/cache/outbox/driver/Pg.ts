@@ -33,8 +33,8 @@ export interface Pool extends Queryable {
 const isCallback = (value: unknown): value is Callback => typeof value === "function"
 
 /**
- * Reads the statement from the arguments of `query`, which takes a text, its options, or an object such as a cursor. A
- * stream has its cursor as a member.
+ * Reads the statement from the arguments of `query`, whose first is a text, a config object, or an object such as a
+ * cursor. A query stream keeps its statement in its `cursor`.
  */
 const statementOf = (query: unknown, values: unknown): Statement => {
   const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
@@ -42,14 +42,17 @@ const statementOf = (query: unknown, values: unknown): Statement => {
   return { text: typeof text === "string" ? text : undefined, parameters: [values, own].find(Array.isArray) ?? [] }
 }
 
-/** Calls back outside the promise, so that an exception of the callback is uncaught, as it is without the hook. */
+/**
+ * Passes a promise's outcome to a Node-style callback. The call is made outside the promise chain, so that an exception
+ * in the callback is uncaught, as it is without the hook.
+ */
 const callBack = (result: Promise<Array<unknown>>, callback: Callback): undefined =>
   void result.then(
     (parts) => queueMicrotask(() => callback(...parts)),
     (failure: unknown) => queueMicrotask(() => callback(...(Array.isArray(failure) ? failure : [failure])))
   )
 
-/** `query` in all its forms: with a promise, with a callback, and with an object that sends itself. */
+/** Makes the hooked `query`, for all its forms: with a promise, with a callback, and with a submittable (a cursor). */
 const queryOf =
   (self: Queryable, sender: Sender, isPool: boolean) =>
   (...parts: Array<unknown>) => {
@@ -75,9 +78,9 @@ const queryOf =
 const ignore = () => {}
 
 /**
- * Leases a client, and listens to its errors. Without a listener, the error of a connection that breaks between two
- * queries would end the process. A client outside a pool has no `release`, and is never ended, since nothing would
- * replace it.
+ * Makes a `Lease` of a pg client, and listens to the client's errors. Without a listener, a connection that breaks
+ * between two queries would end the process. `release` is absent for a client outside a pool, which the lease never
+ * closes, since nothing would replace it.
  */
 const leaseOf = (client: Client, release?: (isBroken: boolean) => void): Lease => {
   let isBroken = false
@@ -115,7 +118,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
     lease: async () => {
       const client = await pool.connect()
       const lease = leaseOf(client, (isBroken) => client.release(isBroken))
-      // A pool also takes back a client whose transaction is still open.
+      // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports
+      // the client as idle.
       return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease)
     }
   })
@@ -145,7 +149,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
       return proxy
     }
   }
-  // A client keeps its proxy, by which libraries know a connection that they have set up.
+  // A client gets the same proxy at each checkout, since libraries recognize a connection that they have set up by its
+  // identity.
   const hooks = new WeakMap<Client, () => PoolClient>()
   const checkOut = async (): Promise<PoolClient> => {
     const client = await pool.connect()

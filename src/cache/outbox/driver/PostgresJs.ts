@@ -29,11 +29,14 @@ const isTemplate = (value: unknown): value is ReadonlyArray<string> => Array.isA
 
 const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
 
-/** Whether a helper's row, or one of its rows, has a query among its values. */
+/** Whether the argument of `sql(row)` or `sql(rows)` contains a query as a fragment. */
 const hasFragment = (rows: unknown): boolean =>
   [rows].flat().some((row) => isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
 
-/** Hooks a client, a reserved connection or a transaction. `more` are the members that only some of them have. */
+/**
+ * Wraps a client, a reserved connection or a transaction in a proxy whose queries go through `sender`. `more` has
+ * further members to replace, such as `begin` or `release`.
+ */
 const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A => {
   const plain =
     (name: "unsafe" | "file") =>
@@ -51,13 +54,16 @@ const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A =>
     if (Array.isArray(first) && !first.some(isObject)) {
       return Query.remember(made, { strings: ["(null)"], values: first, isPlain: true })
     }
-    // The name may be that of a function which writes.
+    // The text of `sql(name)` is remembered, because it may name a function that writes.
     const isName = typeof first === "string" && values.length === 0
     return isName ? Query.remember(made, { strings: [first], values, isPlain: true }) : made
   })
 }
 
-/** The arguments of `begin` or `savepoint`, with a body that gets a hooked transaction. A template is a body too. */
+/**
+ * Rewrites the arguments of `begin` or `savepoint` so that their callback gets a hooked transaction. A tagged template
+ * is first turned into a callback that runs it.
+ */
 const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> => {
   if (isTemplate(parts[0])) return withHookedBody([(tx: Sql) => tx(...parts)], sender)
   const transaction = (tx: Sql) => {
@@ -70,7 +76,7 @@ const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> =
   return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => part(transaction(tx)) : part))
 }
 
-/** Copies version 4's methods `cancel` and `signal` to the promise that wraps the original. */
+/** Copies the methods `cancel` and `signal` of postgres.js 4 from `original` to the `promise` that wraps it. */
 const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
   const { cancel, signal } = Object(original)
   if (cancel === undefined) return promise
@@ -82,15 +88,15 @@ const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
 }
 
 export const ofPostgresJs = (client: Client): Hooked => {
-  /** How many connections the user's transactions and reservations have or wait for. */
+  /** How many connections the user's calls of `begin` and `reserve` hold or are waiting for. */
   let held = 0
   const isFull = () => held >= client.options.max
   const only = client.options.max === 1 ? new Connection(client) : undefined
   const lender = new Lender({
     isFull,
     lease: async () => {
-      // A query cannot leave the pool's queue. So an empty query waits there in place of the outbox's query, so that
-      // the outbox can still borrow meanwhile.
+      // A query cannot be withdrawn from the pool's queue. So an empty query waits there in place of the outbox's,
+      // which leaves the outbox free to borrow a waiting writer's connection meanwhile.
       if (isFull() && only?.isInTransaction !== true) await client.unsafe("select")
       return Leases.ofPool(client, () => only?.isInTransaction === true)
     }

@@ -1,7 +1,7 @@
 /**
- * The outbox's own queries on postgres.js. On the pool, each query is one text, which PostgreSQL runs as one
- * transaction. The driver's own ways to keep a connection are not safe in version 3: `reserve` loses a connection that
- * is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
+ * Runs the outbox's own queries on postgres.js. On the pool, a query and its settings are sent as one text, which
+ * PostgreSQL runs as one transaction. This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve`
+ * loses a connection that is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
 import type { Lease } from "./Lender.js"
 import { inline } from "./Tokens.js"
@@ -28,8 +28,9 @@ type RawRows = ReadonlyArray<ReadonlyArray<Uint8Array | null>> & {
 const decoder = /* @__PURE__ */ new TextDecoder()
 
 /**
- * Runs a query without the client's transforms, which only version 4 can turn off. Raw rows bypass the transforms of
- * values, and the words of the query tell the true names of the columns.
+ * Runs a query and returns its rows as text, without the client's transforms, which only postgres.js 4 can turn off.
+ * Raw rows bypass the transforms of values. A transformed column name is restored by finding the word in the query's
+ * text that transforms to it.
  */
 const rowsOf = async ({ options }: Client, sql: Sql, text: string, parameters: ReadonlyArray<unknown>) => {
   const query = Object(sql.unsafe(text, [...parameters])).raw()
@@ -50,8 +51,8 @@ const isDisconnection = (error: unknown): boolean => {
 }
 
 /**
- * A lease on a reserved connection. Once the connection has closed, version 3 throws outside all promises if it gets a
- * query or is released.
+ * Makes a `Lease` of a reserved connection. Once the connection has closed, the lease neither queries nor releases it,
+ * because postgres.js 3 would then throw an error that no promise catches.
  */
 export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease => {
   let closed: { readonly error: unknown } | undefined
@@ -69,9 +70,9 @@ export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease 
 const pause = 5
 
 /**
- * A lease on the pool. Only an audit sends `begin`, and gets a reserved connection for that. `isInTransaction` tells
- * whether the user has sent a plain `BEGIN`, as a pool of one connection allows: the outbox's query would become part
- * of that transaction.
+ * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only audits
+ * send. `isInTransaction` tells whether the user has sent a plain `BEGIN`, as a pool of one connection allows. Queries
+ * wait meanwhile, since they would become part of the user's transaction.
  */
 export const ofPool = (client: Client, isInTransaction: () => boolean): Lease => {
   let reserved: Lease | undefined

@@ -1,7 +1,7 @@
 /**
- * Follows a query of postgres.js. Such a query is a promise which is sent when somebody awaits it, and until then it
- * may become a fragment of another query. So it stays the driver's object, and gets methods of its own that shadow the
- * methods of its class.
+ * Hooks a query of postgres.js, so that it goes through a `Sender`. Such a query is a promise that is sent only when
+ * somebody awaits it, and until then it may become a fragment of another query. So it is not wrapped: it stays the
+ * driver's object, and gets methods of its own that shadow the methods of its class.
  */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "./Callers.js"
@@ -10,7 +10,7 @@ import * as Steps from "./Steps.js"
 
 type Method = (...parts: Array<unknown>) => unknown
 
-/** How a query is written. `values` are what stands between its `strings`. */
+/** The parts that a query was written from. As in a tagged template, `values` go between the `strings`. */
 export interface Source {
   readonly strings: ReadonlyArray<string> | undefined
   readonly values: ReadonlyArray<unknown>
@@ -18,7 +18,7 @@ export interface Source {
   readonly isPlain: boolean
 }
 
-/** The sources of queries, which may become fragments, and the names that `sql(name)` has made. */
+/** The `Source` of each query, and of helpers such as `sql(name)`, since any of them may be put into another query. */
 const sources = /* @__PURE__ */ new WeakMap<object, Source>()
 
 export const remember = <A extends object>(made: A, source: Source): A => {
@@ -27,8 +27,8 @@ export const remember = <A extends object>(made: A, source: Source): A => {
 }
 
 /**
- * The text of a query, near enough to tell whether it writes. A helper such as `sql(row)` stays one placeholder. The
- * text is undefined if a fragment is unknown.
+ * Rebuilds a query's text, closely enough to tell whether it writes, and appends its values to `parameters`. A helper
+ * such as `sql(row)` stays one placeholder. Returns undefined if the text of a fragment is unknown.
  */
 const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
   if (strings === undefined) return undefined
@@ -47,14 +47,17 @@ const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>
 
 const joined = (parts: ReadonlyArray<string | undefined>) => (parts.includes(undefined) ? undefined : parts.join(" "))
 
-/** The text of a batch's queries, as one text with several statements. */
+/** Joins the queries of a batch into one `Source` with several statements. */
 export const sourceOfBatch = (queries: ReadonlyArray<unknown>): Source => ({
   strings: ["", ...queries.map(() => "\n;")],
   values: queries,
   isPlain: false
 })
 
-/** The text that the server got for a template, which only its result shows. Unknown parameters count as null. */
+/**
+ * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. If
+ * the statement has a different number of parameters than `parameters`, they are all reported as null.
+ */
 const sentOf = (result: unknown, parameters: ReadonlyArray<unknown>) => {
   const { string, types } = Object(Object(result).statement)
   if (typeof string !== "string" || !Array.isArray(types)) return undefined

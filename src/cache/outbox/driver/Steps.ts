@@ -31,6 +31,9 @@ const stepsOf = (text: string): ReadonlyArray<Step> => {
   }
 }
 
-/** The steps of a text. An unknown text, such as a file's, is one statement without words, which counts as a write. */
+/**
+ * Splits a query's text into steps. An unknown text, such as a file's, becomes one empty statement, which counts as a
+ * write.
+ */
 export const of = (text: string | undefined): ReadonlyArray<Step> =>
   text === undefined ? [{ text: "" }] : split(text).flatMap(stepsOf)

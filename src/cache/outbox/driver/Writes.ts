@@ -1,6 +1,6 @@
 /**
- * Knows whether a transaction has written, and waits for its notes. A statement outside a transaction is its own
- * transaction.
+ * Tracks whether a transaction on a wrapped driver has written, and waits until the outbox has applied the notes of
+ * those writes. A statement outside a transaction is its own transaction.
  */
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../transactions/Outboxes.js"
@@ -10,9 +10,12 @@ const noFunctions: ReadonlySet<string> = /* @__PURE__ */ new Set()
 
 export class Writes {
   readonly #driver: object
-  /** The wait of each outbox that ran when the transaction began. */
+  /** For each outbox that was running when the transaction began, the effect that waits for the transaction's notes. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.Wait>
-  /** One statement that represents the transaction: its first write, or a later change of the catalog. */
+  /**
+   * The statement from which an outbox decides how to wait: the transaction's first write, or a later statement that
+   * changes the catalog. It is undefined until the transaction writes.
+   */
   #sample: string | undefined
 
   private constructor(driver: object, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
@@ -48,7 +51,7 @@ export class Writes {
     return Outboxes.ofDriver(this.#driver).some(({ forStatements }) => forStatements?.([text]) !== undefined)
   }
 
-  /** Waits for each outbox that runs now. It never fails: an outbox logs it if it gives up. */
+  /** Waits until each running outbox has applied the notes. It never fails: an outbox that gives up logs the reason. */
   async applied(): Promise<void> {
     const sample = this.#sample
     if (sample === undefined) return

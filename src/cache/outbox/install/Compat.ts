@@ -25,12 +25,15 @@ export const layout: Layout = {
   postpone: []
 }
 
-/** A rule's trigger function of 0.2.0. `TriggerFunction.marksOf` recognizes its source as it does the current function's. */
+/**
+ * A rule's trigger function of 0.2.0. `TriggerFunction.marksOf` recognizes its source as it does the current
+ * function's.
+ */
 export const noter = (schema: string, rule: string): string => `${qualified(schema, Names.functions(rule)[1])}()`
 
 /**
- * The function that a rule may have in `public`, outside its outbox. Without the option `schema`, the migration of
- * 0.2.0 installed the rule there even beside a newer outbox.
+ * The trigger function that a rule may have in `public`, although its outbox is in another schema. `option` is the
+ * option `schema`. Without it, the migration of 0.2.0 installed the rule in `public` even beside a newer outbox.
  */
 export const strayNoters = (option: string | undefined, rule: string): ReadonlyArray<string> =>
   option === undefined ? [noter("public", rule)] : []

@@ -40,9 +40,10 @@ const tableLocks =
   "pg_locks where granted and database = (select oid from pg_database where datname = current_database())"
 
 /**
- * The SQL that finds out whether the migration may commit. PostgreSQL does not tell whether a block may commit, and
- * refuses a commit in any exception block. But if the migration may commit, that refusal has another message than the
- * refusal in a block that may never commit. Comparing the two messages works in any language.
+ * The SQL that sets `may_commit`, which is false if the migration runs inside the caller's transaction. PostgreSQL has
+ * no direct way to ask. So this provokes two refused commits: one in an exception block, and one in a nested `do`,
+ * which may never commit. The two messages differ only if the migration may commit. Comparing them works in any
+ * language.
  */
 const findMayCommit = `
   begin commit; exception when invalid_transaction_termination then refusal := sqlerrm; end;
@@ -86,9 +87,9 @@ const stopVacuums = `
         end loop;`
 
 /**
- * The SQL that locks a step's tables. A longer wait helps only against transactions that end, so it is used only when
- * the transactions that blocked the last wait have ended. While the attempt holds a table, it stops waiting before
- * PostgreSQL would abort a writer for a deadlock with it.
+ * The SQL that locks a step's tables. A longer wait (`patience`) does not help against a long transaction, so it is
+ * used only if the transactions that blocked the last attempt have ended. Once the attempt holds one table, it stops
+ * waiting for the next before PostgreSQL would abort a writer for a deadlock with it.
  */
 const lockTables = `
         is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));

@@ -20,8 +20,8 @@ begin${code}
 end`)}`
 
 /**
- * Makes one statement of a migration's steps. Without a schema, the statement finds it, and puts it into the texts of
- * its steps.
+ * Combines a migration's steps into one statement. If `schema` is undefined, the statement finds the outbox's schema
+ * when it runs, and substitutes it into the SQL of the steps.
  */
 const statement = (
   schema: string | undefined,
@@ -63,8 +63,9 @@ const createSchema = (schema: string) => `
   end if;`
 
 /**
- * A statement that writes nothing, but fails if a column or a right is missing. PostgreSQL checks its unused query
- * without planning it. Planning would run a row security policy, which may need a writer's setting.
+ * A statement that writes nothing, but fails if a rule's column or a privilege is missing. It reads the rule's table in
+ * an unused `WITH` query, which PostgreSQL checks without planning it. Planning would run a row security policy, which
+ * may need a setting that only writers have.
  */
 const probe = (schema: string, rule: Rule) =>
   `with unused as (select ${TriggerFunction.dataOf("r", rule)} from ${Names.table(rule)} as r)
@@ -84,8 +85,9 @@ const noteAllRows = (schema: string, name: string) =>
   `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
 
 /**
- * Writes a note for all rows if a declared table lacks triggers, since the table may have had changes that left no
- * note. Even a new outbox may meet old entries, as when a database is made anew and its cache stays.
+ * The SQL that invalidates a whole declared table if its triggers are missing or wrong, since the table may have had
+ * changes that left no note. This holds for a first installation too: the cache may have old entries, as when the
+ * database was recreated and the cache was not.
  */
 const noteGap = (schema: string, rule: Rule) => `
   if exists (${Triggers.changes(rule)}) then
@@ -119,8 +121,9 @@ export const up = (schema: string | undefined, rules: ReadonlyArray<Rule>, notif
   )
 
 /**
- * Deletes a rule's notes. The notes of a declared table stay while it has other triggers. Entries may be narrowed by a
- * column that only the dropped triggers have noted, so all of the table's entries are invalidated.
+ * The SQL that deletes a removed rule's notes. A declared table keeps its notes while another declaration of it is
+ * installed. It also gets a note that invalidates all its entries, since an entry may depend on a column that only the
+ * dropped triggers recorded.
  */
 const dropNotes = (schema: string, name: string) => {
   const queue = Names.queue(name)

@@ -1,25 +1,36 @@
 /** The pieces of the queries in `Notes.ts` that depend on which columns the table of notes has. */
 
-/** Expressions for a queue's first and last place, and for the transaction id below which its notes count. */
+/**
+ * SQL expressions that bound a search in a queue of notes. `low` and `high` are the first and last position, which are
+ * transaction ids. Only notes that were written by a transaction with an id below `before` count.
+ */
 export interface Range {
   readonly low: string
   readonly high: string
   readonly before: string
 }
 
-/** How to find the notes of one queue. */
+/**
+ * The SQL fragments that find the notes of one queue. `place` is a note's position in it, and `filter` selects its
+ * notes.
+ */
 export interface QueueSql {
   readonly place: string
   readonly filter: string
   /** The order in which notes are taken. */
   readonly order: string
-  /** A further condition for the note that a poll reports. It may use the column `since` of the poll's ranges. */
+  /**
+   * A further condition in the search for a queue's first note (`Notes.heads`). It may use that query's column `since`.
+   */
   readonly headFilter: string
-  /** The order whose first note a poll reports. */
+  /** The order that decides which note `Notes.heads` reports as the first. */
   readonly headOrder: string
 }
 
-/** `size`, `xid` and `replicas` are expressions for the columns that `NotesTable.ts` explains. */
+/**
+ * The SQL fragments for one format of the table of notes. `size`, `xid` and `replicas` are expressions for the columns
+ * that `NotesTable.ts` explains.
+ */
 export interface Layout {
   /** Whether a note says which transaction has written it. */
   readonly hasTransactions: boolean

@@ -30,7 +30,9 @@ export const create = (schema: string): string => `
     );
   end if;`
 
-/** A query for the table if it must be upgraded, as `LockRetries.Step` describes it. */
+/**
+ * A query for the tables that `upgrade` must lock (see `LockRetries.Step`): the table of notes, if it is out of date.
+ */
 export const locks = (schema: string): string => `
   select member, true as is_exclusive from to_regclass(${literal(Names.notes(schema))}) as member
   where member is not null and to_regclass(${literal(Names.newNotes(schema))}) is null`

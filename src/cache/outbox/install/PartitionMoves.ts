@@ -20,8 +20,8 @@ const needed = [
 ]
 
 /**
- * The SQL condition that everybody may call these functions. A trigger's condition runs with the writer's rights, and
- * must not fail the write.
+ * The SQL condition that every role may call the functions in `needed`. The triggers are installed only then, because a
+ * trigger's condition runs with the writer's rights, and must not fail the write.
  */
 export const arePossible = needed.map((name) => `has_function_privilege('public', '${name}', 'execute')`).join(" and ")
 
@@ -35,14 +35,19 @@ const isPlainUpdate = ({ table }: Rule) =>
     ? `pg_trigger_depth() = 0 and current_query() ~* ${literal(`^\\s*update\\s+("?\\w+"?\\.)?"?${table}"?\\s[^;]*;?\\s*$`)}`
     : "false"
 
-/** The conditions for the start of an update, for a deleted row and for an inserted row. The first is never true. */
+/**
+ * The `WHEN` conditions of the three triggers: `merge` at the start of an update, `leave` for a deleted row and `enter`
+ * for an inserted row. `merge` is never true: it only records in a setting that the update has begun.
+ */
 export const conditionsOf = (rule: Rule): Readonly<Record<"merge" | "leave" | "enter", string>> => {
   const id = Sha256.hex(rule.name).slice(0, 8)
   const [updating, moving] = [`'ghostdb.updating_${id}'`, `'ghostdb.moving_${id}'`]
-  // An empty setting spares most rows the reading of the clock.
+  // Whether the current statement has made this setting. The test for an empty setting saves reading the clock for most
+  // rows.
   const isSet = (setting: string) =>
     `current_setting(${setting}, true) > '' and current_setting(${setting}, true) = ${now}`
-  // A second update in such a statement comes from a function or a trigger, and may be a `MERGE`.
+  // Only a statement's first update can count as a plain `UPDATE`. A second one comes from a function or a trigger, and
+  // may be a `MERGE`.
   const isFirst = `strpos(coalesce(current_setting(${updating}, true), ''), ${now}) = 0`
   return {
     merge: `set_config(${updating}, case when ${isPlainUpdate(rule)} and ${isFirst} then 'plain ' else '' end || ${now}, true) is null`,

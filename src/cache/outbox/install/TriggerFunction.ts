@@ -11,7 +11,10 @@ import * as TableTags from "../declare/TableTags.js"
 /** The most rows in a note. */
 const packSize = 1000
 
-/** The most bytes in a transaction's list of notes. A longer list is given up, because each note copies it. */
+/**
+ * The most bytes in the setting that lists a transaction's notes. A longer list is replaced by `tooMany`, because
+ * adding a note copies the whole list.
+ */
 const longestList = 32_768
 
 /**
@@ -33,7 +36,7 @@ export const tooMany = "*"
 const formats =
   "set timezone = 'UTC' set datestyle = 'ISO' set intervalstyle = 'postgres' set bytea_output = 'hex' set extra_float_digits = 1"
 
-/** No setting changes the texts of these types, so their writes need not pay for `formats`. */
+/** The types whose text depends on no setting. A function that notes only such columns saves the cost of `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
 /**
@@ -47,7 +50,9 @@ const textOf = (row: string, { kinds }: Rule, column: string) => {
 /** An expression for a column's name in a note. */
 const nameOf = ({ kinds }: Rule, column: string) => literal(Secrets.notedName(column, kinds?.get(column)))
 
-/** Texts that the source of a trigger function has if it notes all columns of the rule. */
+/**
+ * The SQL fragments, one for each column, that a trigger function's source contains if it notes all the rule's columns.
+ */
 export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", rule, column))
 
 const objectOf = (rule: Rule, value: (column: string, at: number) => string) =>
@@ -55,7 +60,10 @@ const objectOf = (rule: Rule, value: (column: string, at: number) => string) =>
 
 export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (column) => textOf(row, rule, column))
 
-/** Reads the changed rows into `changes`, but stops after one more than a note holds. */
+/**
+ * The PL/pgSQL that reads the changed rows into `changes`. It stops at `packSize + 1` rows, which shows that they do
+ * not fit in one note.
+ */
 const readChanges = (rule: Rule) => {
   const limit = rule.columns.length === 0 ? 1 : packSize + 1
   const from = (...tables: ReadonlyArray<string>) =>
@@ -80,8 +88,8 @@ const readChanges = (rule: Rule) => {
 const firstId = Names.firstId("txid_current()")
 
 /**
- * Opens a cursor whose rows are the packs of all changed rows. Its query is planned each time, for the number of
- * changed rows.
+ * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one note,
+ * with up to `packSize` changed rows. Its query is planned each time, for the number of changed rows.
  */
 const openPacks = (rule: Rule) => {
   const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
@@ -96,8 +104,9 @@ const openPacks = (rule: Rule) => {
 }
 
 /**
- * Opens the cursor `packs` for a declared table. Its one pack has the distinct values of each column, or says that they
- * are many. So the size of a statement changes neither the number of its notes nor the number of tags.
+ * The PL/pgSQL that opens the cursor `packs` for a declared table. The cursor has one row, the data of a single note:
+ * the distinct values of each column, or `true` for a column with too many. So the size of a statement changes neither
+ * the number of its notes nor the number of tags.
  */
 const openSummary = (rule: Rule) => {
   const ofColumn = (column: string) => {
@@ -113,7 +122,10 @@ const openSummary = (rule: Rule) => {
             end || ${literal(`) select jsonb_agg(entry), count(*)::int from (${entries}) as entries (entry)`)};`
 }
 
-/** Tells PostgreSQL's log and the layers that changes have left no note. `reason` is an expression. */
+/**
+ * The PL/pgSQL that reports changes which have left no note: it logs a warning, and stores the time in the sequence
+ * that the layers check. `reason` is an SQL expression, and `depth` is the indentation in spaces.
+ */
 const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) => {
   const line = `\n${" ".repeat(depth)}`
   return [
@@ -128,8 +140,8 @@ const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) =
 }
 
 /**
- * How long a transaction's first note waits for a lock on the table, and for any other lock. The other lock is mostly
- * the lock under which PostgreSQL adds a page, and a stalled backend may hold it.
+ * How long a transaction's first note waits for its lock on the table of notes, and how long for any other lock. The
+ * other lock is usually the one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
  */
 const [tableTimeout, stallTimeout] = ["250ms", "5s"]
 
@@ -144,8 +156,9 @@ export const markOfRelease = "packs refcursor"
  * table of notes.
  *
  * A write inside an exception block is a subtransaction, and more than 64 subtransactions slow the whole server down.
- * So only a transaction's first note is written there. It proves that the table works, and its lock keeps the table
- * that way. What later notes need is read in such a block, which costs no subtransaction, and is written outside it.
+ * So only a transaction's first note is written there. That proves that the table of notes works, and the lock on the
+ * table keeps it from being altered. For later notes, the changed rows are read inside an exception block, since
+ * reading costs no subtransaction, and the note is written outside it.
  *
  * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few
  * expressions.

@@ -22,8 +22,9 @@ export const membersOf = (table: string): string =>
     join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree`
 
 /**
- * Whether statement triggers can do the work. They miss what is written through a parent, and would make writes to a
- * foreign child fail. Before PostgreSQL 15, only a superuser can switch a partition's row trigger.
+ * The SQL condition that statement triggers, which pack many rows into one note, can record a table's writes. They miss
+ * what is written through a parent, and would make writes to a foreign child fail. A partitioned table needs PostgreSQL
+ * 15, before which only a superuser can switch a partition's row trigger.
  */
 export const canPack = (table: string): string => `(
       not exists (select from pg_inherits where inhrelid = ${table})
@@ -43,10 +44,10 @@ export const statementTriggers = (rule: Rule): ReadonlyArray<string> =>
   (["insert", "update", "delete"] as const).map((event) => Names.trigger(event, rule.name))
 
 /**
- * A query for the triggers that each member of a table should have, beside those that it has. A trigger's wanted
- * `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of logical replication,
- * and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is the rule's table, and
- * `packs`.
+ * A query for the triggers that a table and its partitions or children should have, with the actual `tgenabled` of
+ * each. The wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of
+ * logical replication, and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is
+ * the rule's table, and `packs`, which is the result of `canPack`.
  */
 const wantedOf = (rule: Rule, packs = "packs") => {
   const name = (event: Names.Event) => literal(Names.trigger(event, rule.name))
@@ -73,8 +74,9 @@ const wantedOf = (rule: Rule, packs = "packs") => {
 }
 
 /**
- * A query for the triggers that are not as they should be. It needs `root`. Before PostgreSQL 15, the row
- * triggers of a partitioned table may have to stay as they are.
+ * A query for the rule's triggers that are missing, superfluous or in the wrong state. It needs `root`, the rule's
+ * table. Before PostgreSQL 15, it accepts a partitioned table's row triggers in the default state, since the migration
+ * may be unable to change them.
  */
 export const changes = (rule: Rule): string =>
   `select from (select ${canPack("root")} as can_pack) as way, lateral (${wantedOf(rule, "can_pack")}) as triggers

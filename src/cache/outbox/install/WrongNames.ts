@@ -6,7 +6,9 @@ import * as Names from "../declare/Names.js"
 import { array, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 
-/** An expression for a name without what a client's transforms change, so that `orgId` finds `org_id`. */
+/**
+ * An expression for a name in lower case and without underscores, so that the error can suggest `org_id` for `orgId`.
+ */
 const loosely = (name: string) => `lower(replace(${name}, '_', ''))`
 
 const exactly = "Name it as PostgreSQL does, without quotes and in its exact case"
@@ -19,7 +21,10 @@ const remedyForTable = ({ schema, table }: Rule) => {
   return `Create it before this migration. ${exactly}${schema === undefined ? ", and give the option schema if the search_path does not find it" : ""}`
 }
 
-/** Sets the variable `root` to the rule's table. It also uses the variable `step`. */
+/**
+ * The PL/pgSQL that raises an error if the rule's table or one of its columns is missing. It sets the variable `root`
+ * to the table, and also uses the variable `step`.
+ */
 export const check = (rule: Rule): string => {
   const table = Names.table(rule)
   const who = `GhostDB outbox: ${rule.kinds ? "Outbox.table" : `the rule ${identifier(rule.name)}`} names`
