@@ -20,5 +20,8 @@ export const ofKey = <K, I>(schema: Schema.Schema<K, I>): Schema.Schema<K, I> =>
 export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
   ast._tag === "Transformation" ? [ast.from] : SchemaParts.childrenOf(ast)
 
-/** Whether a node is a declared type whose values are stored as they are, although its guard may refuse their JSON. */
+/**
+ * Whether a node is a `Schema.declare` type. Its values are stored as they are, so its type guard may refuse them when
+ * they are read back from JSON.
+ */
 export const isGuarded = (ast: SchemaAST.AST): boolean => ast._tag === "Declaration"

@@ -9,7 +9,7 @@ import type { AST } from "effect/SchemaAST"
 import * as SchemaNodes from "./SchemaNodes.js"
 import type { Struct } from "./Shape.js"
 
-/** The objects around the current part, each with its copy. A cycle leads back to that copy. */
+/** The objects that enclose the part being copied, each with its copy. A cyclic reference is resolved to that copy. */
 type Ancestors = Map<object, object>
 
 /** The value with only what its schema declares. The declared parts stay as they are, whether they fit or not. */
@@ -38,7 +38,7 @@ const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): u
         isContainer = true
         return fromPart(type, part, ancestors)
       })
-      // The value is a plain row where an instance or a container belongs.
+      // `shape.map` has refused the value: it is a plain object where the schema expects an instance or a container.
       if (mapped === undefined) return fromPart(shape.parameters[0], value, ancestors)
       const struct = SchemaNodes.struct(ast)
       return isContainer || struct === undefined ? mapped : fromInstance(struct, value, ancestors)
@@ -62,7 +62,10 @@ const fromObject = (struct: Struct, value: object, ancestors: Ancestors): object
   return copy
 }
 
-/** An instance has undeclared properties if it is of a subclass, or was made without validation. */
+/**
+ * Rebuilds a class instance with only its declared fields. An instance has undeclared properties if it is of a
+ * subclass, or was made without validation.
+ */
 const fromInstance = (struct: Struct, value: object, ancestors: Ancestors): object => {
   const own: unknown = value.constructor
   // An empty container, such as `Option.none()`, gets here too.
@@ -85,10 +88,13 @@ const nearestMember = (union: AST, value: object): AST | undefined => {
   )
 }
 
-/** The distance to a container of another kind. Only a node that has no parts at all is farther away. */
+/**
+ * The result of `distanceTo` if the value and the node are containers of different kinds, such as an array and a
+ * struct. Only a node that has no parts at all is farther away.
+ */
 const far = Number.MAX_VALUE
 
-/** How far an object is from a node. A list is judged by the first object in it. */
+/** How badly an object matches a schema node, where 0 is the best match. A list is judged by the first object in it. */
 const distanceTo = (ast: AST | undefined, value: object): number => {
   if (ast === undefined) return Infinity
   const [shape, struct] = [SchemaNodes.shape(ast), SchemaNodes.struct(ast)]

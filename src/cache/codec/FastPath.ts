@@ -11,7 +11,8 @@ import * as SafeDecode from "./SafeDecode.js"
 
 /**
  * Makes a faster function with the same results as `byEffect(schema)`. It either decodes JSON, or encodes a value and
- * checks that the result is JSON. Its second argument is only passed on.
+ * checks that the result is JSON. Its second argument, `extra`, is only passed on to the function that `byEffect`
+ * makes.
  */
 export const make = <A, I, R, In, With, Out, E>(
   schema: Schema.Schema<A, I, R>,

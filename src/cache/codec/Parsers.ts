@@ -20,18 +20,21 @@ import * as UnionTags from "./UnionTags.js"
 /** The result for a part that does not fit. A union then tries its next member. */
 export const unfit: unique symbol = Symbol("unfit")
 
-/** Thrown when only Effect's parser can judge a value, because a part is not harmless JSON. */
+/**
+ * Thrown when only Effect's parser can judge a value, as when a part is nested too deeply, has a member `__proto__`, or
+ * cannot be stored as JSON.
+ */
 export const handOver: unique symbol = Symbol("handOver")
 
 /** Thrown when a function of the schema returns an effect that has to be run. */
 export const needsFiber: unique symbol = Symbol("needsFiber")
 
-/** `depth` is the number of levels around the part. */
+/** Parses one part of a value, and returns the result or `unfit`. `depth` is how deeply the part is nested. */
 export type Parser = (part: unknown, depth: number) => unknown
 
 /**
  * `"read"` decodes stored JSON, which is untrusted, and `"write"` encodes to JSON, which must be storable. `"decode"`
- * and `"encode"` are for the far side of a transformation, whose values are not stored.
+ * and `"encode"` are for the decoded side of a transformation, whose values are not stored.
  */
 export type Mode = "read" | "write" | "decode" | "encode"
 
@@ -104,7 +107,7 @@ const byEffect = (ast: SchemaAST.AST, mode: Mode): Parser => {
   return opaque((part) => valueOf(parse(isPassedOn(ast) ? part : ownCopy(part, mode))), mode)
 }
 
-/** Whether a schema gives the stored JSON itself, and does nothing to it. */
+/** Whether a schema returns its input unchanged, so that decoding gives the stored JSON object itself. */
 const isPassedOn = ({ _tag }: SchemaAST.AST): boolean =>
   _tag === "UnknownKeyword" || _tag === "AnyKeyword" || _tag === "ObjectKeyword"
 
@@ -115,8 +118,8 @@ const isPassedOn = ({ _tag }: SchemaAST.AST): boolean =>
 const ownCopy = (part: unknown, mode: Mode): unknown => (mode === "read" ? SafeDecode.copy(part) : part)
 
 /**
- * Checks the JSON of a part that no parser here looks into. The other parsers need no such check, since they copy only
- * the members that a schema names.
+ * Wraps the parser of a part that these fast parsers do not look into, and checks that the part's JSON is safe to read
+ * or to store. The other parsers need no such check, since they copy only the members that a schema names.
  */
 const opaque = (parse: (part: unknown) => unknown, mode: Mode): Parser => {
   if (mode === "read") return (part, depth) => (SafeDecode.isPlain(part, maxDepth - depth) ? parse(part) : giveUp())
@@ -292,8 +295,8 @@ const ofMembers = (kind: SchemaAST.TypeLiteralTransformation, decodes: boolean):
 }
 
 /**
- * The parser of a `Schema.suspend`. Only a recursive schema lets a value come near the limit of depth, where the exact
- * check has to decide.
+ * The parser of a `Schema.suspend`. Only a recursive schema lets a value come near `maxDepth`, so from half that depth
+ * on, the value is handed to Effect's parser and its exact check.
  */
 const suspended = (ast: SchemaAST.Suspend, mode: Mode): Parser => {
   let parse: Parser | undefined

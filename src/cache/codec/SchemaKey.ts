@@ -1,4 +1,4 @@
-/** Numbers that are equal for schemas with the same meaning, even if they were made separately. */
+/** Hashes of schemas. They are equal for schemas with the same meaning, even if those were made separately. */
 import type * as SchemaAST from "effect/SchemaAST"
 
 /**
@@ -24,7 +24,7 @@ interface Reference {
   readonly origin: unknown
 }
 
-/** A schema up to its references. */
+/** The hash of a schema without the targets of its `Schema.suspend` references, and the list of those references. */
 interface Shape {
   readonly hash: number
   readonly references: ReadonlyArray<Reference>
@@ -93,8 +93,9 @@ const counted = (counts: Map<unknown, number>, thing: unknown): number => {
 }
 
 /**
- * Hashes a schema and up to `most` schemas that it refers to, the nearest first. They are numbered as they are met, and
- * a reference counts by the number of its target, so that it matters where a cycle leads.
+ * Hashes a schema and up to `most` schemas that it refers to, the nearest first. The schemas are numbered as they are
+ * met, and each reference adds its target's number to the hash, so that cycles to different targets give different
+ * hashes.
  */
 const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: number): number => {
   const root = shapeOf(ast)
@@ -131,7 +132,10 @@ const withFunctions = /* @__PURE__ */ shapes(() => true)
  */
 export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
 
-/** Annotations that hold values, which may differ from process to process. */
+/**
+ * Matches the names of annotations that hold sample or default values. They are not hashed, since those values may
+ * differ from process to process.
+ */
 const samples = /\b(examples|default)\b/i
 
 const withoutFunctions = /* @__PURE__ */ shapes((name, member) => typeof member !== "function" && !samples.test(name))

@@ -1,4 +1,4 @@
-/** Questions about a schema's nodes, for code that walks through a value beside its schema. */
+/** Helpers that inspect a schema's nodes, for code that walks through a value alongside its schema. */
 import type { AST } from "effect/SchemaAST"
 import type { List, Shape, Struct } from "./Shape.js"
 import { guardOf, shapeOf } from "./shapeOf.js"
@@ -74,7 +74,10 @@ export const discriminants = ({ fields }: Struct): ReadonlyMap<PropertyKey, unkn
     })
   )
 
-/** How strongly a field speaks against a member of a union. A discriminant is a field that allows only literals. */
+/**
+ * The penalty that `distance` adds for each kind of mismatched field, when it looks for the member of a union that is
+ * nearest to a value. A discriminant is a field that allows only literals.
+ */
 const weights = { discriminant: 1_000_000, missing: 1000, wrong: 1 }
 
 /** How far an object is from a struct, by the fields that are missing or have a wrong primitive value. */

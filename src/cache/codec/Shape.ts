@@ -24,7 +24,10 @@ export interface List {
 export interface Declared {
   readonly _tag: "Declared"
   readonly parameters: ReadonlyArray<AST>
-  /** Replaces what a container holds, and leaves an instance of a class as it is. Anything else gives undefined. */
+  /**
+   * Applies `f` to each value in a container, and returns an instance of a class as it is. It returns undefined if
+   * `value` is not of the declared type.
+   */
   readonly map: (value: unknown, f: (type: AST, part: unknown) => unknown) => unknown
 }
 

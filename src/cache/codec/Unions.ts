@@ -18,7 +18,8 @@ const isText = (ast: AST): boolean => {
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
 const overlaps = /* @__PURE__ */ SchemaNodes.memoized((ast) => {
   const members = SchemaNodes.members(ast).filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
-  // A leaf may decode a literal beside it, as a number in a string takes "all" for NaN.
+  // A member without parts (a `Leaf`) may also decode a string literal of the same union: a schema for numbers in
+  // strings decodes "all" as NaN.
   const isBesideLiteral = (member: AST) =>
     SchemaNodes.shape(member)._tag === "Leaf" && SchemaNodes.members(ast).some(isText)
   if (members.length < 2) return members.some(isBesideLiteral)
@@ -45,7 +46,10 @@ export const mayChange = (ast: AST): boolean => {
   }
 }
 
-/** The first part that a union has dropped or given another type, if `copy` is the value as it was read back. */
+/**
+ * The path of the first part that a union has dropped or given another type. `copy` is `value` after it was encoded and
+ * decoded.
+ */
 export const changedPart = (ast: AST, value: unknown, copy: unknown): Path | undefined =>
   mayChange(ast) ? compare([ast], value, copy, false) : undefined
 
@@ -75,7 +79,9 @@ const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInU
   return undefined
 }
 
-/** The parts of an object, each with the types that it has in those members that the object may be. */
+/**
+ * The properties or items of an object, each with its types in those members of the union that the object may match.
+ */
 const partsOf = (members: ReadonlyArray<AST>, value: object) => {
   const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: ReadonlyArray<AST> }>()
   const add = (name: PropertyKey, part: unknown, type: AST | undefined) => {

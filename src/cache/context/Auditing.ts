@@ -1,6 +1,7 @@
 /**
- * What a fiber has to do with audits. The user's code stands between `auditAll` and the hits inside it, and between an
- * audit and the reads of its load, so they find each other through the fiber.
+ * The audit state that a fiber inherits. An audit checks a cache hit by loading its value again. User code runs between
+ * `auditAll` and the hits inside it, and between an audit and the reads inside its load, so this state cannot be passed
+ * as an argument.
  */
 import * as Fibers from "../../core/runtime/Fibers.js"
 
@@ -15,11 +16,14 @@ export interface Auditing {
 export interface AuditLoad {
   /** The audited entries were stored at this time or later, in milliseconds since 1970. */
   readonly storedAt: number
-  /** True if inner entries that may be newer are loaded again, to show which of their parts change with each load. */
+  /**
+   * True if inner entries (those that the load reads) are loaded again when they may be newer than the audited entries.
+   * That shows which of their parts change with each load.
+   */
   readonly reloadsNewer: boolean
   /** The keys that have been audited for the same hit. A recursive load must not audit them again. */
   readonly visited: Set<string>
-  /** A read sets this if the load's result proves nothing. */
+  /** A read inside the load sets this if the load's result cannot show whether the audited entries are outdated. */
   isInconclusive: boolean
 }
 

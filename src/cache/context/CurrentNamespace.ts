@@ -1,11 +1,9 @@
-/**
- * The namespace that a fiber has entered or inherited. `Namespaces.ts` says whether a call really uses it.
- */
+/** The namespace that a fiber has entered or inherited. `Namespaces.ts` decides whether a call really uses it. */
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Owners from "./Owners.js"
 
 export interface Namespace {
-  /** This is a tenant, or else {@link outside} or {@link ambiguous} says what it means. */
+  /** The tenant of the namespace, or else the special owner of {@link outside} or {@link ambiguous}. */
   readonly owner: Owners.Owner
   /** These loads have entered the namespace themselves, so their values do not depend on their callers' namespaces. */
   readonly loads: ReadonlyArray<unknown>
@@ -21,13 +19,15 @@ export const outside: Namespace = { owner: Owners.nobody, loads: [] }
 export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 
 /**
- * The fiber runs a batch whose first caller has no namespace. Its reads may be for tenants. Its writes are not refused,
- * because the batch may as well be without any tenant.
+ * The namespace of a fiber that runs a batch of requests whose first caller has no namespace. Other callers in the
+ * batch may be tenants, so its reads are ambiguous. Its writes are not refused but run outside any namespace, because
+ * the batch may just as well have no tenant at all.
  */
 export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
 
 /**
- * The namespace of the current fiber. On Effect 4, a fiber that is given a context from another namespace is in both.
+ * The namespace of the current fiber. On Effect 4, a fiber that is given a context from another namespace is in both
+ * namespaces, and counts as `ambiguous` if their owners differ.
  */
 export const local = /* @__PURE__ */ Fibers.inherited<Namespace | undefined>(
   "effect-ghostdb/Namespace/1",

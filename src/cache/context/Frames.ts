@@ -1,6 +1,6 @@
 /**
- * A frame is a run of the user's effect, perhaps inside another such run. That effect stands between a load and the
- * reads inside it, so they find each other through the fiber.
+ * A frame represents one run of the user's loading effect, perhaps nested in another such run. User code runs between a
+ * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits.
  */
 import type * as Effect from "effect/Effect"
 import { version } from "../../core/backend/Backend.js"
@@ -11,15 +11,21 @@ export interface Frame {
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
   /**
-   * The frames that this one combines, without work of its own. On Effect 4, a fiber that is given a context from
-   * another frame is in both.
+   * The frames that this frame merely combines. On Effect 4, a fiber that is given a context from another frame is in
+   * both its own frame and that other frame.
    */
   readonly joins?: ReadonlyArray<Frame>
-  /** The flights that callers inside the frame wait for. The frame therefore waits for them too. */
+  /**
+   * For each waiting caller inside this frame, the flights (shared lookups or loads) that it waits for. The frame
+   * therefore waits for those flights too.
+   */
   waiters: Set<ReadonlyArray<Framed>> | undefined
 }
 
-/** A flight lists the frames that do its work: its leader's frame, and perhaps a batch's. */
+/**
+ * A flight (a shared lookup or load), seen as the list of frames that do its work: the frame of the caller that started
+ * it, and perhaps the frame of a batch.
+ */
 export interface Framed {
   readonly frames: Array<Frame>
 }
@@ -38,7 +44,7 @@ export const innermost = /* @__PURE__ */ Fibers.inherited<Frame | undefined>(
   join
 )
 
-/** Runs an effect in a new frame, as the work of these flights. */
+/** Runs an effect in a new frame that belongs to `loads`, and adds that frame to each of the `flights`. */
 export const enter = <A, E, R>(
   loads: Frame["loads"],
   flights: ReadonlyArray<Framed>,
@@ -58,8 +64,8 @@ export function* outwards(first: Frame | undefined): Iterable<Frame> {
 }
 
 /**
- * Whether a flight waits for the fiber with this frame, perhaps by way of other flights. Joining it would deadlock, so
- * the fiber loads separately.
+ * Whether a flight (a shared load) waits for the fiber whose frame is `own`, directly or through other flights. Joining
+ * that flight would deadlock, so the fiber loads separately.
  */
 export const waitsFor = (flight: Framed, own: Frame | undefined): boolean => {
   if (own === undefined) return false

@@ -1,4 +1,4 @@
-/** Runs effects in a namespace, and tells a store for whom its caller works. */
+/** Runs effects in a namespace, and tells a store which tenant its caller works for. */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -30,24 +30,28 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
     effect
   )
 
-/** Runs an effect for a tenant or for nobody, in place of any tenant that its caller has. */
+/**
+ * Runs an effect in the namespace of `owner`, which is a tenant or `Owners.nobody` (no namespace). That replaces the
+ * caller's own namespace.
+ */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
     const outer = local.of(fiber)
-    // A load that names its caller's own tenant has probably got that name from its caller.
+    // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
+    // caller's own tenant has probably got that name from its caller.
     const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
     return within({ owner, fiber, loads }, effect)
   })
 
-/** What this module knows of a load. `tags/Dependencies.ts` has the rest of it. */
+/** The members of a load that this module uses. The full type is `Dependencies` in `tags/Dependencies.ts`. */
 interface Load {
   readonly holder: { readonly owner?: Owners.Owner | undefined }
   isPrivate: boolean
 }
 
 /**
- * Notes that these loads have read a tenant's entry. A load that makes a value for all tenants must then give that
- * value only to its own caller.
+ * Notes that these loads have read a tenant's entry. A load that makes a value for all tenants is then marked private,
+ * so that only its own caller gets the value, unless the load entered the namespace itself.
  */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {

@@ -1,6 +1,6 @@
 /**
- * An entry belongs to one tenant, to all of them, or to nobody. This module says what follows for its key and its tags.
- * A tag has a version for each owner, so that an `expireTags` ends all entries that its caller can have meant:
+ * The owner of an entry is one tenant, all tenants, or nobody. This module derives the entry's key and tags from its
+ * owner. A tag has a version for each owner, so that an `expireTags` ends all entries that its caller can have meant:
  *
  * | an entry of | records the versions of | and so ends by an `expireTags`       |
  * | ----------- | ----------------------- | ------------------------------------ |
@@ -16,7 +16,10 @@ export type Owner = string
 
 export const nobody: Owner = ""
 
-/** An entry of this owner is common to all tenants. A caller of this owner may work for any of them. */
+/**
+ * The owner that stands for all tenants. An entry with this owner is common to all of them, and a caller with this
+ * owner may be working for any tenant.
+ */
 export const everybody: Owner = "*"
 
 /**
@@ -36,7 +39,10 @@ export const isTenant = (owner: Owner): boolean => owner !== nobody && owner !==
 export const keyOf = (owner: Owner, key: string): string =>
   isTenant(owner) && typeof key === "string" ? ReservedKeys.inNamespace(owner, key) : key
 
-/** The tags that an owner's entry records for the tags that the user has given. */
+/**
+ * Expands the user's tags to those that an entry of `owner` records: each tag itself and, unless the owner is `nobody`,
+ * the same tag in the owner's namespace.
+ */
 export const recorded = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
   owner === nobody || tags.length === 0 ? tags : tags.concat(tags.map((tag) => ReservedKeys.inNamespace(owner, tag)))
 
@@ -46,7 +52,7 @@ export const expired = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArra
     ? [owner, everybody].flatMap((one) => tags.map((tag) => ReservedKeys.tag(ReservedKeys.inNamespace(one, tag))))
     : tags.map(ReservedKeys.tag)
 
-/** The tags that the user has given, for the tags that an entry has recorded. */
+/** Turns the tags that an entry has recorded back into the user's tags, by removing namespaces and duplicates. */
 export const given = (tags: ReadonlyArray<string>): ReadonlyArray<string> => [
   ...new Set(tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))
 ]

@@ -38,11 +38,15 @@ const nothing: Expected = { named: none, guessed: none }
 const mostTags = 200
 
 /**
- * What a client has learned. It keeps the patterns of 500 stores, and the tags of 10,000 keys in 2 million characters.
+ * What a client has learned about tags, in order to guess them. It keeps the tag patterns of at most 500 stores, and
+ * the tags of at most 10,000 keys, in at most 2 million characters.
  */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
-  /** The last tags of the keys that were guessed wrongly, and of all keys of an irregular store. */
+  /**
+   * The most recent tags of each key whose tags were guessed wrongly, and of every key of a store whose tags follow no
+   * stable pattern (`isIrregular`).
+   */
   readonly byKey = new Lru<string, ReadonlyArray<string>>(10_000, 2_000_000, (key, tagKeys) =>
     tagKeys.reduce((sum, { length }) => sum + length, key.length)
   )
@@ -95,7 +99,7 @@ const guess = <A, R>(use: Use<A, R>, key: string): ReadonlyArray<string> => {
   return learnedBy(use.backend.context).byKey.use(key) ?? ofStore.guess(subjectOf(use, key))
 }
 
-/** What the keys of a batch expect together. */
+/** Merges the expected tags of a batch's keys. A tag that is named for any key does not count as guessed. */
 export const union = (all: ReadonlyArray<Expected>): Expected => {
   const [named, guessed] = [new Set<string>(), new Set<string>()]
   for (const one of all) for (const key of one.named) named.add(key)
@@ -103,7 +107,10 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
   return { named: [...named], guessed: [...guessed] }
 }
 
-/** Behind a user's wrapper, versions are never read with their entries, so a guess would be of no use. */
+/**
+ * Whether tags are guessed for this store. Behind a user's wrapper, versions are never read with their entries, so a
+ * guess would be of no use.
+ */
 const mayGuess = <A, R>({ backend, entries }: Use<A, R>) => backend.wrapper === undefined && entries.format.isExact
 
 /** Learns from a key's entry, which has turned out to record the versions with the keys `actual`. */
@@ -137,11 +144,17 @@ export const learn = <A, R>(
 /** Whether a load of the key may make the missing versions of guessed tags before it knows that it needs them. */
 export const isReliable = <A, R>(use: Use<A, R>, key: string): boolean => patternsOf(use, key)?.isReliable === true
 
-/** Learns from a load whose lookup has found guessed versions missing. `wasRight` says that it has needed them all. */
+/**
+ * Records the outcome of a load whose lookup found no version for some guessed tags. `wasRight` is true if the load
+ * needed all of those versions.
+ */
 export const noteLoad = <A, R>(use: Use<A, R>, key: string, wasRight: boolean): void =>
   patternsOf(use, key)?.noteLoad(wasRight)
 
-/** Whether the keys are the expected ones. Both lists keep the order of the entry, so no set is needed. */
+/**
+ * Whether `actual` has exactly the expected tag keys. `named` and `guessed` both keep the order of the entry's tags, so
+ * no set is needed.
+ */
 const isExactly = ({ guessed, named }: Expected, actual: ReadonlyArray<string>): boolean => {
   if (actual.length !== named.length + guessed.length) return false
   let [ofNamed, ofGuessed] = [0, 0]

@@ -31,7 +31,7 @@ export const of = (
 ): Freshness => {
   if (Either.isLeft(found.entry)) return { _tag: "Broken", error: found.entry.left }
   const stored = found.entry.right
-  // A `keepStale` has made the entry stale by now, whatever the clock of its writer says.
+  // An entry that `keepStale` has ended is stale at once, even if its writer's clock is ahead of this one.
   const entry =
     Number.isFinite(found.staleSince) || stored.isKept === true
       ? { ...stored, expiresAt: Math.min(stored.expiresAt, found.staleSince, now) }

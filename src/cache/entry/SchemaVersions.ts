@@ -20,11 +20,12 @@ import * as Warnings from "../Warnings.js"
 import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
 /**
- * The most versions that are kept beside a new version: values that never expire would gain a version with each deploy.
+ * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
+ * expires would gain a version with each deploy.
  */
 const mostOthers = 2
 
-/** The entries of one version. Whatever else lies under a key is a miss. */
+/** The entry format of a store with a schema version. Whatever else is stored under a key counts as a miss. */
 export const format = (version: () => string): Format => {
   let name: string | undefined
   const own = (json: Json): Json => {
@@ -41,7 +42,10 @@ export const format = (version: () => string): Format => {
   }
 }
 
-/** The other versions under a key that end after a time, the latest first. The version without a name is named "". */
+/**
+ * The other schema versions in a stored entry that expire later than `after`, the most recently written first. The
+ * entry of stores without a version gets the name "".
+ */
 const othersIn = (json: Json, version: string, after: number) => {
   const { versions: _, ...unnamed } = membersOf(json)
   return Object.entries<Json>({ ...versionsIn(json), "": unnamed })
@@ -60,8 +64,8 @@ interface Write {
 }
 
 /**
- * The entries of loaded values, with the other versions of their keys in them. The other versions are read again,
- * unless the lookup has found none, because the fence guards only what is read after it was handed out.
+ * Adds to each new entry the other schema versions that are stored under its key. Those versions are read again, unless
+ * the lookup found none, because the fence guards only what is read after it was handed out.
  */
 const besideOthers = Effect.fnUntraced(function* (
   backend: Backend,
@@ -92,8 +96,9 @@ const besideOthers = Effect.fnUntraced(function* (
 })
 
 /**
- * Stores loaded values through their fill, and keeps the other versions under their keys if the store has a version. A
- * value that is too large together with the other versions is stored without them, which costs their processes a miss.
+ * Stores loaded values through `fill`, and keeps the other schema versions under their keys if the store has a version.
+ * A value that is too large together with the other versions is stored without them, which costs the processes that use
+ * those versions a miss.
  */
 export const store = (
   backend: Backend,

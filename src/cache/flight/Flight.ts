@@ -1,4 +1,7 @@
-/** A flight and the callers that wait for it. `SingleFlight.ts` keeps a client's flights, and `Waiting.ts` waits for them. */
+/**
+ * A flight (a lookup or load of one key that callers share) and the callers that wait for it. `SingleFlight.ts` keeps a
+ * client's flights, and `Waiting.ts` waits for them.
+ */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
@@ -26,13 +29,19 @@ type Wake = "hung" | "value"
 
 /** A caller who asks for a key, with the facts that decide which flights it may share. */
 export interface Asker {
-  /** The back ends of one client may answer differently, so only callers of the same one share a flight. */
+  /**
+   * The caller's back end. The back ends of one client may answer differently, so only callers of the same back end
+   * share a flight.
+   */
   readonly backend: Backend
-  /** Stores whose entries are interchangeable have the same shape, and share flights. */
+  /**
+   * Identifies the store's schema and entry format. Stores with the same shape have interchangeable entries, and share
+   * flights.
+   */
   readonly shape: string
   /**
-   * The caller's clock, and the loads that it runs inside. Inside a load, it must not share a lookup that a near cache
-   * may answer.
+   * The caller's clock, and the loads that it runs inside. A caller inside a load must not share a lookup that a near
+   * cache may answer.
    */
   readonly caller: { readonly clock: Clock.Clock; readonly loads: ReadonlyArray<unknown> }
   /** After this many milliseconds, other callers treat this caller's load as hung. */
@@ -67,7 +76,9 @@ export interface Flight extends Framed {
   readonly role: Role
   /** Why the waiting callers were woken before the end: the load counts as `"hung"`, or the key has a `"value"`. */
   readonly wokenBy: Wake | undefined
-  /** True if a load of the key has stored its value during this lookup, which may have come too early to see it. */
+  /**
+   * True if a load of the key stored its value while this lookup ran, so that the lookup may have missed that value.
+   */
   readonly isOvertaken: boolean
   /** This is set when the effect of a load begins. */
   readonly load: Load | undefined
@@ -98,12 +109,12 @@ export class OwnedFlight implements Flight {
   isHung = false
   isOvertaken = false
   load: Load | undefined = undefined
-  /** This is set if the leader's read has not shown which entry the key stands for. */
+  /** Set if the first caller's read through a wrapper has not shown which entry the key stands for. */
   doubt: Doubt | undefined = undefined
   readonly frames: Array<Frame> = []
-  /** The leader is told when a caller begins to wait. */
+  /** A callback of the caller that started the flight. It is called when another caller begins to wait. */
   onWait: (() => void) | undefined = undefined
-  /** The flights of one key form a list. */
+  /** The next older flight of the same key. The flights of one key form a linked list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
   number = 0
@@ -129,7 +140,7 @@ export interface WaitList {
   /** The number of waiting callers that had joined before the work began. */
   early: number
   readonly waiters: Set<Waiter>
-  /** A background flight's fiber is interrupted when the last caller leaves, unless the flight is kept. */
+  /** The fiber of a background flight. It is interrupted when the last caller leaves, unless `isKept` is true. */
   fiber: Fiber.Fiber<unknown> | undefined
   isKept: boolean
 }
@@ -181,7 +192,7 @@ export const setPatience = (flight: OwnedFlight, { caller, patience }: Asker, hu
   flight.hungAt = now + patience * (hung + 1)
 }
 
-/** Whether the leader's clock has reached `time` while the load's effect is still running. */
+/** Whether the load's effect is still running, and `time` has come by the clock of the caller that started the load. */
 export const isPast = ({ asker, state }: OwnedFlight, time: number): boolean =>
   time !== Infinity && asker !== undefined && FlightState.isRunning(state) && Fibers.now(asker.caller.clock) >= time
 

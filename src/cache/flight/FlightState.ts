@@ -5,8 +5,8 @@
 
 export type FlightState =
   /**
-   * The flight reads the entry. Only callers of the same moment (see `moment` in `SingleFlight.ts`) join it, because a
-   * later one may have begun after a write that this read does not see.
+   * The flight reads the entry. Only callers that begin before the next microtask (see `moment` in `SingleFlight.ts`)
+   * join it, because a later caller may have begun after a write that this read does not see.
    */
   | { readonly _tag: "looking"; readonly moment: number }
   /** The flight runs the user's effect, or is about to. Callers join it until a time of the monotonic clock. */
@@ -28,7 +28,7 @@ export const loading = (joinableUntil: number = Infinity): FlightState => ({
   hasBegun: false
 })
 
-/** No caller can join a load in this state, but a write still detaches it. */
+/** The state of a load that no caller can join. A write of its key still moves it to `detached`. */
 export const alone: FlightState = { _tag: "loading", joinableUntil: -Infinity, hasBegun: true }
 
 const storing: FlightState = { _tag: "storing" }

@@ -8,7 +8,8 @@
  *
  * This is not mutual exclusion, for which GhostDB has no command. Two processes compute at the same time when the
  * holder takes longer than its lease, when a delete meant for a dead holder's lock hits that of its successor, when
- * clocks differ by more than the lease, when the lock's node fails over, and when a process has waited long enough.
+ * clocks differ by more than the lease, when the lock's node fails over, and when a waiting process gives up after
+ * `wait`.
  */
 
 import * as Clock from "effect/Clock"
@@ -69,7 +70,7 @@ interface Lock {
   readonly take: Effect.Effect<boolean, NoMoreServers | KeyError>
   /**
    * Runs the work that takes the lock, and then releases the lock in the background, if this process still holds it. If
-   * that fails, the lease ends it.
+   * the release fails, the lock ends with its lease.
    */
   readonly releasing: <A, E, R>(work: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 }

@@ -6,10 +6,11 @@
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import { perOwner } from "../../core/model/perProcess.js"
 
-/** A sender retries the removals of some keys. */
+/** The part of a retry queue that retries the failed removals of some keys. */
 export interface Sender {
   /**
-   * Names where this sender's keys lead. Equal keys stand for the same entry if their senders have the same `place`.
+   * Identifies the set of entries that this sender's keys refer to, since a wrapper may map one key to a different
+   * entry for each tenant. Equal keys stand for the same entry if their senders have the same `place`.
    */
   readonly place: string
   /** Cancels the retry of a key, because a later write has replaced or removed its entry. */

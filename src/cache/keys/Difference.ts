@@ -24,7 +24,7 @@ export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect
  */
 export const find = (given: unknown, copy: unknown): Path | undefined => {
   if (given === copy || Object.is(given, copy)) return undefined
-  // A class makes a method that is an arrow function anew for each instance.
+  // Functions count as equal, because each instance of a class has its own copy of an arrow-function method.
   if (typeof given === "function" && typeof copy === "function") return undefined
   if (typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return []
   if (isList(given)) return isList(copy) ? inList(given, copy) : []
@@ -39,7 +39,8 @@ export const find = (given: unknown, copy: unknown): Path | undefined => {
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
-  // The JSON of an Option or an Either would hide the secrets in them, and give their Sets an order.
+  // An Option or an Either is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
+  // order of a Set matter.
   if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy)
   if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy])
   // The members of a Date or a URL do not show its content.

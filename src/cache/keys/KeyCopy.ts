@@ -2,7 +2,7 @@
 
 import { isPlainObject, namesOf } from "./Difference.js"
 
-/** Copies arrays and plain objects. `leaf` gives each other part. */
+/** Copies arrays and plain objects deeply. Any other part is replaced by the result of `leaf`. */
 export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => part): A => {
   const isStruct = typeof part === "object" && part !== null && isPlainObject(part)
   const copy = Array.isArray(part)

@@ -80,7 +80,8 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
       if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])
       const lost = Difference.find(id, decoded.value)
       if (lost === undefined) KeyCopy.restoreClasses(id, decoded.value)
-      // A union may decode the string "order-1" as a date. That does no harm unless the date has the same text.
+      // A union may decode the string "order-1" as a date, so that the copy differs from the key. That does no harm
+      // unless the date encodes to the same text, since only then would two keys share an entry.
       const isMisread =
         lost !== undefined && Difference.find(id, encoded) === undefined && !encodesTo(decoded.value, text)
       return isMisread ? result(KeyCopy.plain(id)) : result(decoded.value, lost)
@@ -89,7 +90,8 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
   return (id) => {
     const lenient = roundTrip(id, "ignore")
     if (Exit.isSuccess(lenient) && lenient.value.lost === undefined) return lenient.value
-    // A union takes the first struct that fits, even if a later struct has all members of the key.
+    // Try again with excess properties as errors: otherwise a union takes the first struct that fits, even if only a
+    // later struct has all members of the key.
     const strict = roundTrip(id, "error")
     if (Exit.isSuccess(strict) && strict.value.lost === undefined) return strict.value
     // Without `exactOptionalPropertyTypes`, the compiler lets `undefined` pass for any optional member.

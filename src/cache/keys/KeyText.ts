@@ -7,7 +7,7 @@ import * as Sha256 from "./Sha256.js"
 /** A string is quoted if it is empty, or looks like the JSON of another kind of key. */
 const taken = /^(?:["[{]|(?:true|false|null|undefined)?$)/
 
-/** A string stands for itself where that is unambiguous. Anything else is written as {@link json}. */
+/** The text of a key. A string is used as it is where that is unambiguous. Anything else is written as {@link json}. */
 export const of = (key: unknown): string =>
   typeof key === "string" && key.isWellFormed() && !taken.test(key) ? key : json(key)
 

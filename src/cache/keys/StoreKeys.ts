@@ -9,7 +9,7 @@ import * as KeyOrder from "./KeyOrder.js"
 import * as KeyText from "./KeyText.js"
 import * as OptionalElements from "./OptionalElements.js"
 
-/** A key as it was at one moment. */
+/** A snapshot of a user's key, taken when a call begins: its text on the server, and a copy of the key. */
 export interface Fixed<K> {
   /** The key's text in the cluster. */
   readonly key: string
@@ -26,8 +26,8 @@ export const asGiven =
   (id: K): Fixed<K> => ({ key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string), id })
 
 /**
- * A string that a server would refuse is written as JSON behind this mark, and so is a string that begins with the
- * mark.
+ * The character that marks a quoted key. A string that a server would refuse is written as JSON after this character,
+ * and so is a string that itself begins with it.
  */
 const quoted = "\u0002"
 
@@ -59,7 +59,9 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
     return is(id)
   }
 
-  /** Whether a part is a string with the text of a number that is a key too. */
+  /**
+   * Whether `part` is a string such as "7" whose number also fits the key schema, so that the two could share a text.
+   */
   const isNumberText = (part: unknown): boolean =>
     typeof part === "string" && String(Number(part)) === part && fits(Number(part))
 

@@ -68,8 +68,9 @@ const hasPartOf = (previous: unknown, value: unknown): boolean => {
 }
 
 /**
- * Calls the user's function with the previous value. People take that argument for the key, and the compiler lets
- * `${argument}` pass, which would give all keys the same value. So the `Option` converts to the key.
+ * Calls the user's function with the previous value. Users mistake that argument for the key, and the compiler lets
+ * `${argument}` pass, which would give all keys the same value. So converting the `Option` to a primitive gives the
+ * key. `onRead` is called when the function reads the previous value.
  */
 const applied = <A, E, R>(
   effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>),

@@ -1,6 +1,4 @@
-/**
- * What a call asks for. In a call that loads, the `Source` is also the `Asked`.
- */
+/** The keys that a call asks for. In a call that loads, the `Source` of `load/Source.ts` implements `Asked`. */
 import type { Fixed } from "../keys/StoreKeys.js"
 
 /** The keys of a call, and the way in which it asks for them. */

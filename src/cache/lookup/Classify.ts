@@ -19,7 +19,10 @@ import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Ve
 
 type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
 
-/** `random` is from 0 to 1, and decides whether a fresh value is refreshed ahead. */
+/**
+ * Turns the reply for a key into a verdict, such as a hit or a miss. `random` is from 0 to 1, and decides whether a
+ * fresh value is refreshed ahead.
+ */
 export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, random = 1): Meaning<A, E, R> => {
   if (reply._tag === "Found") return ofEntry(call, reply, random)
   if (reply._tag === "Error") return ofError(call, key, reply.error)
@@ -29,8 +32,8 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
 }
 
 /**
- * The verdict for a lookup that has failed. A `get` goes on in an outage only in a transparent store, since its caller
- * may take a miss for the truth.
+ * The verdict for a lookup that has failed. In an outage, a `get` reports a miss instead of the error only in a
+ * transparent store (`GhostDB.store`), since its caller may take a miss to mean that no value exists.
  */
 export const ofError = <A, E, R>(
   { asked, entries, settings }: Call<A, E, R>,
@@ -61,7 +64,8 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Me
     case "Stale":
       return ofValue(call, found, "Stale", freshness.entry, true)
     case "Failure":
-      // The failure of a `getOrElse` often says that a row is missing, which a loader would just leave out.
+      // `getOrElseMany` uses only failures that a loader has cached. The failure of a `getOrElse` often says that a row
+      // is missing, and a loader would just leave that row out.
       return way === "one" || (way === "many" && freshness.entry.isOfLoader === true)
         ? ofFailure(call, found, freshness.entry)
         : unusable(found, "negative")
@@ -109,7 +113,7 @@ const ofValue = <A, E, R>(
 ): Meaning<A, E, R> => {
   const reloaded = needsReload ? entry : undefined
   const { decoded: slot } = found
-  // If this store has filled the slot of a near cache, the value has the store's type.
+  // A near cache may keep a decoded value in `slot`. If this store's decoder made it, it has the store's type.
   if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
   const decoded = decode(call.entries, found, entry)
   const result = Fibers.resultOf(decoded)
@@ -133,7 +137,7 @@ const served = <A, E, R>(
     ? { _tag, found, value, previous }
     : { ...unusable(found, "invalidated", previous), kept: { found, value, since: previous.expiresAt } }
 
-/** Decodes a value, and leaves it in the slot of a near cache that shares values. */
+/** Decodes a value. If a near cache shares decoded values, it also saves the result in that cache's slot `decoded`. */
 const decode = <A, R>(
   entries: Entries<A, R>,
   { decoded }: Found,
@@ -150,8 +154,8 @@ const decode = <A, R>(
 }
 
 /**
- * Gives none for an entry that does not decode. A transparent store logs such an entry, since it reads only its own
- * version.
+ * Turns a decoding failure into `None`. A transparent store (`GhostDB.store`) also logs it, since such a store reads
+ * only entries of its own schema version, which ought to decode.
  */
 const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, ParseError, R>) =>
   ValueCodec.orNone(

@@ -16,10 +16,14 @@ export interface LookupResult<A> {
    * one that it has shared. That includes loads in an outage or in a transaction.
    */
   readonly outcome: "hit" | "stale" | "miss"
-  /** The time since the value's load began, and zero for a miss. Entries of `GhostDB.forSchema` may not record it. */
+  /**
+   * The time since the value's load began, and zero for a miss. It is `None` if the entry does not record that time,
+   * which can happen with `GhostDB.forSchema`.
+   */
   readonly age: Option.Option<Duration.Duration>
   /**
-   * The time until its TTL ends, and zero if it is stale. There is none if the value has no entry that records an end.
+   * The time until the value's TTL ends, and zero if the value is stale. It is `None` if the value was not stored, or
+   * its entry records no expiry time.
    */
   readonly timeLeft: Option.Option<Duration.Duration>
   /**

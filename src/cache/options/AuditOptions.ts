@@ -11,12 +11,16 @@ import { type DurationLike, durationMillis, type ShortText } from "../../core/mo
  */
 export interface AuditOptions<A> {
   /**
-   * The share of hits, from 0 to 1, whose load runs again in the background. Default 0, which leaves only `auditAll`.
+   * The share of hits, from 0 to 1, whose load runs again in the background. Default 0, so that only `auditAll` checks
+   * hits.
    */
   readonly share?: number | undefined
-  /** Values for which this holds do not count as different. Default: their encoded forms are compared. */
+  /** Decides whether the cached value and the newly loaded one are equal. Default: their encoded forms are compared. */
   readonly equivalence?: Equivalence.Equivalence<A> | undefined
-  /** A difference must last this long, which is the time that an invalidation may take. Default 6 seconds. */
+  /**
+   * How long an entry must differ from its source to count as outdated, since an invalidation may take that long to
+   * arrive. Default 6 seconds.
+   */
   readonly grace?: DurationLike | ShortText | undefined
   /**
    * With `false`, `GhostDB.audited` lets the store's loads read tables that they have not declared. Default `true`.
@@ -31,7 +35,7 @@ export interface AuditSettings<A> {
   readonly equivalence: Equivalence.Equivalence<A> | undefined
   /** The option `grace`, in milliseconds. */
   readonly grace: number
-  /** True if the store is meant to lag until its TTL, so that not even a test audits it. */
+  /** True with `audit: false`: the store may lag behind its source until its TTL ends, so not even a test audits it. */
   readonly mayLag: boolean
   /** True with `tables: false`. Stores of other copies of the package may lack this member. */
   readonly skipsTables?: boolean | undefined

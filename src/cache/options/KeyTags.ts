@@ -13,7 +13,8 @@ interface Settings<A> {
 export interface KeyTags {
   readonly tags: ReadonlyArray<string>
   /**
-   * True if the function names the row by its value alone, so that none of these tags is known to stand for the row.
+   * True if the tags function identifies the row only through the value, so that none of the `tags` is known to be
+   * specific to the row.
    */
   readonly needsValue: boolean
 }

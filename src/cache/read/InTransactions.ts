@@ -14,8 +14,9 @@ import * as Warnings from "../transactions/Warnings.js"
 const nearlyAll = 0.95
 
 /**
- * When repeated transactions deserve a warning: `habit` of them once `period` milliseconds have passed, or `surely` of
- * them sooner. Fewer may come from a job at the program's start.
+ * The thresholds for the warning, in transactions that begin with a key that an earlier transaction began with. It
+ * takes `surely` of them within the first `period` milliseconds, and `habit` of them after that. Fewer may come from a
+ * job at the program's start.
  */
 const repeats = { habit: 100, period: 60_000, surely: 1000 }
 
@@ -52,7 +53,10 @@ const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
   return (missReasons.transaction ?? 0) >= nearlyAll * (numbers.hits + numbers.misses + getHits + getMisses)
 }
 
-/** Gives the warnings for a call that is about to load this key, and perhaps others. */
+/**
+ * Logs a warning if the call is in an untracked transaction, or if nearly all of the store's reads are in transactions.
+ * `key` is the first key that the call is about to load.
+ */
 export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
   const { backend, bypass, caller, entries, transaction } = call
   if (transaction?._tag === "Untracked") return Warnings.untracked(backend)

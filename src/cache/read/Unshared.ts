@@ -1,8 +1,8 @@
 /**
  * Reads whose loads are neither stored nor shared: in a transaction, whose rows may never be committed, in an audit,
- * and wherever the cache cannot be used. They join no other load, which may be waiting for the transaction's
- * connection. Nothing of them runs in the background, where it would keep that connection after it has returned to the
- * pool.
+ * and wherever the cache cannot be used. These reads join no other load, which may be waiting for the transaction's
+ * connection. They run nothing in the background, where it would go on using that connection after the connection has
+ * returned to the pool.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,7 +21,7 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   const values = new Map<string, A>()
   const missing: Array<Missing> = []
   const verdicts = yield* Lookup.many(call, keys)
-  // Nobody needs the rest of an audit's load that will prove nothing.
+  // Once an audit is known to be inconclusive, the rest of its load is useless, so the load is interrupted.
   if (call.caller.auditing?.load?.isInconclusive === true) return yield* Effect.interrupt
   for (const verdict of verdicts) {
     if ("value" in verdict) values.set(verdict.found.key, verdict.value)

@@ -1,6 +1,6 @@
 /**
- * The removals that follow a write to the database. The write may have committed, so its caller gets no error from
- * them.
+ * The removals that follow a write to the database. The write may have committed, so a failed removal is never reported
+ * to its caller as an error.
  */
 
 import type * as Clock from "effect/Clock"
@@ -24,8 +24,8 @@ import * as RetryQueue from "./RetryQueue.js"
 const message = "GhostDB: a removal after a write or a transaction has failed, and is being retried"
 
 /**
- * Tries a step, and leaves what fails to the retry queue, with the steps after it. It says whether all keys were
- * confirmed.
+ * Sends one removal. If some keys fail, it hands them to the retry queue, followed by the `later` removals. It returns
+ * whether all keys were confirmed.
  */
 const sendStep = /* @__PURE__ */ Effect.fnUntraced(function* (
   step: Removal,
@@ -50,8 +50,8 @@ const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (
   for (const [at, step] of steps.entries()) {
     const later = () => steps.slice(at + 1)
     if (yield* sendStep(step, new Sending(step, caller, isWrapped), later)) continue
-    // The remaining steps are sent anyway, since one dead server must not keep the entries of other servers alive. They
-    // go out without order, because their repeats are sent in order later.
+    // The remaining steps are sent anyway, since one dead server must not keep the entries of other servers alive.
+    // Their order does not matter here, because the retry queue sends them again in order later.
     for (const rest of Order.together(later())) {
       const once = { ...rest, isSentOnce: true }
       yield* sendStep(once, new Sending(once, caller, isWrapped), () => [])
@@ -81,7 +81,8 @@ export const send = (removals: ReadonlyArray<Removal>): Effect.Effect<void> => {
 const delay = { open: 5000, closing: 1000 }
 
 /**
- * Waits until the second removal is due. A script that ends with the failure must give its statements some time too.
+ * Waits until the second removal after a failed write is due. If the client is closing, the wait is shorter but not
+ * skipped, because a script that exits after the failure may still have statements running in the database.
  */
 const due = (context: ClientContext.ClientContext, clock: Clock.Clock, failedAt: number) =>
   Effect.flatMap(
@@ -123,7 +124,8 @@ export const sendAgain = Effect.fnUntraced(function* (
     const release = RetryQueue.of(context).hold({ kind: "write", keys: () => removals.flatMap(({ keys }) => keys) })
     last = yield* Effect.forkDaemon(Effect.interruptible(later))
     last.addObserver(release)
-    // `awaitIdle` would hang on a test clock, so it waits for this fiber only where work ends with its request.
+    // The fiber is registered for `awaitIdle` only with `isolatesCallers`, where work ends with the incoming request.
+    // Elsewhere, `awaitIdle` would hang on a test clock.
     if (context.isolatesCallers) ClientContext.tasksOf(context).add(last)
   }
   return last
@@ -131,19 +133,19 @@ export const sendAgain = Effect.fnUntraced(function* (
 
 // The write itself
 
-/** A write, which all the invalidations in its pipeline and inside it share. */
+/** The state of one database write, shared by all `invalidating` calls that are piped onto it or nested in it. */
 interface Write {
   isRunning: boolean
   /**
-   * This fiber sends the latest second removal. The next such fiber waits for it, so that the removals keep their
-   * order.
+   * The fiber that repeats the latest removal some seconds after the write has failed. The next such fiber waits for
+   * it, so that the removals keep their order.
    */
   secondRemoval?: Fiber.RuntimeFiber<void> | undefined
 }
 
 const outermost = /* @__PURE__ */ Fibers.inherited<Write | undefined>("effect-ghostdb/Invalidating/1", undefined)
 
-/** The log names a write that has run for this many milliseconds. */
+/** A warning is logged when a write has run for this many milliseconds. */
 const patience = 10_000
 
 /** Runs an effect as a write of its own, and warns if it does not end, since nothing can interrupt it. */

@@ -5,9 +5,12 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 
 /** Something that a closing client waits for. */
 export interface Hold {
-  /** A `"write"` is the user's own, and an invalidation will follow it. A `"removal"` is being sent. */
+  /**
+   * A `"write"` is the user's database write, which an invalidation will follow. A `"removal"` is an invalidation that
+   * is being sent.
+   */
   readonly kind: "write" | "removal"
-  /** The keys that are lost if the client does not wait. */
+  /** The keys whose invalidations are lost if the client does not wait. */
   readonly keys: () => ReadonlyArray<string>
   /**
    * Whether a fiber is part of the write. Such a fiber may begin further writes while the client closes. If it
@@ -17,14 +20,14 @@ export interface Hold {
 }
 
 /**
- * Closing waits this many milliseconds for each kind of hold, first for the writes. A node that was dead is asked again
- * within a second.
+ * How many milliseconds a closing client waits for the user's database writes, and then for removals. The time for
+ * removals allows for a node that was dead, which is asked again within a second.
  */
 const patience = { write: 5000, removal: 1500 }
 
 /**
- * When the last hold is gone, closing lets other fibers run this many times. A worker that cannot be interrupted may go
- * straight on to one more write, which must find the client open.
+ * When the last write or removal has ended, a closing client yields to other fibers this many times. A worker that
+ * cannot be interrupted may go straight on to one more write, which must find the client open.
  */
 const turns = 10
 

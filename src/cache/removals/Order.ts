@@ -14,7 +14,7 @@ import type { Removal } from "./Removals.js"
  */
 const longestRun = 16
 
-/** With more steps than this, a plan that sends some keys more than once is considered. */
+/** With more steps than this, `inRounds` is tried, which needs fewer round trips but sends some keys more than once. */
 const mostSteps = 64
 
 /** A round trip costs about as much as this many more keys in a batch. */
@@ -29,7 +29,7 @@ const merged = (group: Readonly<Group>): Removal => ({
 
 const isSameTarget = (one: Removal, other: Removal): boolean => one.backend === other.backend && one.kind === other.kind
 
-/** One removal for each back end and kind, and for each name that `nameOf` gives. It keeps no order. */
+/** Merges removals into one for each back end, kind, and name that `nameOf` gives. It keeps no order. */
 export const together = (
   removals: ReadonlyArray<Removal>,
   nameOf: (removal: Removal) => string | undefined = () => undefined
@@ -70,8 +70,9 @@ const cost = (steps: ReadonlyArray<Removal>): number =>
   steps.reduce((sum, { keys }) => sum + 1 + keys.length / keysPerRoundTrip, 0)
 
 /**
- * For a loop that goes from store to store, each store's keys go out together, in rounds. Every order of n stores is
- * contained in n - 1 rounds and the first store once more: two stores need A, B, A.
+ * Merges the steps of a loop that alternates between stores into rounds, each with one removal for each store, if that
+ * is cheaper. Every order of n stores is contained in n - 1 rounds and the first store once more: two stores need A, B,
+ * A. There are at most `mostRounds` rounds.
  */
 const inRounds = (steps: ReadonlyArray<Removal>, mostRounds: number): ReadonlyArray<Removal> => {
   const round = together(steps, ({ store }) => store)
@@ -79,7 +80,10 @@ const inRounds = (steps: ReadonlyArray<Removal>, mostRounds: number): ReadonlyAr
   return [...round.slice(1, mostRounds + 1).flatMap(() => round), ...round.slice(0, 1)]
 }
 
-/** The steps for removals that are in the order of the program's calls. Fewer rounds keep the order of fewer stores. */
+/**
+ * Turns removals, given in the order of the program's calls, into steps to send one after the other. `mostRounds`
+ * limits `inRounds`: with fewer rounds, the order is kept among fewer stores.
+ */
 export const steps = (removals: ReadonlyArray<Removal>, mostRounds = Infinity): ReadonlyArray<Removal> => {
   const steps = withoutLongRuns(withoutRepeats(removals))
   return steps.length > mostSteps ? inRounds(steps, mostRounds) : steps

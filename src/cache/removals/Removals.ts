@@ -10,7 +10,7 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Redaction from "../../core/telemetry/Redaction.js"
 import * as TagVersions from "../tags/TagVersions.js"
 
-/** An entry is deleted. A tag, or a clearable store, gets a new version. */
+/** What a removal invalidates. An entry is deleted. A tag, or a clearable store, gets a new version. */
 export type Kind = "entries" | "tags"
 
 /** Keys that are invalidated together, in any order. */

@@ -1,13 +1,15 @@
 /**
  * The removals that came after a failed removal, in the order of their calls. While the failed removal waits for its
- * retry, a reader may build their entries again from the old entry that it has left. So they are sent once more when it
- * is confirmed, one after the other.
+ * retry, a reader may rebuild the entries of these later removals from the old entry that is still cached. So the later
+ * removals are sent once more when the failed one is confirmed, one after the other.
  */
 import type { Backend } from "../../core/backend/Backend.js"
 import * as Order from "./Order.js"
 import { capacity, type Removal } from "./Removals.js"
 
-/** A removal that is due once all calls up to this number are confirmed. */
+/**
+ * A removal to send again once all calls up to `number` are confirmed. `Invalidation.ts` numbers the calls in order.
+ */
 interface Step {
   readonly removal: Removal
   readonly number: number
@@ -16,7 +18,10 @@ interface Step {
 /** The steps are first merged when they have this many keys, and then whenever they have grown by half. */
 const firstLimit = 1000
 
-/** Many steps are merged into this many rounds. With the retry before them, that is enough for values four deep. */
+/**
+ * A long list of steps is merged into at most this many rounds (see `inRounds` in `Order.ts`). With the retry before
+ * them, that keeps the order for cached values that are nested four levels deep.
+ */
 const mostRounds = 3
 
 /** The most keys that the steps may hold. A key may be in each round, and in steps that are not merged yet. */
@@ -31,7 +36,10 @@ export class Repeats {
   /** The steps that are being sent, the next one last. */
   #due: Array<Step> = []
   #later: Array<Step> = []
-  /** The keys that have been given a value since the call with that number. A repeat would only remove that value. */
+  /**
+   * The keys that have been given a new value since the call with the stored `number`. They are left out of the steps
+   * up to that number, since sending those again would only remove the new value.
+   */
   readonly #spared = new Map<string, { readonly backend: Backend; readonly number: number }>()
   #size = 0
   #limit = firstLimit
@@ -54,14 +62,17 @@ export class Repeats {
     return true
   }
 
-  /** Takes keys out of the steps up to a number. */
+  /** Leaves these keys out of all steps up to `number`, because the keys have been given new values since. */
   spare(backend: Backend, keys: ReadonlyArray<string>, number: number): void {
     if (this.isEmpty) return
     for (const key of keys) this.#spared.set(key, { backend, number })
     this.#keepSmall()
   }
 
-  /** The next removal, unless it has to wait for the call with the number `waiting`. It stays until {@link settle}. */
+  /**
+   * The next removal to send again, if it came before the call numbered `waiting`, which is the oldest unconfirmed
+   * call. The removal stays in the queue until {@link settle}.
+   */
   next(waiting: number): Removal | undefined {
     if (this.#due.length === 0) {
       const end = this.#later.findIndex(({ number }) => number >= waiting)
@@ -87,8 +98,8 @@ export class Repeats {
   }
 
   /**
-   * Merges the steps once they have grown to the limit. A program repeats its writes all through an outage, and they
-   * must not use up the room.
+   * Merges the steps once they have grown to the limit. A program repeats its writes all through an outage, and the
+   * duplicates must not fill the queue.
    */
   #keepSmall(): void {
     if (this.#size + this.#spared.size < this.#limit) return

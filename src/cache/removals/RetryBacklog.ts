@@ -14,12 +14,18 @@ const kinds: ReadonlyArray<Kind> = ["entries", "tags"]
 export class Retries {
   readonly repeats = new Repeats()
   readonly #backlogs = new Map<Backend, Backlog>()
-  /** Other `Retries` that the repeats also wait for, each up to the call with the given number. */
+  /**
+   * Other `Retries` that must have sent their keys, each up to the call with the given number, before `repeats` is
+   * sent.
+   */
   readonly #after = new Map<Retries, number>()
   /** All calls before this number are confirmed, and have been repeated if they had to be. */
   #oldest = 0
 
-  /** `callers` names the services of the fiber, if a wrapper may need them. */
+  /**
+   * `callers` identifies the group of callers whose services the retrying fiber has. It is empty unless a wrapper may
+   * need those services.
+   */
   constructor(readonly callers: string) {}
 
   /** The number of keys that no server has confirmed. */
@@ -50,7 +56,7 @@ export class Retries {
     return backlog.add(removal, number)
   }
 
-  /** Holds the repeats back until other retries have sent their keys up to a call. */
+  /** Holds `repeats` back until `others` has had all its keys confirmed, up to the call with this `number`. */
   waitFor(others: Retries, number: number): void {
     this.#after.set(others, number)
   }
@@ -61,7 +67,8 @@ export class Retries {
   }
 
   /**
-   * Sends one batch of each back end and kind, and then the next repeat that is due. It says whether anything is stuck.
+   * Retries one batch of each back end and kind, and then sends the next removal of `repeats` that is due. It returns
+   * true if a key is still unconfirmed after being tried, or if `repeats` waits for other `Retries`.
    */
   round(exclusion: Exclusion): Effect.Effect<boolean> {
     return Effect.gen(this, function* () {
@@ -92,7 +99,7 @@ export class Retries {
   }
 }
 
-/** Each key with the number of the first call that has left it here. */
+/** Keys that wait for a retry, each with the number of the first call that failed to remove it. */
 type Keys = Map<string, number>
 
 /** The keys of one back end that no server has confirmed, and that wait for a retry. There is no order among them. */
@@ -100,7 +107,7 @@ class Backlog implements PendingRemovals.Sender {
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /**
    * The keys that are being sent. A batch leaves `waiting` before it is sent, so that a later failure of one of its
-   * keys is not forgotten with it.
+   * keys is not forgotten when the batch succeeds.
    */
   private inFlight: Keys = new Map()
   private readonly unsent: PendingRemovals.Unsent

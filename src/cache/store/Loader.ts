@@ -31,8 +31,8 @@ export const sourceOf = <K, A, E, R>(
     return Effect.flatMap(pairsOf(loader, wanted.map(idOf)), (all) => {
       const values = new Map(all.map(([id, value]) => [keyOf(id), value]))
       const missed = wanted.filter((key) => !values.has(key))
-      // A loader may return a whole table. If it returns no more rows than it was given keys, it has meant each row for
-      // one of those keys.
+      // Rows with unexpected keys are suspicious only if there are no more rows than keys, since each row was then
+      // meant for one of those keys. With more rows, the loader may simply have returned a whole table.
       if (missed.length === 0 || values.size > wanted.length) return Effect.succeed(values)
       const asked = new Set(wanted)
       const strays = [...values.keys()].filter((key) => !asked.has(key))
@@ -41,7 +41,8 @@ export const sourceOf = <K, A, E, R>(
       return Effect.as(Warnings.unmatchedRow(context, strays[0], missed[0]), values)
     })
   }
-  // Keys that are loaded alone at the same moment still share one run, which is part of all their flights and loads.
+  // Keys that each have a load of their own, as under a lock or in the background, still share one run of the loader if
+  // they start at the same moment. That run is part of all their flights and loads.
   const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
@@ -83,7 +84,7 @@ const pairsOf = <K, A, E, R>(
     )
   }
   return Effect.map(misuse.effect(expected, typeof loader === "function" ? loader(ids) : loader), (values) => {
-    // A record names a key that is a number by its text.
+    // The names in a record are strings, so a numeric key is matched by its text.
     if (isRecord<A>(values)) {
       const asked = new Set<unknown>(ids)
       return Object.entries(values).flatMap(([name, value]) => {

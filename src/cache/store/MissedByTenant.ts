@@ -33,7 +33,7 @@ export const isSuspect = ({ context }: Backend, store: string): boolean => store
 /** Warns if one of these keys of a tenant has an entry outside any namespace too. */
 export const check = (backend: Backend, store: string, keys: ReadonlyArray<string>): Effect.Effect<void> => {
   const outside = keys.slice(0, mostKeys).map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  // A near cache must not hold these misses: a later read of such a key would take the held miss for its own.
+  // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
   const options = { strict: true, holdFor: 0 } as const
   return Effect.flatMap(WithReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) => {
     if (!reads.some((read) => Either.isRight(read) && read.right._tag === "Hit")) return Effect.void

@@ -66,7 +66,7 @@ export const run = <A, F, R, K>(
   }
   const unfit = new Set(batch.keys.filter((key) => !Internals.fits(store, key)))
   if (unfit.size === 0) return resolve(batch.keys)
-  // Nothing tells for sure which of the unfit keys are equal.
+  // Keys that cannot be encoded cannot be compared reliably either, so each gets a group of its own.
   const groups = [batch.keys.filter((key) => !unfit.has(key)), ...Array.from(unfit, (key) => [key])]
   return Effect.forEach(groups, resolve, { concurrency: "unbounded", discard: true })
 }
@@ -110,7 +110,10 @@ class Requests<A, F, R, K> implements Source<A, F, R> {
   readonly way = "resolver"
   readonly isOwnFailure = false
   readonly keys: ReadonlyArray<string>
-  /** Each key as its request has given it, and the copy of the key for the store's options. */
+  /**
+   * By each key's text on the server: the key as its request gave it (`given`), and the copy that is passed to the
+   * functions among the store's options (`id`).
+   */
   readonly #byKey = new Map<string, { readonly given: K; readonly id: K }>()
   readonly #failures = new Map<string, Cause.Cause<F>>()
 

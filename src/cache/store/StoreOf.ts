@@ -64,7 +64,8 @@ export type Loader<K, A, E = never, R = never> =
     }
 
 /**
- * Gives a write to your database its invalidation: see {@link StoreOf.invalidating}. It adds no error.
+ * Wraps a write to your database so that an invalidation follows it: see {@link StoreOf.invalidating}. It adds no
+ * error.
  *
  * @category models
  * @since 0.5.0
@@ -73,9 +74,9 @@ export type Invalidating<Self = never> = <A, E, R>(write: Effect.Effect<A, E, R>
 
 /**
  * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G`
- * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error of a wrong
- * one, whose key includes the store's prefix. `OE` is the error of a `get` in an outage.
- * `Self` is `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
+ * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error for an
+ * invalid key, which reports the key with the store's prefix. `OE` is the error of a `get` in an outage. `Self` is
+ * `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
  *
  * @category models
  * @since 0.1.0
@@ -172,7 +173,8 @@ export interface StoreOf<
    *   is not done for a store with `transactional: false`.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
    * - A client that closes stops a fiber that begins a write.
-   * - Several in one pipeline keep their order. In a tracked transaction they wait for its end.
+   * - Several `invalidating` calls in one pipeline remove their keys in order. In a tracked transaction, the removals
+   *   wait for its end.
    *
    * @example
    * import { Effect, Schema } from "effect"
@@ -355,8 +357,8 @@ export interface StoreOf<
    *   frozen.
    * - A write of the key takes precedence over a run in flight: the run's value is not stored, and later callers do not
    *   get it. On GhostDB's own servers this holds for writes of this process.
-   * - A function instead of an effect gets the previous value as an `Option`, not the key. Only where a text or a
-   *   number is made of that argument does it stand for the key.
+   * - A function instead of an effect gets the previous value as an `Option`, not the key. Only if that argument is
+   *   converted to a string or a number does it give the key.
    * - A failure of the effect is not cached, unless `failure` says so; then it is the answer until its TTL ends.
    * - In an outage of the cache, the effect runs without it, unless `onOutage` is `"fail"`.
    * - A value that cannot be encoded, or is too large, is returned and not stored. The log says why.
@@ -437,8 +439,8 @@ export interface StoreOf<
    * that it has: see {@link Loader}. Keys without a value are left out, and remembered for `absenceTtl`. The result has
    * the values by key, in the order of the keys. Concurrent callers of the same keys share lookups and runs, including
    * those of `getOrElse`. Fails as a whole with the first key's error. A failure of the loader is cached, as the option
-   * `failure` says, if it was asked for one key: of several, any may have failed. A failure that `getOrElse` has cached
-   * is a miss here.
+   * `failure` says, only if the loader was asked for one key: with several keys, it is unknown which one failed. A
+   * failure that `getOrElse` has cached is a miss here.
    *
    * @example
    * import { Effect, Schema } from "effect"
@@ -475,9 +477,9 @@ export interface StoreOf<
     Self | R | R2 | Types.NoInfer<FR>
   >
   /**
-   * Runs the effect at once, and stores its value in place of the cached one, which readers get until then. If the
-   * effect fails, the old value stays. If the key is written meanwhile, nobody knows which is newer: the
-   * entry is removed, unless it has the same value.
+   * Runs the effect at once, and stores its value in place of the cached one. Readers get the old value until then. If
+   * the effect fails, the old value stays. If the key is written meanwhile, it is unknown which value is newer, so the
+   * entry is removed, unless both values are the same.
    *
    * @example
    * import { Effect, Option, Schema } from "effect"
@@ -550,8 +552,8 @@ export interface StoreOf<
    */
   readonly expireAll: (options?: ExpireOptions<X>) => Effect.Effect<void, NoMoreServers, Self>
   /**
-   * The store with its client, so that its methods need no `GhostDB`: for services of your own. It keeps the client
-   * that it finds; for one that fails open, write `GhostDB.failOpen(store.bound)`.
+   * The store bound to the current client, so that its methods need no `GhostDB`. Use it in services of your own. To
+   * bind it to a client that fails open, write `GhostDB.failOpen(store.bound)`.
    *
    * @example
    * import { Effect, Schema } from "effect"

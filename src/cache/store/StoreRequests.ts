@@ -14,7 +14,8 @@ import * as Callers from "../../core/runtime/Callers.js"
 
 interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
   readonly _tag: "effect-ghostdb/Get"
-  // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
+  // Requests are equal if their members are, and one request cache may hold requests of all stores and clients. `owner`
+  // and `group` keep those apart.
   readonly owner: object
   readonly group: string
   readonly key: K

@@ -16,14 +16,14 @@ export interface Keyed<A, R, K> {
   readonly fix: (id: K) => Fixed<K>
 }
 
-/** The part of {@link Views} that reads need. A store of another copy of the package has it too. */
+/** The part of {@link Views} that reads need. A store made by another copy of this package provides it too. */
 export interface ViewsToRead<A, R, K> extends Pick<Views<A, R, K>, "isAmbiguous" | "rule"> {
   readonly root: Keyed<A, R, K>
   of(owner: Owners.Owner): Keyed<A, R, K>
 }
 
 export interface View<A, R, K> extends Keyed<A, R, K> {
-  /** `clear` replaces the version under this key. A store that cannot be cleared has none. */
+  /** The key of the tag version that `clear` replaces. It is undefined if the store cannot be cleared. */
   readonly clearKey: string | undefined
 }
 
@@ -37,7 +37,7 @@ interface Options {
 const keptViews = 1000
 
 export class Views<A, R, K> {
-  /** This is the view outside any namespace, and the only view of a common store. */
+  /** The view for callers outside any namespace. It is the only view of a store with `namespace: "common"`. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined

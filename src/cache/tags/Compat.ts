@@ -9,19 +9,24 @@ import { perOwner } from "../../core/model/perProcess.js"
 import { isAbsence } from "./TagIds.js"
 
 /**
- * The id that an entry has recorded for a tag, given the fields of a record without a token. It is undefined if the ids
- * cannot be compared, so that the caller must compare times. Later releases write a single field, which is that id.
+ * The version id that an entry has recorded for a tag, given the fields of a record that has no token (see
+ * `TagState.recordOf`). It is undefined if that id cannot be compared with `currentId`, so that the caller must compare
+ * times. Later releases write a single field, which is that id.
  */
 export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
   // An entry that was stored on a fallback node also has the id that the tag had on its usual node.
   if (id === currentId || ownerId === currentId) return currentId
-  // If one of two absences comes from a server without epochs, their ids cannot be compared.
+  // An absence is an id of the form `?<epoch>`, which stands for a missing version. A server without epochs gives a
+  // bare `?`, which cannot be compared with another absence.
   return isAbsence(id) && isAbsence(currentId) && (id === "?" || currentId === "?") ? undefined : id
 }
 
 const latest = /* @__PURE__ */ perOwner("TagVersions/unversioned", () => ({ expiresAt: -Infinity }))
 
-/** Notes when an entry that the client has read expires, if it has recorded no version of a tag. */
+/**
+ * Remembers the latest expiry time among the entries that the client has read and that record no version for a tag.
+ * `record` is what the entry has stored for that tag.
+ */
 export const noteEntry = (context: ClientContext, record: string | undefined, expiresAt: number | undefined): void => {
   if (expiresAt === undefined || (record !== undefined && !isAbsence(record))) return
   const known = latest(context)

@@ -1,6 +1,7 @@
 /**
  * Finds the load in whose effect a fiber runs, so that reads and `dependsOn` can give it tags. Only the innermost load
- * counts, and it hands its tags outwards when it ends. A batch that runs for several loads is part of them all.
+ * counts, and it passes its tags to the loads around it when it ends. A batch that runs for several loads is part of
+ * them all.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -26,7 +27,10 @@ export const of = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Loads => {
 
 export const current: Effect.Effect<Loads> = /* @__PURE__ */ Fibers.withCaller((fiber) => Effect.succeed(of(fiber)))
 
-/** The loads that have made a request in a traversal. For any other request it gives the resolver's own `loads`. */
+/**
+ * The loads that have made a request in a batched traversal. For any other request it returns `loads`, which are the
+ * loads that the resolver itself runs in.
+ */
 export const ofRequest = (request: object, loads: Loads): Loads =>
   (Traversals.loadsOf(request) as Loads | undefined) ?? loads
 
@@ -59,7 +63,7 @@ export const use = (loads: Loads, ingredient: Ingredient | undefined): void => {
   if (ingredient !== undefined) for (const load of loads) load.use(ingredient)
 }
 
-/** Gives tags to the entries that are being loaded, for a caller who works for this owner. */
+/** Adds tags to the entries that these loads will store. `caller` is the owner (tenant) that the caller works for. */
 export const dependsOn = (loads: Loads, caller: Owners.Owner, tags: ReadonlyArray<string>): Effect.Effect<void> =>
   declare(loads.filter(isRunning), caller, tags)
 

@@ -3,7 +3,7 @@ import * as Redacted from "effect/Redacted"
 import * as Owners from "../context/Owners.js"
 import { hashesOf } from "./TableTagPrefix.js"
 
-/** An entry's key as the user gave it, and whose the entry is. */
+/** An entry's key as the user gave it, and the entry's owner. */
 export interface Subject {
   readonly id: unknown
   readonly owner: Owners.Owner
@@ -11,15 +11,15 @@ export interface Subject {
   readonly isSecret: boolean
 }
 
-/** A part is the tenant's name, or a place in the key. */
+/** Where a piece of a tag's text comes from: the tenant's name, or a place in the entry's key. */
 export type KeyPart = "tenant" | Place
 
 interface Place {
   /** The names of the members that lead from the key to a text or a number. */
   readonly path: ReadonlyArray<string>
-  /** If this is set, the part is the piece of the text at this position. */
+  /** If this is set, the text is split at `separators`, and the part is the piece with this index. */
   readonly piece?: number | undefined
-  /** If this is set, the part is hashed as for a secret column, and is the hash at this position. */
+  /** If this is set, the part is hashed like the value of a secret column, and this is an index into `hashesOf`. */
   readonly hash?: number | undefined
 }
 

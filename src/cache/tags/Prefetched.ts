@@ -39,16 +39,19 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
   return states ?? noStates
 }
 
-/** The keys of the versions that are only guessed for a target, and that its lookup has found missing. */
+/**
+ * The keys of the guessed tag versions that the target's lookup found missing, without those that the options name or
+ * that the old entry has recorded.
+ */
 export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<string> => {
   const isCertain = (key: string) => expected.named.includes(key) || compared?.entry?.tagKeys.includes(key) === true
   return expected.guessed.filter((key) => compared?.states.get(key)?._tag === "Missing" && !isCertain(key))
 }
 
 /**
- * Makes the missing versions, except the `skipped` ones, while `load` takes its claims, so that both share a round trip.
- * `load` gets the effect that waits for the new states. The versions are provisional, so a version for a wrong guess is
- * shortened when the load ends.
+ * Creates the missing tag versions, except the `skipped` ones, while `load` takes its claims (its fences on Redis), so
+ * that both share a round trip. `load` gets an effect that waits for the new states. The versions are provisional, so
+ * the lifetime of a version for a wrongly guessed tag is shortened when the load ends.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,

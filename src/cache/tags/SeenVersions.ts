@@ -13,8 +13,8 @@ import * as TagVersions from "./TagVersions.js"
 /** What an entry records of its tags. */
 export interface Seen {
   /**
-   * This is the load's start, raised above the times of the versions that were there before it. An entry without one
-   * has `-Infinity`.
+   * The time at which the entry's load began, raised above the times of the tag versions that existed before the load.
+   * It is `-Infinity` if the entry does not record it.
    */
   readonly loadedAt: number
   /** Each text is a `TagState.recordOf`, in the order of the tags. */
@@ -27,7 +27,7 @@ export interface Tagged extends Seen {
   readonly expiresAt?: number | undefined
 }
 
-/** What its tags have done to an entry. */
+/** Whether an entry's tags have invalidated it or made it stale. */
 export interface Validity {
   /** True if one of its tags was expired or has lost its version, or its store was cleared. */
   readonly isInvalidated: boolean

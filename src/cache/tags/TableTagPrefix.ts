@@ -1,6 +1,6 @@
 /**
- * The tags of declared tables. Their writers invalidate nothing by hand, so a store that drops such a tag stays
- * outdated.
+ * The tags of the database tables that are declared to the outbox. Code that writes such a table invalidates nothing by
+ * hand, so an entry that fails to inherit such a tag stays outdated.
  */
 import type * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
@@ -16,8 +16,8 @@ import * as Sha256 from "../keys/Sha256.js"
 export const prefix = "outbox-table:"
 
 /**
- * The tags to expire in order to reach all readers of a tag. The tag of a whole table gives two, and each reader of the
- * table has one of them. Any other tag gives only itself.
+ * The tags to expire in order to invalidate everything that depends on `tag`. The tag of a whole table gives two, `tag`
+ * and `tag/`, and each entry that has read the table has one of them. Any other tag gives only itself.
  */
 export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
   tag.startsWith(prefix) && !tag.includes("/") ? [tag, `${tag}/`] : [tag]
@@ -34,8 +34,8 @@ const asUuid = (text: string) =>
     .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
 
 /**
- * The hashes that a trigger may give for a reader's value of a secret column. The column may be a `uuid`, which has one text for all
- * spellings.
+ * The hashes that a database trigger may put into a tag for this value of a secret column. The column may be a `uuid`,
+ * whose spellings PostgreSQL reduces to one canonical text, so that text is hashed too.
  */
 export const hashesOf = (text: string): ReadonlyArray<string> =>
   [...new Set([text, anyUuid.test(text) ? asUuid(text) : text])].map(Sha256.hex)

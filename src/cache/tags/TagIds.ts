@@ -19,5 +19,8 @@ export const shortened = (id: string): string => id.slice(-8)
 /** The id that the version had before any `keepStale`. */
 export const baseOf = (id: string): string => (id.includes("~") ? id.slice(0, id.indexOf("~")) : id)
 
-/** Whether the id has the form `?…` without a `~`, which no expiry writes. */
+/**
+ * Whether the id stands for a missing version, or for the first version that a load created in its place. Such an id
+ * has the form `?…` without a `~`, which `expireTags` never writes.
+ */
 export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")

@@ -20,13 +20,17 @@ const scores = { trusted: 2, full: 8, penalty: 4 }
 const most = { patterns: 48, tagLength: 400 }
 
 /**
- * A version that is made for a wrong guess costs about ten commands, and a right one saves a round trip. So after a load
- * has not needed its guessed versions, this many in a row must need theirs before versions are made early again.
+ * Creating a tag version ahead of the load costs about ten commands if the tag was guessed wrongly, and saves a round
+ * trip if the guess was right. So after a load has not needed its guessed versions, this many loads in a row must need
+ * theirs before versions are created ahead again.
  */
 const loadsToRecover = 16
 
 export class TagPatterns {
-  /** True once an entry has differed from the guess. The patterns then keep changing, so keys need tags of their own. */
+  /**
+   * True once an entry's tags have differed from the guess. The patterns then keep changing, so the tags are remembered
+   * for each key separately.
+   */
   isIrregular = false
   /** The patterns that fitted the last entry come first, in the order of its tags. */
   #all: ReadonlyArray<Pattern> = []
@@ -115,7 +119,7 @@ const hasHash = (tagKey: string): boolean => /[\da-f]{64}/.test(tagKey)
 const isInWord = (text: string, at: number): boolean =>
   at > 0 && /^(?:\d\d|\p{L}\p{L})$/u.test(text.slice(at - 1, at + 1))
 
-/** Cuts the texts of the key's parts out of a tag's key. */
+/** Splits the key of a tag version into literal texts and gaps. A gap is where a part of the entry's key occurs. */
 const partsOf = (key: string, gaps: ReadonlyArray<KeyParts.Found>): Pattern["parts"] => {
   for (const { part, text } of gaps) {
     for (let at = key.indexOf(text); at >= 0; at = key.indexOf(text, at + 1)) {

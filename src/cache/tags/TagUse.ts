@@ -22,8 +22,8 @@ export const promisesNothing = (state: TagState.TagState): boolean =>
   state._tag === "Version" && state.until <= state.at
 
 /**
- * Gives the use of each version before its expiry. A tag is expired even if it seems unused, since a load may be
- * running.
+ * Expires the tag versions with these keys, and returns for each whether entries had used it. A tag is expired even if
+ * it seems unused, since a load may be running.
  */
 export const expire = (
   backend: Backend,
@@ -31,7 +31,8 @@ export const expire = (
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(TagVersions.expireWithoutPromise(backend, keys), (before) => {
     const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-    // This fill stores nothing. It only finds out which servers have fences, since the other servers get no renewals.
+    // This fill stores nothing. It only finds out which servers have fences. On other servers, versions are never
+    // renewed, so an unrenewed version proves nothing.
     return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
       const useOf = (key: string, state: TagState.TagState): Use => {
         if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"
